@@ -56,6 +56,9 @@ class NormalCase:
     def next_deadline(self) -> int | None:
         """When to settle at the latest; None: Python has to say it."""
 
+    def last_executed(self) -> int | None:
+        """`Core.last_executed`; None: Python has the state."""
+
     def give_back(self) -> None:
         """Give the state back to the objects of Python, but for the contents of the log."""
 

@@ -44,7 +44,10 @@ MAY_IMPORT: dict[str, set[str]] = {
     # The laboratory. `lab.sim` and `runtime` drive the same core, and never meet.
     "lab": set(),
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
-    "lab.sim": {"auth", "client", "config", "core", "errors", "lab.adversary", "messages", "net", "services", "state"},
+    "lab.sim": {
+        *("auth", "client", "compiled_replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
+        *("net", "services", "state"),
+    },
     "lab.run_file": {"core", "errors", "lab.sim", "messages"},
     "lab.page": {
         *("config", "core", "errors", "generals", "lab.adversary", "lab.attack", "lab.run_file", "lab.sim"),

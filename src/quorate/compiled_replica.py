@@ -83,6 +83,12 @@ class CompiledReplica(Replica):
         self.rules.give_back_log()
         return self._core
 
+    @property
+    def last_executed(self) -> int:
+        """The highest sequence number that is committed and executed. The compiled rules keep their state."""
+        number = self.rules.last_executed()
+        return super().last_executed if number is None else number
+
     def take(self, frame: bytes, peer: int | None, key: bytes, now: int, wall: int) -> bool:
         """Check a frame that came by the link of the replica *peer*, or of the client with this key, and take it in.
         False: nothing has happened, and it has to be opened."""
@@ -124,12 +130,17 @@ class CompiledReplica(Replica):
         return super().report()
 
 
+def can_be_compiled(configuration: ClusterConfiguration) -> bool:
+    """Whether replicas of this cluster can run the compiled rules here."""
+    return native.is_used and configuration.settings.replica_authentication == "mac"
+
+
 def replica_for(
     configuration: ClusterConfiguration, authenticator: Keyring, keeps_records: bool = True, **named: Any
 ) -> Replica:
     """A replica with the quickest rules that there are for this cluster. *keeps_records* says whether somebody writes
     down what it votes. The other arguments are those of `Replica`."""
-    if native.is_used and configuration.settings.replica_authentication == "mac":
+    if can_be_compiled(configuration):
         named["keyring"], named["keeps_records"] = authenticator, keeps_records
         return CompiledReplica(configuration=configuration, authenticator=authenticator, **named)
     return Replica(configuration=configuration, authenticator=authenticator, **named)

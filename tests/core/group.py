@@ -17,6 +17,7 @@ from quorate.core.effects import Broadcast, Effect, Persist, Send, SendReply, Tr
 from quorate.core.ports import Context, Entropy
 from quorate.core.replica import Replica
 from quorate.errors import AuthenticationFailed
+from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.protocol import BackupPieces, Message, Reply, Request
 from quorate.messages.reads import Read, ReadReply
 from quorate.messages.records import Record, StableRecord
@@ -77,47 +78,6 @@ class KeptCounter(CounterService):
         """Take over a fetched state, and keep it."""
         super().install(sequence_number, leaves)
         self._kept[sequence_number] = total_of(self)
-
-
-_UNSTATED = frozenset(
-    {
-        "outbox",
-        "now",
-        "wall",
-        "incidents",
-        "auth",
-        "service",
-        "settings",
-        "tracing",
-        "status_due",
-        "status_forced",
-        "entropy",
-        "scrub",
-        "is_two_faced",
-        "rules",
-    }
-)
-"""What is no part of the protocol's state: the times of the last input, what is counted, when to say STATUS next,
-where the scrub is, that the primary is convicted (TIMER-6), which a refusal may show, and who has the log."""
-
-
-def frozen(value: object) -> object:
-    """A deep copy of a part of the state that compares by value and shares nothing with it."""
-    if isinstance(value, dict):
-        return tuple((frozen(key), frozen(entry)) for key, entry in value.items())
-    if isinstance(value, list | tuple):
-        return tuple(frozen(entry) for entry in value)
-    if isinstance(value, set | frozenset):
-        return tuple(sorted(map(frozen, value), key=repr))  # equal sets may have different orders
-    names = sorted({*getattr(value, "__dict__", ()), *getattr(type(value), "__slots__", ())})
-    if not names or isinstance(value, type):
-        return value
-    return (type(value).__name__, *((n, frozen(getattr(value, n))) for n in names if n not in _UNSTATED))
-
-
-def state_of(core: Core) -> object:
-    """Everything that the rules of one replica know, frozen."""
-    return frozen(core)
 
 
 class Group:

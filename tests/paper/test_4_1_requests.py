@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, key_pair, state_of, total_of
+from core.group import Group, key_pair, total_of
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
 from quorate.core.access import AccessTable
@@ -12,6 +12,7 @@ from quorate.core.effects import Trace
 from quorate.core.log import open_batch
 from quorate.core.normal_case import answer_executed
 from quorate.core.tables import ReplicatedTables
+from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.access import Grant
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import REQUESTS_MAX, Batch, Outcome, PrePrepare, Reply, Request

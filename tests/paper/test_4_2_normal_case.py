@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, state_of
+from core.group import Group
 from quorate.config import Settings
 from quorate.core.log import Phase, open_batch
 from quorate.core.normal_case import MILLISECOND
 from quorate.core.quorum import quorums_of
+from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.codec import Envelope, decode_envelope, encode_batch, encode_envelope
 from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.protocol import Batch, Chosen, Commit, Decided, FetchBatches, Prepare, PrePrepare, ViewChange

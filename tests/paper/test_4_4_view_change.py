@@ -5,13 +5,14 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from core.group import Group, state_of, total_of
+from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core import admission
 from quorate.core.log import Phase
 from quorate.core.new_view import Choice, compute_new_view
 from quorate.core.quorum import quorums_of
 from quorate.core.state import Mode
+from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.protocol import (
     Batches,

@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from core.group import Group, configuration_of, state_of
+from core.group import Group, configuration_of
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.config import ClientEntry, Settings
 from quorate.core import admission
@@ -17,6 +17,7 @@ from quorate.core.ports import Opened
 from quorate.core.state import Mode
 from quorate.core.waiting import Waiting, WaitingRequests
 from quorate.errors import AuthenticationFailed, MalformedMessage
+from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode, encode_envelope
 from quorate.messages.digests import request_digest
 from quorate.messages.protocol import (

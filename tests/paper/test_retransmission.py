@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, state_of, total_of
+from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core import view_change
 from quorate.core.log import open_batch
 from quorate.core.quorum import quorums_of
 from quorate.core.retransmission import FETCH_MAX, lacks_something, own_status
 from quorate.core.state import Mode
+from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.codec import Envelope, decode_envelope, encode_batch, encode_envelope
 from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.protocol import (

@@ -5,11 +5,12 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, state_of, total_of
+from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core.checkpoints import state_is_needed
 from quorate.core.pieces import PIECES_BYTES_MAX
 from quorate.core.state_transfer import PIN_INTERVALS, PIN_INTERVALS_MAX
+from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.protocol import Checkpoint, FetchState, StatePieces
 from quorate.messages.protocol import Status as StatusMessage
 from quorate.messages.records import CheckpointRecord, StableRecord

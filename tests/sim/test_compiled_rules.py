@@ -2,91 +2,65 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterator
-from hashlib import sha256
+from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
-from core.compiled import compiled_rules, maker
-from core.group import state_of
 from quorate import native
-from quorate.core.effects import Effect
-from quorate.core.replica import Replica
-from quorate.lab.sim import world
+from quorate.cli.sim import sim
+from quorate.compiled_replica import CompiledReplica
+from quorate.core import normal_case
+from quorate.core.context import Core
+from quorate.errors import ConfigurationError
+from quorate.lab.campaign.selection import Selection
 from quorate.lab.sim.explore import Campaign, run_seed
-from quorate.lab.twins import parties
+from quorate.lab.sim.plan import encode_plan
+from quorate.lab.sim.rules import RulesName
+from quorate.lab.sim.world import World
 from quorate.lab.twins.explore import run_scenario, sample
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
 WORLDS = [("everything", 0), ("everything", 2), ("crashes", 2), ("defects", 0)]
-"""Of many worlds those that noticed the most defects that were put into the compiled rules, for the time they take."""
-LOOK_EVERY = 64
-"""The whole state of a replica is compared after so many turns; its effects after each."""
+"""These worlds noticed the most defects that were put into the compiled rules, for the time that they take."""
+CALM = next(seed for seed in range(9) if Campaign("calm").plan(seed).settings.replica_authentication == "mac")
 
 
-def noted(base: type[Replica], note: Callable[[object], None]) -> type[Replica]:
-    """Replicas that note what they do."""
-
-    class Noted(base):  # type: ignore[misc, valid-type]
-        turns = 0
-
-        def settle(self, now: int, wall: int) -> list[Effect]:
-            effects = super().settle(now, wall)
-            Noted.turns += 1
-            note((self.core.replica_id, now, effects, self.next_deadline()))
-            if Noted.turns % LOOK_EVERY == 0:
-                note(state_of(self.core))
-            return effects  # type: ignore[no-any-return]
-
-    return Noted
+@pytest.mark.parametrize(("profile", "seed"), WORLDS)
+def test_both_do_the_same_in_a_world(profile: str, seed: int) -> None:
+    assert run_seed(seed, Campaign(profile, rules="compared")).verdict is None
 
 
-Run = Callable[[type[Replica], Callable[[object], None]], None]
-"""Runs something whose honest replicas have these rules, and notes what they do."""
+@pytest.mark.parametrize("seed", range(3))
+def test_both_do_the_same_among_twins(seed: int) -> None:
+    assert run_scenario(sample(4, 4, seed), "compared").verdict is None
 
 
-def in_a_world(profile: str, seed: int) -> Run:
-    """A world of the simulator, with its traitors, crashes and clocks."""
-
-    def run(base: type[Replica], note: Callable[[object], None]) -> None:
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(world, "Replica", maker(noted(base, note), noted(Replica, note)))
-            assert run_seed(seed, Campaign(profile, 4)).verdict is None
-
-    return run
+@pytest.mark.parametrize(("rules", "compiled"), [("python", 0), ("mixed", 2), ("compiled", 4), ("compared", 4)])
+def test_the_option_says_how_many_replicas_are_compiled(rules: RulesName, compiled: int) -> None:
+    world = World(Selection("calm", (4,), rules=rules).world_of(CALM).plan(CALM))
+    world.start()
+    assert sum(isinstance(node.behaviour, CompiledReplica) for node in world.replicas) == compiled
 
 
-def among_twins(seeds: range) -> Run:
-    """Replicas that run twice under one identity, divided in some ways."""
+def test_a_rule_that_is_changed_in_python_alone_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+    release = normal_case.release_commits
 
-    def run(base: type[Replica], note: Callable[[object], None]) -> None:
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(parties, "Replica", maker(noted(base, note), noted(Replica, note)))
-            for seed in seeds:
-                assert run_scenario(sample(4, 4, seed)).verdict is None
+    def release_and_reorder(core: Core) -> None:
+        release(core)
+        core.outbox.reverse()
 
-    return run
-
-
-def digest(fact: object) -> bytes:
-    text = re.sub(" at 0x[0-9a-f]+", "", repr(fact)).replace("LentLog", "MessageLog")
-    return sha256(text.encode()).digest()
+    monkeypatch.setattr(normal_case, "release_commits", release_and_reorder)
+    report = run_seed(CALM, Campaign("calm", rules="compared"))
+    assert report.verdict is not None
+    assert "the compiled rules differ from Python's: effects: Python " in report.verdict.text
+    assert "--rules compared" in report.command
 
 
-@pytest.mark.parametrize(
-    "run",
-    [*(in_a_world(profile, seed) for profile, seed in WORLDS), among_twins(range(3))],
-    ids=[*(f"{profile}-{seed}" for profile, seed in WORLDS), "twins"],
-)
-def test_both_do_the_same(run: Run) -> None:
-    facts: list[bytes] = []
-    run(Replica, lambda fact: facts.append(digest(fact)))
-    expected: Iterator[bytes] = iter(facts)
-
-    def compare(fact: object) -> None:
-        assert digest(fact) == next(expected, b""), fact
-
-    run(compiled_rules(), compare)
-    assert facts
-    assert next(expected, None) is None
+def test_without_compiled_parts_the_error_says_what_to_do(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    plan = tmp_path / "plan.json"
+    plan.write_bytes(encode_plan(Campaign("calm", rules="mixed").plan(CALM)))
+    monkeypatch.setattr(native, "is_used", False)
+    with pytest.raises(ConfigurationError, match=r"--rules mixed needs the compiled parts \(`make native`\)"):
+        CliRunner().invoke(sim, ["--replay", str(plan)], catch_exceptions=False)
+    assert CliRunner().invoke(sim, ["--replay", str(plan), "--rules", "python"]).exit_code == 0

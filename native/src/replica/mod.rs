@@ -165,6 +165,12 @@ impl NormalCase {
         self.replica()?.next_deadline(py)
     }
 
+    /// `Core.last_executed`; None: Python has the state.
+    fn last_executed(&self) -> PyResult<Option<u64>> {
+        let replica = self.replica()?;
+        Ok(replica.is_here.then_some(replica.state.last_executed))
+    }
+
     /// Gives the state back to the objects of Python, if it is here, but for the contents of the log. While a turn is
     /// taken, somebody who only wants to look sees the state as it was before.
     fn give_back(&self, py: Python<'_>) -> PyResult<()> {

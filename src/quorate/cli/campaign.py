@@ -30,6 +30,7 @@ from quorate.lab.campaign.sources import sources_digest
 from quorate.lab.campaign.summary import Failure, Summary, Tally
 from quorate.lab.sim.explore import names_in
 from quorate.lab.sim.profiles import MIXED, PROFILES
+from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
 from quorate.lab.sim.switches import OFF
 
 STRATEGIES: Final = {
@@ -48,6 +49,7 @@ _REPORT_SECONDS: Final = 60.0
 @click.option("--service", default="", help="redis, counter, or your own, as module:Class.  [default: registers]")
 @click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
 @click.option("--scheduler", metavar="ADDRESS", help="A Dask scheduler.  [default: one on this machine]")
+@click.option("--rules", type=click.Choice(RULES), default="python", show_default=True, help=RULES_HELP)
 @click.option("--jobs", type=click.IntRange(min=1), help="Workers on this machine.  [default: one a core]")
 @click.option("--seconds", type=click.FloatRange(min=0, min_open=True), help="Stop after so long.")
 @click.option(
@@ -68,6 +70,7 @@ def campaign(
     service: str,
     without: str,
     scheduler: str | None,
+    rules: RulesName,
     jobs: int | None,
     seconds: float | None,
     output: Path,
@@ -87,7 +90,7 @@ def campaign(
     """
     if scheduler is not None and jobs is not None:
         raise ConfigurationError("--jobs is for this machine: a --scheduler has its own workers")
-    selection = Selection(profile, _sizes(replicas), names_in(strategies), service, names_in(without))
+    selection = Selection(profile, _sizes(replicas), names_in(strategies), service, names_in(without), rules)
     selection.check()
     wanted = _parse_seeds(seeds)
     record = Record(resume if resume is not None else output / RESULTS)

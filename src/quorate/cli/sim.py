@@ -9,6 +9,7 @@ from typing import NamedTuple, NoReturn
 
 import click
 import msgspec
+from click.core import ParameterSource
 from rich.progress import Progress
 
 from quorate.cli.output import counted, print_json, say
@@ -19,6 +20,7 @@ from quorate.lab.sim.introduction import introduce, liars_in
 from quorate.lab.sim.life import Life
 from quorate.lab.sim.plan import Plan, decode_plan, encode_plan, liars_of
 from quorate.lab.sim.profiles import MIXED, PROFILES
+from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
 from quorate.lab.sim.shrink import shrink
 from quorate.lab.sim.switches import OFF
 from quorate.lab.sim.trace import Tracer
@@ -34,6 +36,7 @@ from quorate.lab.sim.world import Outcome, World
 @click.option("--service", default="", help="redis, counter, or your own, as module:Class.  [default: registers]")
 @click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
 @click.option("--reads", type=click.Choice(["on", "off"]), help="The read-only path.  [default: by the seed]")
+@click.option("--rules", type=click.Choice(RULES), default="python", show_default=True, help=RULES_HELP)
 @click.option("--jobs", default=1, show_default=True, help="How many seeds at once, each on a core of its own.")
 @click.option("--trace", is_flag=True, help="Print every message and event of the one seed.")
 @click.option("--number", type=click.IntRange(min=1), help="With --trace: only what concerns this sequence number.")
@@ -53,6 +56,7 @@ def sim(
     service: str,
     without: str,
     reads: str | None,
+    rules: RulesName,
     jobs: int,
     trace: bool,
     number: int | None,
@@ -76,19 +80,17 @@ def sim(
     Exit codes: 0 every rule held; 1 one was broken, and the seeds are named; 2 the command line is wrong.
     """
     has_reads = None if reads is None else reads == "on"
-    campaign = Campaign(profile, replicas, names_in(strategies), service, names_in(without), has_reads)
+    campaign = Campaign(profile, replicas, names_in(strategies), service, names_in(without), has_reads, rules)
     campaign.check()
     view = _View(trace, number, all_of_it, record, as_json)
     view.check()
     if replay is not None:
-        _run_one(_read_plan(replay), view, f"quorate sim --replay {replay} --trace")
+        _replay(replay, rules, view)
     if view.is_of_one_world:
         if seed is None:
             option = "--trace shows" if trace else "--record keeps"
             raise ConfigurationError(f"{option} one world: add --seed N or --replay FILE")
         _run_one(campaign.plan(seed), view, campaign.command(seed))
-    if jobs < 1:
-        raise ConfigurationError(f"--jobs {jobs}: at least one seed is run at a time")
     totals = _run_many(_choose_seeds(seeds, seed), campaign, jobs, as_json)
     if as_json:
         print_json(_as_document(totals))
@@ -112,6 +114,14 @@ def _parse_seeds(text: str) -> range:
     if not separator or not first.isdecimal() or not end.isdecimal() or int(first) >= int(end):
         raise ConfigurationError(f"--seeds {text}: expected A:B with A < B, for example 0:200")
     return range(int(first), int(end))
+
+
+def _replay(file: str, rules: RulesName, view: _View) -> NoReturn:
+    """Run the plan in a file, with the rules that it names unless --rules is given."""
+    plan, command = _read_plan(file), f"quorate sim --replay {file} --trace"
+    if click.get_current_context().get_parameter_source("rules") is ParameterSource.COMMANDLINE:
+        plan, command = msgspec.structs.replace(plan, rules=rules), f"{command} --rules {rules}"
+    _run_one(plan, view, command)
 
 
 def _read_plan(file: str) -> Plan:
@@ -187,6 +197,8 @@ def _traced(plan: Plan, view: _View) -> Outcome:
 
 
 def _run_many(seeds: range, campaign: Campaign, jobs: int, as_json: bool) -> Totals:
+    if jobs < 1:
+        raise ConfigurationError(f"--jobs {jobs}: at least one seed is run at a time")
     totals = Totals()
     with Progress(disable=as_json or not sys.stderr.isatty(), transient=True) as progress:
         bar = progress.add_task("seeds", total=len(seeds))

@@ -11,10 +11,11 @@ from rich.progress import Progress
 
 from quorate.cli.output import print_json, say
 from quorate.errors import ConfigurationError
+from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
 from quorate.lab.sim.trace import describe
 from quorate.lab.twins.explore import Report, Totals, all_scenarios, count_scenarios, run_scenarios, sample
 from quorate.lab.twins.scenario import Scenario, parse_scenario, process_name
-from quorate.lab.twins.world import TwinsWorld
+from quorate.lab.twins.world import TwinsWorld, rules_of
 from quorate.messages.codec import decode, decode_envelope
 
 SHOWN_MAX = 10
@@ -27,11 +28,20 @@ SHOWN_MAX = 10
 @click.option("--samples", default=0, metavar="N", help="Instead of all scenarios, run N long ones drawn from seeds.")
 @click.option("--rounds", default=12, show_default=True, help="How many phases a sample has.")
 @click.option("--seed", default=0, show_default=True, help="The first sample's seed.")
+@click.option("--rules", type=click.Choice(RULES), default="python", show_default=True, help=RULES_HELP)
 @click.option("--jobs", default=1, show_default=True, help="How many scenarios at once, each on a core of its own.")
 @click.option("--scenario", metavar="NAME", help="Run the one scenario of this name, and print every message.")
 @click.option("--json", "as_json", is_flag=True, help="One JSON document instead of text.")
 def twins(
-    replicas: int, phases: int, samples: int, rounds: int, seed: int, jobs: int, scenario: str | None, as_json: bool
+    replicas: int,
+    phases: int,
+    samples: int,
+    rounds: int,
+    seed: int,
+    rules: RulesName,
+    jobs: int,
+    scenario: str | None,
+    as_json: bool,
 ) -> None:
     """Run f replicas twice under one identity, and divide the group in every way there is.
 
@@ -46,7 +56,7 @@ def twins(
     Exit codes: 0 every rule held; 1 one was broken, and the scenarios are named; 2 the command line is wrong.
     """
     if scenario is not None:
-        _run_one(parse_scenario(scenario), as_json)
+        _run_one(parse_scenario(scenario), rules, as_json)
     if samples < 0 or jobs < 1:
         raise ConfigurationError("--samples and --jobs count: from 0, and from 1")
     count = samples or count_scenarios(replicas, phases)
@@ -55,7 +65,7 @@ def twins(
         if samples
         else all_scenarios(replicas, phases)
     )
-    totals = _run_many(chosen, count, jobs, as_json)
+    totals = _run_many(chosen, count, rules, jobs, as_json)
     if as_json:
         print_json(_as_document(totals))
     else:
@@ -63,7 +73,7 @@ def twins(
     sys.exit(1 if totals.failed else 0)
 
 
-def _run_one(scenario: Scenario, as_json: bool) -> NoReturn:
+def _run_one(scenario: Scenario, rules: RulesName, as_json: bool) -> NoReturn:
     """Run one scenario, and print every message."""
 
     def write(time: int, process: int, text: str, frame: bytes) -> None:
@@ -71,7 +81,7 @@ def _run_one(scenario: Scenario, as_json: bool) -> NoReturn:
         said = f": {describe(decode(decode_envelope(frame).payload))}" if frame else ""
         say(f"{time / 1e6:12.6f}  {who:<3} {text}{said}")
 
-    outcome = TwinsWorld(scenario, None if as_json else write).run()
+    outcome = TwinsWorld(scenario, None if as_json else write, rules_of(scenario, rules)).run()
     if as_json:
         document = {**outcome._asdict(), "verdicts": [verdict._asdict() for verdict in outcome.verdicts]}
         print_json({"scenario": scenario.name, "outcome": document})
@@ -82,23 +92,24 @@ def _run_one(scenario: Scenario, as_json: bool) -> NoReturn:
     sys.exit(1 if outcome.verdicts else 0)
 
 
-def _run_many(scenarios: Iterable[Scenario], count: int, jobs: int, as_json: bool) -> Totals:
+def _run_many(scenarios: Iterable[Scenario], count: int, rules: RulesName, jobs: int, as_json: bool) -> Totals:
     totals = Totals()
     with Progress(disable=as_json or not sys.stderr.isatty(), transient=True) as progress:
         bar = progress.add_task("scenarios", total=count)
-        for report in run_scenarios(scenarios, jobs):
+        for report in run_scenarios(scenarios, jobs, rules):
             totals.add(report)
             progress.update(bar, advance=1, description=f"scenarios, {len(totals.failed)} failed")
             if report.verdict is not None and not as_json and len(totals.failed) <= SHOWN_MAX:
-                _print_failure(report)
+                _print_failure(report, rules)
     return totals
 
 
-def _print_failure(report: Report) -> None:
+def _print_failure(report: Report, rules: RulesName) -> None:
     verdict = report.verdict
     assert verdict is not None
     say(f"broke the rule '{verdict.rule}': {verdict.text}")
-    say(f"  every message: quorate twins --scenario {report.scenario.name}")
+    option = "" if rules == "python" else f" --rules {rules}"
+    say(f"  every message: quorate twins --scenario {report.scenario.name}{option}")
 
 
 def _print_totals(totals: Totals) -> None:

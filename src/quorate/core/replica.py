@@ -95,6 +95,11 @@ class Replica:
         """Everything that this replica remembers."""
         return self._core
 
+    @property
+    def last_executed(self) -> int:
+        """The highest sequence number that is committed and executed."""
+        return self._core.last_executed
+
     def receive(self, opened: Opened, now: int, wall: int) -> None:
         """Take in one authentic message. Call `settle` after one or more of these, to draw the conclusions."""
         core = self._core

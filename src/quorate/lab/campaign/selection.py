@@ -10,6 +10,7 @@ from msgspec import Struct
 from quorate.errors import ConfigurationError
 from quorate.lab.sim.explore import Campaign
 from quorate.lab.sim.profiles import MIXED, PROFILES
+from quorate.lab.sim.rules import RulesName
 
 REPLICAS: Final = (4, 7, 10)
 
@@ -38,20 +39,22 @@ class Selection(Struct, frozen=True):
     """The service that is replicated, as `quorate sim --service` takes it."""
     without: tuple[str, ...] = ()
     """Switches that are off, as `quorate sim --without` takes them."""
+    rules: RulesName = "python"
+    """The rules that replicas run, as `quorate sim --rules` takes them."""
 
     def check(self) -> None:
         """Raise ConfigurationError if this cannot be run."""
         if not self.replicas:
             raise ConfigurationError("--replicas: name at least one size of a cluster, for example 4,7,10")
         for replicas in self.replicas:
-            Campaign(self.profile, replicas, self.strategies, self.service, self.without).check()
+            Campaign(self.profile, replicas, self.strategies, self.service, self.without, rules=self.rules).check()
 
     def world_of(self, seed: int) -> Campaign:
         """The options of `quorate sim` that make the same world again, together with the seed."""
         turn, size = divmod(seed, len(self.replicas))
         names = list(PROFILES)
         profile = names[turn % len(names)] if self.profile == MIXED else self.profile
-        return Campaign(profile, self.replicas[size], self.strategies, self.service, self.without)
+        return Campaign(profile, self.replicas[size], self.strategies, self.service, self.without, rules=self.rules)
 
 
 def missing(wanted: Seeds, done: Iterable[Seeds]) -> Iterator[Seeds]:

@@ -8,12 +8,15 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from quorate.errors import ConfigurationError
 from quorate.lab.adversary.registry import REPLICA_STRATEGIES
 from quorate.lab.sim.checkers import Verdict
 from quorate.lab.sim.cores import spread
 from quorate.lab.sim.plan import Plan, liars_of, troubles_of
 from quorate.lab.sim.profiles import MIXED, PROFILES, draw_plan
+from quorate.lab.sim.rules import RulesName, check_rules
 from quorate.lab.sim.sample_operations import sampler_of
 from quorate.lab.sim.switches import check_switches, without
 from quorate.lab.sim.world import Outcome, World
@@ -32,6 +35,8 @@ class Campaign(NamedTuple):
     """Switches that are off (`sim.switches`). The others are as the seed says."""
     reads: bool | None = None
     """Whether the read-only path is on. None: as the seed says."""
+    rules: RulesName = "python"
+    """Whether replicas run the rules in Python or the compiled ones."""
 
     def check(self) -> None:
         """Raise ConfigurationError if nothing can be drawn with this."""
@@ -47,13 +52,14 @@ class Campaign(NamedTuple):
                     f"--strategies {name}: there is no such strategy; there are {', '.join(REPLICA_STRATEGIES)}"
                 )
         check_switches(self.without)
+        check_rules(self.rules)
         if self.service:
             sampler_of(self.service)
 
     def plan(self, seed: int) -> Plan:
         """The plan of a seed."""
         plan = draw_plan(seed, self.profile, self.replicas, self.strategies, self.service, self.reads)
-        return without(plan, self.without)
+        return replace(without(plan, self.without), rules=self.rules)
 
     def command(self, seed: int) -> str:
         """The command that runs a seed again, message by message."""
@@ -62,7 +68,8 @@ class Campaign(NamedTuple):
         off = f" --without {','.join(self.without)}" if self.without else ""
         reads = "" if self.reads is None else f" --reads {'on' if self.reads else 'off'}"
         world = f"--seed {seed} --profile {self.profile} --replicas {self.replicas}{lies}{service}{off}{reads}"
-        return f"quorate sim {world} --trace"
+        rules = "" if self.rules == "python" else f" --rules {self.rules}"
+        return f"quorate sim {world}{rules} --trace"
 
 
 def names_in(text: str) -> tuple[str, ...]:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from random import Random
 from typing import Any, Final, NamedTuple, Protocol
 
+from quorate.compiled_replica import CompiledReplica
 from quorate.core.effects import Broadcast, CloseLinks, Effect, Persist, Send, SendReply, Trace
 from quorate.core.ports import Opened, Service
 from quorate.core.replica import Replica
@@ -16,6 +17,7 @@ from quorate.lab.sim.clock import Clock
 from quorate.lab.sim.disk import BitRotFound, Disk
 from quorate.lab.sim.observed_service import Witness
 from quorate.lab.sim.plan import ClockPlan
+from quorate.lab.sim.rules import STATE_EVERY, Rules
 from quorate.lab.sim.signature_cache import Remembering
 from quorate.messages.records import Record, RecoveryRecord
 
@@ -40,6 +42,7 @@ class Surroundings(Protocol):
     """What a node can use of its world."""
 
     now: int
+    rules: Rules
 
     def schedule(self, time: int, action: Callable[[], None]) -> None:
         """Let something happen at this time."""
@@ -81,6 +84,13 @@ class Machine(NamedTuple):
     disk: Disk
 
 
+class Link(NamedTuple):
+    """Who has sent a frame: a replica, or else the client with this key."""
+
+    replica: int | None
+    client: bytes = b""
+
+
 class Held(NamedTuple):
     """Effects that wait for the disk, beginning with the one at `first`."""
 
@@ -117,7 +127,7 @@ class ReplicaNode:
         self._machine = machine
         self.disk = machine.disk
         self._turns = 0
-        self._inbox: list[bytes] = []
+        self._inbox: list[tuple[bytes, Link]] = []
         self._turn_at: int | None = None
         self._alarm: int | None = None
         self._paused_until = 0
@@ -228,10 +238,10 @@ class ReplicaNode:
         """The process stands still. Frames that arrive wait for it."""
         self._paused_until = max(self._paused_until, until)
 
-    def arrive(self, frame: bytes) -> None:
+    def arrive(self, frame: bytes, link: Link) -> None:
         """The network delivers a frame."""
         if self.behaviour is not None:
-            self._inbox.append(frame)
+            self._inbox.append((frame, link))
             if self._turn_at is None and self._held is None:
                 self._plan_turn()
 
@@ -252,8 +262,11 @@ class ReplicaNode:
             return
         now, wall = self.clock.monotonic(self._world.now), self.clock.wall(self._world.now)
         inbox, self._inbox = self._inbox, []
+        honest = self.behaviour if isinstance(self.behaviour, Replica) else None
         try:
-            for frame in inbox:
+            for frame, link in inbox:
+                if honest is not None and honest.take(frame, link.replica, link.client, now, wall):
+                    continue
                 try:
                     opened = self.authenticator.open(frame)
                 except (MalformedMessage, AuthenticationFailed):
@@ -261,6 +274,8 @@ class ReplicaNode:
                     continue
                 self.behaviour.receive(opened, now, wall)
             effects = self.behaviour.settle(now, wall)
+            if honest is not None:
+                self._world.rules.see_turn(honest, effects)
             self._look_inside()
         except Exception as error:  # noqa: BLE001 - whatever stops a replica is the judge's business
             self._stop(error)
@@ -293,7 +308,8 @@ class ReplicaNode:
     def _look_inside(self) -> None:
         """Now and then check the rules' own invariants and the sizes of their tables."""
         self._turns += 1
-        if self._turns % LOOK_EVERY == 0 and isinstance(self.behaviour, Replica):
+        every = STATE_EVERY if isinstance(self.behaviour, CompiledReplica) else LOOK_EVERY
+        if self._turns % every == 0 and isinstance(self.behaviour, Replica):
             self.behaviour.check_invariants()
             self._judge.check_bounds(self.address, self.behaviour.core)
 
@@ -392,7 +408,7 @@ class ReplicaNode:
 
     def _send_reply(self, effect: SendReply) -> None:
         if isinstance(self.behaviour, Replica):
-            self.service.tell_oldest(self.behaviour.core.last_executed)
+            self.service.tell_oldest(self.behaviour.last_executed)
             self._judge.see_sent(self.address, effect.message)
         if (client := self._world.address_of(effect.message.client)) is not None:
             self._world.transmit(self.address, client, effect.frame)

@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Struct
 
 from quorate.config import Settings
+from quorate.lab.sim.rules import RulesName
 
 RotKind = Literal["value", "key", "digest"]
 """What rots in a memory: the value of a key, a key (which is gone then), or a digest in the tree above them."""
@@ -291,6 +292,8 @@ class Plan(Struct, frozen=True):
     """What the first client, who is an administrator then, changes in the access table, one change after the other."""
     service: str = ""
     """The replicated service, as `quorate up --service` takes it. Empty: registers."""
+    rules: RulesName = "python"
+    """Whether correct replicas run the rules in Python or the compiled ones. The world runs the same either way."""
 
 
 def liars_of(plan: Plan) -> tuple[TraitorPlan | Takeover, ...]:

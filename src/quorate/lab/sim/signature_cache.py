@@ -19,31 +19,31 @@ class Remembering:
 
     def __init__(self, inner: ReplicaAuthenticator, known: dict[bytes, Opened]) -> None:
         self.replica_id: Final = inner.replica_id
-        self._inner = inner
+        self.inner = inner
         self._known = known
 
     def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
         """The frame of an own message."""
-        return self._inner.seal(message, attachments, receiver)
+        return self.inner.seal(message, attachments, receiver)
 
     def is_signed_request(self, frame: bytes) -> bool:
         """Whether a request is signed."""
-        return self._inner.is_signed_request(frame)
+        return self.inner.is_signed_request(frame)
 
     def refresh(self, secret: bytes) -> bytes:
         """Make new session keys."""
-        return self._inner.refresh(secret)
+        return self.inner.refresh(secret)
 
     def learn(self, replica: int, half: bytes) -> None:
         """Take another replica's new half."""
-        self._inner.learn(replica, half)
+        self.inner.learn(replica, half)
 
     def open(self, frame: bytes) -> Opened:
         """Check a frame."""
         known = self._known.get(frame)
         if known is None:
-            known = self._inner.open(frame)
-            if self._inner.is_signed(known.message):
+            known = self.inner.open(frame)
+            if self.inner.is_signed(known.message):
                 if len(self._known) >= SIGNED_MAX:
                     self._known.clear()
                 self._known[frame] = known

@@ -31,7 +31,7 @@ from quorate.lab.sim.disk import Disk
 from quorate.lab.sim.liveness import Pending, check_states, is_rot_hidden, look_for_end
 from quorate.lab.sim.losses import Losses
 from quorate.lab.sim.network import Network
-from quorate.lab.sim.nodes import Behaviour, Machine, ReplicaNode
+from quorate.lab.sim.nodes import Behaviour, Link, Machine, ReplicaNode
 from quorate.lab.sim.plan import (
     BitRot,
     ClientDeath,
@@ -51,6 +51,7 @@ from quorate.lab.sim.plan import (
     Turned,
 )
 from quorate.lab.sim.register import RegisterService
+from quorate.lab.sim.rules import Rules, rules_named
 from quorate.lab.sim.sample_operations import Samples, sampler_of
 from quorate.lab.sim.service_judge import ServiceJudge
 from quorate.lab.sim.signature_cache import Remembering
@@ -112,8 +113,11 @@ Event = tuple[int, int, Callable[[], None] | None, int, int, bytes]
 class World:
     """Everything of one run. `run` runs it."""
 
-    def __init__(self, plan: Plan, recorder: Recorder | None = None, events_max: int = EVENTS_MAX) -> None:
+    def __init__(
+        self, plan: Plan, recorder: Recorder | None = None, events_max: int = EVENTS_MAX, rules: Rules | None = None
+    ) -> None:
         self.plan = plan
+        self.rules = rules or rules_named(plan.rules, plan.seed, lambda other: World(plan, rules=other).run())
         self._events_max = events_max
         self.now = 0
         self.messages = 0
@@ -142,7 +146,7 @@ class World:
         self.replicas = [self._replica_node(replica) for replica in range(plan.replicas)]
         self.clients = [self._client_node(at) for at in range(len(plan.clients))]
         self._adversary = MovingAdversary(self, plan.takeovers, self.replicas, self.judge, self._conspiracy)
-        self._receivers = [node.arrive for node in self.replicas] + [node.arrive for node in self.clients]
+        self._links = [Link(at) for at in range(plan.replicas)] + [Link(None, node.public_key) for node in self.clients]
         self._addresses = {client.public_key: client.address for client in self.clients}
 
     # What nodes see of it
@@ -221,7 +225,7 @@ class World:
     def advance(self, until: int | None = None) -> None:
         """Let everything happen up to the moment *until*, which is included, or up to the end."""
         heap, judge, update = self._heap, self.judge, self._fingerprint.update
-        receivers, recorder, events_max = self._receivers, self.recorder, self._events_max
+        replica_count, recorder, events_max = self.plan.replicas, self.recorder, self._events_max
         while heap and self._end is not None and (until is None or heap[0][0] <= until):
             self.now, serial, action, sender, receiver, frame = heappop(heap)
             if action is not None:
@@ -232,7 +236,10 @@ class World:
                 update(frame)
                 if recorder is not None:
                     recorder.deliver(self.now, sender, receiver, frame)
-                receivers[receiver](frame)
+                if receiver < replica_count:
+                    self.replicas[receiver].arrive(frame, self._links[sender])
+                else:
+                    self.clients[receiver - replica_count].arrive(frame)
             if judge.verdicts and self._is_over():
                 return
             if serial > events_max:
@@ -322,8 +329,7 @@ class World:
         authenticator = Remembering(self._cluster.authenticator(node.address), self._known_frames)
         node.authenticator = authenticator
         if strategies is None:
-            life = (node.address, configuration, node.service, authenticator, records, lost_votes)
-            return Replica(*life, entropy=entropy)
+            return self.rules.start(configuration, node.service, authenticator, records, lost_votes, entropy)
         return make_traitor(strategies, self._tools(node), lambda: self._honest(node, entropy))
 
     def _honest(self, node: ReplicaNode, entropy: Callable[[int], bytes]) -> Replica:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from functools import partial
 from random import Random
 from typing import Final, NamedTuple
 
@@ -12,9 +13,10 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.lab.sim.checkers import Verdict
 from quorate.lab.sim.cores import spread
+from quorate.lab.sim.rules import RulesName
 from quorate.lab.twins.scenario import CUTS, Fate, Phase, Scenario, make_group
 from quorate.lab.twins.splits import count_sequences, groups, sequences
-from quorate.lab.twins.world import Outcome, TwinsWorld
+from quorate.lab.twins.world import Outcome, TwinsWorld, rules_of
 
 ENUMERATED_CUTS: Final = (0, 2)
 """When the splits begin: while no message is on its way, or when everything ordered is prepared and its COMMITs are on
@@ -87,16 +89,16 @@ class Report(NamedTuple):
         return self.outcome.verdicts[0] if self.outcome.verdicts else None
 
 
-def run_scenario(scenario: Scenario) -> Report:
+def run_scenario(scenario: Scenario, rules: RulesName = "python") -> Report:
     """Run one scenario."""
     started = time.process_time()
-    outcome = TwinsWorld(scenario).run()
+    outcome = TwinsWorld(scenario, rules=rules_of(scenario, rules)).run()
     return Report(scenario, outcome, time.process_time() - started)
 
 
-def run_scenarios(scenarios: Iterable[Scenario], jobs: int = 1) -> Iterator[Report]:
+def run_scenarios(scenarios: Iterable[Scenario], jobs: int = 1, rules: RulesName = "python") -> Iterator[Report]:
     """Run scenarios one after the other, or on *jobs* cores; the reports come in the same order."""
-    return spread(run_scenario, scenarios, jobs, 16)
+    return spread(partial(run_scenario, rules=rules), scenarios, jobs, 16)
 
 
 class Totals:

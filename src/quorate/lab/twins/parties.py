@@ -9,11 +9,11 @@ from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.core.effects import Effect
 from quorate.core.ports import Opened
-from quorate.core.replica import Replica
 from quorate.errors import AuthenticationFailed, MalformedMessage
 from quorate.lab.sim.clock import WALL_START
 from quorate.lab.sim.cluster import key_pair
 from quorate.lab.sim.register import RegisterService
+from quorate.lab.sim.rules import Rules
 from quorate.lab.sim.signature_cache import Remembering
 from quorate.lab.twins.judge import Content
 from quorate.lab.twins.scenario import Authentication
@@ -68,12 +68,13 @@ def members_of(replicas: int, authentication: Authentication) -> Members:
 class Process:
     """The unchanged rules of one replica, with a state of their own."""
 
-    def __init__(self, address: int, identity: int, members: Members) -> None:
+    def __init__(self, address: int, identity: int, members: Members, rules: Rules) -> None:
         self.address: Final = address
         self.identity: Final = identity
         self.service = RegisterService()
         self.authenticator: Final = members.replicas[identity]
-        self.replica = Replica(identity, members.configuration, self.service, self.authenticator)
+        self._rules = rules
+        self.replica = rules.start(members.configuration, self.service, self.authenticator)
         self.inbox: list[bytes] = []
         self.turn_at: int | None = None
         self.alarm: int | None = None
@@ -95,7 +96,9 @@ class Process:
             except (AuthenticationFailed, MalformedMessage):
                 continue
             self.replica.receive(opened, now, wall)
-        return self.replica.settle(now, wall)
+        effects = self.replica.settle(now, wall)
+        self._rules.see_turn(self.replica, effects)
+        return effects
 
 
 class Client:

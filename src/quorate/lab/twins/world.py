@@ -17,6 +17,7 @@ from quorate.core.effects import Broadcast, Effect, Send, SendReply, Trace
 from quorate.core.quorum import quorums_of
 from quorate.errors import InvariantViolation
 from quorate.lab.sim.checkers import Verdict
+from quorate.lab.sim.rules import Rules, RulesName, rules_named
 from quorate.lab.twins.judge import Judge
 from quorate.lab.twins.parties import CLIENTS, Client, Process, members_of
 from quorate.lab.twins.scenario import Fate, Phase, Scenario, process_name, sides_name
@@ -64,10 +65,16 @@ class Outcome(NamedTuple):
     themselves."""
 
 
+def rules_of(scenario: Scenario, name: RulesName) -> Rules:
+    """The rules of this name, for one run of a scenario."""
+    return rules_named(name, scenario.seed or 0, lambda other: TwinsWorld(scenario, rules=other).run())
+
+
 class TwinsWorld:
     """Everything of one run. `run` runs it."""
 
-    def __init__(self, scenario: Scenario, write: Write | None = None) -> None:
+    def __init__(self, scenario: Scenario, write: Write | None = None, rules: Rules | None = None) -> None:
+        rules = rules or rules_of(scenario, "python")
         self.scenario = scenario
         self.now = 0
         self.messages = 0
@@ -75,7 +82,7 @@ class TwinsWorld:
         members = members_of(group.replicas, scenario.authentication)
         self._quorums = quorums_of(group.replicas)
         self.judge = Judge(self._quorums, group.correct)
-        self.processes = [Process(at, identity, members) for at, identity in enumerate(group.identities)]
+        self.processes = [Process(at, identity, members, rules) for at, identity in enumerate(group.identities)]
         self.clients = [Client("ab"[at], members.clients[at]) for at in range(CLIENTS)]
         self._by_identity = [
             [process.address for process in self.processes if process.identity == identity]

@@ -1,0 +1,109 @@
+"""Chooses whether simulated replicas run the rules in Python or the compiled ones, and compares both.
+
+A comparison runs a world twice. The first run uses Python's rules and notes every turn. In the second run the compiled
+rules have to do exactly the same: send the same bytes, write the same records and set the same deadlines.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
+from itertools import zip_longest
+from typing import Final, Literal, get_args
+
+from quorate import native
+from quorate.compiled_replica import CompiledReplica, can_be_compiled
+from quorate.config import ClusterConfiguration
+from quorate.core.effects import Effect
+from quorate.core.ports import Entropy, Service
+from quorate.core.replica import Replica
+from quorate.errors import ConfigurationError, InvariantViolation
+from quorate.lab.sim.frozen_state import state_of
+from quorate.lab.sim.signature_cache import Remembering
+from quorate.messages.records import Record
+
+RulesName = Literal["python", "compiled", "mixed", "compared"]
+RULES: Final[tuple[str, ...]] = get_args(RulesName)
+RULES_HELP: Final = "The rules that replicas run. mixed: every second one is compiled. compared: both, turn by turn."
+
+STATE_EVERY: Final = 251
+"""A replica's whole state is compared once in so many turns. Each look makes the compiled rules hand their state to
+Python and forget what they have cached, so frequent looks would hide defects."""
+SHOWN_MAX: Final = 400
+"""How many characters of a differing value are shown."""
+
+
+class Rules:
+    """Starts the replicas of one run. *is_compiled* says by its id whether a replica gets the compiled rules."""
+
+    def __init__(self, is_compiled: Callable[[int], bool]) -> None:
+        self._is_compiled = is_compiled
+
+    def start(
+        self,
+        configuration: ClusterConfiguration,
+        service: Service,
+        authenticator: Remembering,
+        records: Iterable[Record] = (),
+        lost_votes: bool = False,
+        entropy: Entropy | None = None,
+    ) -> Replica:
+        """A new process of the replica whose keys the *authenticator* has."""
+        life = (authenticator.replica_id, configuration, service, authenticator, records, lost_votes)
+        if self._is_compiled(authenticator.replica_id) and can_be_compiled(configuration):
+            return CompiledReplica(*life, entropy=entropy, keyring=authenticator.inner)
+        return Replica(*life, entropy=entropy)
+
+    def see_turn(self, replica: Replica, effects: Sequence[Effect]) -> None:
+        """A replica has finished a turn with these effects."""
+
+
+class Observed(Rules):
+    """Rules that report what each turn has done."""
+
+    def __init__(self, is_compiled: bool, report: Callable[[object], None]) -> None:
+        super().__init__(lambda replica: is_compiled)
+        self._report = report
+        self._turns = 0
+
+    def see_turn(self, replica: Replica, effects: Sequence[Effect]) -> None:
+        """Report the effects and the next deadline, and now and then the whole state."""
+        self._report(("effects", *effects))
+        self._report(("deadline", replica.next_deadline()))
+        self._turns += 1
+        if self._turns % STATE_EVERY == 0:
+            self._report(("state", state_of(replica.core)))
+
+
+def check_rules(name: RulesName) -> None:
+    """Raise ConfigurationError if these rules cannot be run here."""
+    if name != "python" and not native.is_used:
+        raise ConfigurationError(f"--rules {name} needs the compiled parts (`make native`), and {native.why_not}")
+
+
+def rules_named(name: RulesName, seed: int, run_with: Callable[[Rules], object]) -> Rules:
+    """The rules for one run. A comparison first calls *run_with*, which runs the same world with other rules."""
+    check_rules(name)
+    if name == "mixed":
+        return Rules(lambda replica: (replica + seed) % 2 == 0)
+    if name != "compared":
+        return Rules(lambda replica: name == "compiled")
+    noted: deque[object] = deque()
+    run_with(Observed(False, noted.append))
+
+    def compare(compiled: object) -> None:
+        python = noted.popleft() if noted else None
+        if compiled != python:
+            raise InvariantViolation(f"the compiled rules differ from Python's: {_first_difference(python, compiled)}")
+
+    return Observed(True, compare)
+
+
+def _first_difference(python: object, compiled: object) -> str:
+    """Where two nested tuples differ, and how. For example `deadline: Python 20, compiled 30`."""
+    if type(python) is tuple and type(compiled) is tuple:
+        name = f"{python[0]}: " if python and isinstance(python[0], str) else ""
+        for one, other in zip_longest(python, compiled, fillvalue="nothing"):
+            if one != other:
+                return name + _first_difference(one, other)
+    return f"Python {repr(python)[:SHOWN_MAX]}, compiled {repr(compiled)[:SHOWN_MAX]}"
