@@ -156,6 +156,30 @@ def test_the_screen_alone_says_who_lied_and_how_the_others_know(page: Page, link
         assert not re.search("Nobody has noticed|Nothing of it shows", finding), lie
 
 
+@pytest.mark.parametrize(
+    ("lie", "finding"),
+    [
+        ("0,63000,duplicate-requests", "has the same request twice"),
+        ("0,63000,forge-requests", "has a request that no client sent"),
+        ("0,63000,wrong-numbers", "claims a change of leader that never happened"),
+        ("1,63000,wrong-replies", "a different answer from the others"),
+    ],
+)
+def test_the_finding_is_the_lie_that_was_chosen(page: Page, link: str, lie: str, finding: str) -> None:
+    open_at(page, link, f"/break/4-1-2/lie,{lie}")
+    page.locator("#time").fill("999")
+    expect(page.locator("#findings")).to_contain_text(finding)
+
+
+def test_a_lie_without_an_occasion_leads_to_a_run_that_has_one(page: Page, link: str) -> None:
+    open_at(page, link, "/break/4-1-2/lie,0,60000,omit-prepared")
+    page.locator("#time").fill("999")
+    expect(page.locator("#findings")).to_contain_text("This lie shows only when the leader changes.")
+    page.get_by_role("button", name="Show me such a run").click()
+    page.get_by_role("button", name="Show me when").click()
+    expect(page.locator("#findings")).to_contain_text("refused its beginning as the leader")
+
+
 def test_anything_can_be_clicked_and_leads_to_its_rule(page: Page, link: str) -> None:
     open_at(page, link, "/break/4-1-1")
     for _ in range(4):

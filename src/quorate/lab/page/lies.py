@@ -24,7 +24,7 @@ class Lie(NamedTuple):
 LEADS: Final[dict[str, Lie]] = {
     "equivocate": Lie(
         "tells some replicas one thing and the others another.",
-        "Replicas repeat to each other what they heard. At most one story finds enough voices.",
+        "Replicas repeat to each other what they heard. At most one story finds enough votes.",
     ),
     "silent-primary": Lie("stops giving orders.", "The others wait for a while. Then they choose the next leader."),
     "starve-client": Lie(
@@ -39,7 +39,9 @@ LEADS: Final[dict[str, Lie]] = {
         "orders the same request twice.",
         "Each replica remembers what it did last for each client. It does nothing twice.",
     ),
-    "wrong-time": Lie("tells a wrong time.", "The others look at their own clocks."),
+    "wrong-time": Lie(
+        "puts a wrong time into its proposals.", "The others compare it with their own clocks, and do not vote."
+    ),
     "slow-primary": Lie(
         "is as slow as it can be without being blamed.",
         "The others know how fast they can agree. If the leader is much slower, they choose the next one.",
@@ -81,7 +83,8 @@ FOLLOWS: Final[dict[str, Lie]] = {
         "votes for things that nobody has proposed.", "Its vote stands alone. It takes a quorum to decide."
     ),
     "lying-decided": Lie(
-        "claims that things were decided that were not.", "Nobody believes one voice. It takes f + 1 that say the same."
+        "claims that things were decided that were not.",
+        "Nobody believes one replica alone. It takes f + 1 that say the same.",
     ),
     "steal-sessions": Lie(
         "votes in the names of others, with keys that were stolen from them.",
@@ -96,7 +99,9 @@ FOLLOWS: Final[dict[str, Lie]] = {
         "What the honest replicas say about their states is enough.",
     ),
     "withhold-checkpoints": Lie("never says what state it has.", "The others are enough to know which state is right."),
-    "withhold-replies": Lie("works with the others, but never answers clients.", "The other answers are enough."),
+    "withhold-replies": Lie(
+        "works with the others, but gives clients no answers, or broken ones.", "The other answers are enough."
+    ),
     "stale-answers": Lie(
         "answers questions with old news.",
         "A client compares the answers of several replicas, and how new they are.",
@@ -109,7 +114,7 @@ FOLLOWS: Final[dict[str, Lie]] = {
     ),
     "amnesia": Lie(
         "forgets again and again what it has said.",
-        "Whatever it says next, it is one voice.",
+        "Whatever it says next, it has only one vote.",
         "The others remember what it said.",
     ),
     "view-change-flood": Lie("asks for a new leader all the time.", "One replica alone cannot depose a leader."),
@@ -148,29 +153,30 @@ FOLLOWS: Final[dict[str, Lie]] = {
     "impossible-view-change": Lie(
         "says things that cannot be true when a new leader is chosen.",
         "The others refuse what no honest replica could say.",
+        "This time it claimed nothing that the others had to refuse. Its word alone decides nothing.",
     ),
 }
 TAKES_OVER: Final[dict[str, Lie]] = {
     "omit-prepared": Lie(
         "begins as if some decisions had never been made.",
-        "The others know what follows from their own words, and refuse such a beginning.",
+        "The others work out from the same votes how it has to begin, and refuse anything else.",
     ),
     "null-for-prepared": Lie(
         "replaces a decision by nothing.",
-        "The others know what follows from their own words, and refuse such a beginning.",
+        "The others work out from the same votes how it has to begin, and refuse anything else.",
     ),
     "too-few-senders": Lie(
-        "begins without enough voices.", "A new leader has to show the voices. The others count them."
+        "begins without enough votes.", "A new leader has to show the votes. The others count them."
     ),
     "duplicate-senders": Lie(
-        "counts one voice several times.", "A new leader has to show the voices. The others count each name once."
+        "counts one vote several times.", "A new leader has to show the votes. The others count each name once."
     ),
     "stale-new-view": Lie(
-        "shows voices of earlier elections.", "Each voice says for which election it is, and the others look."
+        "shows votes of earlier elections.", "Each vote names its election, and the others check that."
     ),
     "past-view-changes": Lie(
-        "shows voices that other liars gave it long ago.",
-        "A voice from before a recovery does not count any more.",
+        "shows votes that other liars gave it long ago.",
+        "A vote from before a recovery does not count any more.",
         "Here no other liar has given it any.",
     ),
     "wrong-checkpoint": Lie("begins with a wrong state.", "The others compute where it has to begin, and refuse it."),

@@ -9,7 +9,10 @@ const GROUPS = {
   "takes over": "Lies of a new leader",
   client: "Lies of a client",
 };
+const OCCASIONS = { leader: "when the leader changes", other: "when another replica has fallen behind" };
 export const PAUSE = 170000;
+const TWO_ROUNDS = 37000;
+export const LIE_AT = 63000;
 
 export class Breaking {
   constructor(lies, act) {
@@ -79,15 +82,18 @@ export class Breaking {
     this.act({ ...deed, ...until, who: this.node });
   }
 
-  // A lie by chance, for a replica that it suits. Replica 0 leads at first. Some lies show only when another replica is
-  // away for a while.
-  surprise(at) {
+  randomLie() {
     const lies = [...this.lies.values()].filter((lie) => lie.group !== "client");
-    const lie = lies[Math.floor(Math.random() * lies.length)];
-    const away = { leader: 0, other: 2 }[lie.nudge];
-    const pause = away === undefined ? [] : [{ what: "pause", who: away, at, until: at + PAUSE }];
-    return [{ what: "lie", how: lie.name, who: lie.needs === "leader" ? 0 : 1, at }, ...pause];
+    return lies[Math.floor(Math.random() * lies.length)];
   }
+}
+
+// The deeds of a new run in which this lie is told. Replica 0 leads at first, and replica 1 after it. Some lies show only
+// when another replica is away for a while.
+export function sceneFor(lie) {
+  const [what, away, length] = { leader: ["pause", 0, PAUSE], other: ["cut", 2, TWO_ROUNDS] }[lie.nudge] ?? [];
+  const absence = away === undefined ? [] : [{ what, who: away, at: LIE_AT, until: LIE_AT + length }];
+  return [{ what: "lie", how: lie.name, who: lie.needs === "leader" ? 0 : 1, at: LIE_AT }, ...absence];
 }
 
 // Liars can break the promise when they are more than f. Who is merely away can only make the others wait.
@@ -108,7 +114,7 @@ function put(element, name, text) {
 }
 
 // What is known of each liar until now, and a way to see what comes.
-export function showFindings(run, evidence, now, { goTo, letLeaderRest }) {
+export function showFindings(run, evidence, now, actions) {
   const lying = evidence.filter((entry) => entry.deed.t <= now);
   const section = $("findings"),
     leader = run.leaderAt(now);
@@ -121,9 +127,9 @@ export function showFindings(run, evidence, now, { goTo, letLeaderRest }) {
   const title = document.createElement("h2");
   title.textContent = "Who lies, and how do the others know?";
   section.replaceChildren(
-    ...(verdict ? [judgement(run, verdict, now, goTo)] : []),
+    ...(verdict ? [judgement(run, verdict, now, actions.goTo)] : []),
     title,
-    ...lying.map((entry, at) => describeLiar(entry, seen[at], leader, { goTo, letLeaderRest })),
+    ...lying.map((entry, at) => describeLiar(entry, seen[at], leader, actions)),
   );
 }
 
@@ -138,7 +144,7 @@ function judgement(run, verdict, now, goTo) {
   return line;
 }
 
-function describeLiar({ deed, lie, name, findings }, seen, leader, { goTo, letLeaderRest }) {
+function describeLiar({ deed, lie, name, findings }, seen, leader, { goTo, letLeaderRest, showScene }) {
   const block = document.createElement("div"),
     list = document.createElement("ul");
   const span = (className, text) => Object.assign(document.createElement("span"), { className, textContent: text });
@@ -163,6 +169,8 @@ function describeLiar({ deed, lie, name, findings }, seen, leader, { goTo, letLe
   if (seen) return block;
   const needsLead = (lie?.needs === "leader" || lie?.needs === "next") && leader !== deed.who;
   if (findings.length) item("Nobody has noticed anything yet.", "Show me when", () => goTo(findings[0].t));
+  else if (lie?.nudge && showScene && deed.t !== LIE_AT)
+    item(`This lie shows only ${OCCASIONS[lie.nudge]}.`, "Show me such a run", () => showScene(lie));
   else if (needsLead)
     item(`It needs to lead for that. Replica ${leader} leads now.`, "Let the leader stand still", letLeaderRest);
   else item(lie?.quiet ?? "Nothing of it shows here.");

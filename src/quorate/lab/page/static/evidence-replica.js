@@ -8,6 +8,7 @@ const VOTES = ["PRE-PREPARE", "PREPARE", "COMMIT", "CHECKPOINT"];
 export function aboutReplica(run, deed, mine, told) {
   return [
     contradictions(run, mine),
+    strangeProposals(run, mine, told),
     strangeVotes(run, mine),
     strangeStates(run, deed, mine),
     answers(run, deed, mine),
@@ -58,6 +59,25 @@ function contradictions(run, mine) {
       text: `Under number ${n} it told ${listed(parts)}. They repeat to each other what they heard, and it does not match.`,
     };
   });
+}
+
+// The first proposal that the others can tell from an honest one. Of a live cluster too few messages are known for that.
+function strangeProposals(run, mine, told) {
+  if (run.header.source !== "sim") return null;
+  const askedAt = new Map();
+  for (const { m, t, from, r } of told) if (m === "REQUEST" && from >= run.n && !askedAt.has(r[0])) askedAt.set(r[0], t);
+  for (const { m, t, at, v, n, r } of mine) {
+    if (m !== "PRE-PREPARE" || !r || !at?.length) continue;
+    const found = (text) => ({ t: at[0], text });
+    const named = r.filter((request) => request.includes(".")); // large requests appear as digests
+    if (new Set(r).size < r.length)
+      return found(`Its proposal for number ${n} has the same request twice. The others never execute one twice.`);
+    if (named.some((request) => !(askedAt.get(request) <= t)))
+      return found(`Its proposal for number ${n} has a request that no client sent. The others do not execute that one.`);
+    if (v > 0 && !(run.elections.get(v) <= t))
+      return found(`Its proposal for number ${n} claims a change of leader that never happened. The others refuse it.`);
+  }
+  return null;
 }
 
 function strangeVotes(run, mine) {
@@ -154,25 +174,27 @@ function strangeStates(run, deed, mine) {
   return null;
 }
 
+// Its first wrong answer, and its first missing one.
 function answers(run, deed, mine) {
+  let wrong, missing;
   for (const slot of run.rounds) {
     if (!slot.answered || slot.times.reply < deed.t) continue;
     for (const [client, flights] of slot.answers) {
       const own = flights.filter((flight) => flight.from === deed.who);
       const strange = own.find((flight) => flight.story && flight.t < slot.answered + 3000);
       if (strange)
-        return {
+        wrong ??= {
           t: strange.arrival ?? strange.t,
-          text: `It gave ${nameOf(run, client)} another answer than the others. The client believes ${run.answers} equal ones.`,
+          text: `It gave ${nameOf(run, client)} a different answer from the others. The client believes ${run.answers} equal ones.`,
         };
       if (!own.length && mine.length)
-        return {
+        missing ??= {
           t: slot.answered + 1500,
           text: `It did not answer ${nameOf(run, client)}. ${run.answers} equal answers of others are enough.`,
         };
     }
   }
-  return null;
+  return [wrong, missing];
 }
 
 // ----------------------------------------------------------------------------------------------------- leaders
@@ -186,7 +208,7 @@ function deposed(run, deed) {
   const [first] = against,
     by = against.filter((step) => step.view === first.view).map((step) => step.by);
   const last = against.filter((step) => step.view === first.view).pop();
-  return { t: last.t, text: `${capital(replicas(by))} left it as their leader: ${reasonOf(first)}.` };
+  return { t: last.t, text: `${capital(replicas(by))} voted to replace it as the leader: ${reasonOf(first)}.` };
 }
 
 function elections(run, deed, mine) {

@@ -18,8 +18,8 @@ const KINDS = {
 };
 const REFUSED = {
   "its choice does not follow from its VIEW-CHANGEs": "it does not follow from what they had said",
-  "without a quorum of VIEW-CHANGEs": "it has too few voices",
-  "its VIEW-CHANGEs are not of distinct senders for its view": "it counts voices twice, or of other elections",
+  "without a quorum of VIEW-CHANGEs": "it has too few votes",
+  "its VIEW-CHANGEs are not of distinct senders for its view": "it counts votes twice, or of other elections",
   "the batch has another digest": "its content does not match its fingerprint",
   "another digest was accepted": "they had accepted another one under this number",
   "a second vote for another digest": "it had said something else before",
@@ -27,6 +27,7 @@ const REFUSED = {
   "not at a multiple of the checkpoint interval": "nobody compares states after this number",
   "a PREPARE in the name of the primary": "a leader has no vote here",
   "not authentic": "the seal does not hold",
+  "a batch is malformed": "it cannot be read",
   "without its batch": "there is nothing in it",
   "more requests than batch_requests_max": "it is far too large",
   "neither operations of a session nor the opening of one": "it makes no sense",

@@ -305,9 +305,9 @@ export class Figure {
   }
 
   drawVotes(slot, kind, by, x) {
-    const voices = (slot.votes.get(`${kind} ${by}`) ?? []).filter((voice) => voice.t <= this.now);
-    if (!voices.length) return;
-    const stories = [0, 1, 2].map((story) => voices.filter((voice) => Math.min(2, voice.story) === story).length);
+    const votes = (slot.votes.get(`${kind} ${by}`) ?? []).filter((vote) => vote.t <= this.now);
+    if (!votes.length) return;
+    const stories = [0, 1, 2].map((story) => votes.filter((vote) => Math.min(2, vote.story) === story).length);
     const most = stories.indexOf(Math.max(...stories));
     const needed = kind === "reply" ? this.run.answers : this.run.quorum;
     const isDone = kind === "reply" ? stories[most] >= needed : slot.steps.get(`${DONE[kind]} ${by}`) <= this.now;

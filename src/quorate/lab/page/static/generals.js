@@ -94,7 +94,7 @@ export class Generals {
         : leaves++;
     };
     settle(top);
-    const width = 1000,
+    const width = Math.min(1000, innerWidth), // on a phone the marks move closer, and stay readable
       height = 300,
       rounds = this.run.rounds;
     const radius = (node) => (node.round === rounds ? Math.min(17, (width / leaves) * 0.42) : 17);

@@ -1,7 +1,7 @@
 // The page: which screen is shown, and what happens when somebody clicks.
 
 import { ask, takeKey } from "./api.js";
-import { Breaking, PAUSE, showFindings, showMeter } from "./breaking.js";
+import { Breaking, LIE_AT, PAUSE, sceneFor, showFindings, showMeter } from "./breaking.js";
 import { explain } from "./card.js";
 import { findEvidence } from "./evidence.js";
 import { decode, encode, FIRST } from "./experiment.js";
@@ -21,7 +21,6 @@ const $ = (id) => document.getElementById(id);
 const END = 400000,
   END_MAX = 5000000; // how long experiments run, in microseconds of their own time
 const READABLE = 90;
-const LIE_AT = 63000;
 
 const lab = {
   screen: "",
@@ -69,7 +68,7 @@ function show() {
   } else {
     const sentence = player.sentence;
     say(sentence?.text ?? "The clients have not asked for anything yet.", sentence?.mark === "verdict");
-    showFindings(run, lab.evidence, now, { goTo, letLeaderRest });
+    showFindings(run, lab.evidence, now, { goTo, letLeaderRest, showScene: lab.screen === "break" && showScene });
   }
 }
 
@@ -166,9 +165,9 @@ async function act(...wanted) {
 }
 
 // Some lies take their time. The run gets longer until the others notice what began at this time, but not for ever.
-async function runUntilNoticed(at) {
+async function runUntilNoticed(at, shownFrom = at) {
   for (let tries = 0; tries < 4; tries++) {
-    if (!(await runExperiment(at))) return false;
+    if (!(await runExperiment(shownFrom))) return false;
     if (lab.evidence.every((entry) => entry.deed.t < at || entry.findings.length)) break;
     lab.end = Math.min(END_MAX, lab.end + END);
   }
@@ -235,7 +234,7 @@ async function showWorld(code) {
   if (isRecording()) {
     const lines = parseLines(await (await ask("/recording")).text());
     (lines[0]?.source === "live" ? takeLive : take)(lines);
-  } else if (!(await runExperiment())) return;
+  } else if (!(await runUntilNoticed(0, null))) return;
   $("stop").textContent = titleOf(lab.run);
   if (lab.screen === "break") offerMore();
   if (!isCalm()) player.play();
@@ -262,7 +261,7 @@ function offerMore() {
   });
   const button = document.createElement("button");
   button.textContent = "Surprise me";
-  button.addEventListener("click", surprise);
+  button.addEventListener("click", () => showScene(breaking.randomLie()));
   const anew = Object.assign(document.createElement("a"), {
     textContent: "Start anew",
     href: "#/break",
@@ -271,9 +270,9 @@ function offerMore() {
   $("hint").replaceChildren(anew, size, button);
 }
 
-// A new run in which somebody lies, shown from a moment before the lie.
-async function surprise() {
-  lab.experiment = { ...FIRST, replicas: lab.experiment.replicas, deeds: breaking.surprise(LIE_AT) };
+// A new run in which a replica tells this lie, shown from a moment before it.
+async function showScene(lie) {
+  lab.experiment = { ...FIRST, replicas: lab.experiment.replicas, deeds: sceneFor(lie) };
   history.pushState(null, "", `#/break/${encode(lab.experiment)}`);
   if (await runUntilNoticed(LIE_AT)) player.play();
 }

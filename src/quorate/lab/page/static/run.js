@@ -206,17 +206,17 @@ export class Run {
       for (const [client, flights] of answers ?? []) {
         const count = (digest) => flights.filter((flight) => flight.d === digest).length;
         const most = flights.map((flight) => flight.d).sort((a, b) => count(b) - count(a))[0];
-        const voices = [];
+        const arrived = [];
         for (const flight of flights) {
           flight.story = flight.d === most ? 0 : 1;
           if (flight.arrival !== null)
-            voices.push({ t: flight.arrival, from: flight.from, digest: flight.d, story: flight.story });
+            arrived.push({ t: flight.arrival, from: flight.from, digest: flight.d, story: flight.story });
         }
         votes.set(
           `reply ${client}`,
-          voices.sort((a, b) => a.t - b.t),
+          arrived.sort((a, b) => a.t - b.t),
         );
-        const enough = voices.filter((voice) => voice.story === 0)[this.answers - 1];
+        const enough = arrived.filter((vote) => vote.story === 0)[this.answers - 1];
         if (enough) slot.answered = Math.max(slot.answered ?? 0, enough.t);
       }
     }
@@ -235,31 +235,31 @@ export class Run {
     return Math.max(0, this.stories.get(number)?.indexOf(digest) ?? 0);
   }
 
-  // Who has heard whom: for each number and each replica the voices, in the order in which they came.
+  // Who has heard whom: for each number and each replica the votes, in the order in which they came.
   countVotes() {
     for (const flight of this.flights) {
       const kind = VOTES[flight.m];
       if (!kind) continue;
       const slot = this.slotOf(flight.v, flight.n);
-      const voice = flight.as ?? flight.from;
-      if (voice === flight.from) this.hear(slot, kind, voice, voice, flight.t, flight.d);
-      if (flight.arrival !== null) this.hear(slot, kind, flight.to, voice, flight.arrival, flight.d);
+      const voter = flight.as ?? flight.from;
+      if (voter === flight.from) this.hear(slot, kind, voter, voter, flight.t, flight.d);
+      if (flight.arrival !== null) this.hear(slot, kind, flight.to, voter, flight.arrival, flight.d);
     }
     for (const step of this.steps) {
       if (step.e !== "prepared" && step.e !== "committed") continue;
       this.slotOf(step.view, step.sequence_number).steps.set(`${step.e} ${step.by}`, step.t);
     }
     for (const slot of this.slots.values()) {
-      for (const voices of slot.votes.values()) voices.sort((a, b) => a.t - b.t);
+      for (const votes of slot.votes.values()) votes.sort((a, b) => a.t - b.t);
     }
   }
 
   hear(slot, kind, by, from, t, digest) {
     const key = `${kind} ${by}`;
     if (!slot.votes.has(key)) slot.votes.set(key, []);
-    const voices = slot.votes.get(key);
-    if (voices.some((voice) => voice.from === from && voice.digest === digest)) return;
-    voices.push({ t, from, digest, story: this.storyOf(slot.number, digest) });
+    const votes = slot.votes.get(key);
+    if (votes.some((vote) => vote.from === from && vote.digest === digest)) return;
+    votes.push({ t, from, digest, story: this.storyOf(slot.number, digest) });
   }
 
   // --------------------------------------------------------------------------------------- how it is at a time

@@ -24,9 +24,9 @@ export function showTable(table, run, now) {
 }
 
 function heard(run, slot, kind, node, now) {
-  const voices = (slot.votes.get(`${kind} ${node}`) ?? []).filter((voice) => voice.t <= now);
-  const most = Math.max(0, ...[0, 1, 2].map((story) => voices.filter((voice) => voice.story === story).length));
-  return `${most} of ${run.quorum}${most < voices.length ? `, and ${voices.length - most} for another story` : ""}`;
+  const votes = (slot.votes.get(`${kind} ${node}`) ?? []).filter((vote) => vote.t <= now);
+  const most = Math.max(0, ...[0, 1, 2].map((story) => votes.filter((vote) => vote.story === story).length));
+  return `${most} of ${run.quorum}${most < votes.length ? `, and ${votes.length - most} for another story` : ""}`;
 }
 
 function row(cells, name) {

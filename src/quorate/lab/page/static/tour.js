@@ -16,31 +16,31 @@ const two = { replicas: 4, seed: 1, clients: 2, deeds: [] };
 export const STOPS = [
   {
     title: "One of four lies to you",
-    text: "Four computers, the replicas, keep the same list for you. One lies. So you believe only what two of them say alike.",
+    text: "Four computers, the replicas, keep the same list for you. One lies. So you trust an answer only if two replicas give it.",
     experiment: { ...one, seed: 8, deeds: [{ what: "lie", who: 3, at: 1000, how: "wrong-replies" }] },
     part: phase(1, "reply"),
   },
   {
     title: "A request gets a number",
-    text: "All must do the same things in the same order. So one of them leads: it gives your request, A2, a number.",
+    text: "All replicas must execute requests in the same order. So one of them leads: it gives your request, A2, the next number.",
     experiment: one,
     part: phase(1, "request", "prepare"),
   },
   {
     title: "Prepare: what did you hear?",
-    text: "But the leader may lie, too. So each repeats to all what it heard. Three equal voices, the dots, leave no room for another story.",
+    text: "The leader may lie, so the replicas tell each other what it proposed. Each dot is a vote. Only one proposal can get three.",
     experiment: one,
     part: phase(1, "propose", "commit"),
   },
   {
     title: "Commit: now it is certain",
-    text: "Whoever has heard three equal voices says so. Three of those, and it is certain. They do it, and you get your answer.",
+    text: "A replica that has three matching votes sends “commit”. After three commits, even a new leader cannot change the order. The replicas execute and answer.",
     experiment: one,
     part: phase(1, "prepare"),
   },
   {
     title: "The leader tells two stories",
-    text: "The leader tells replica 1 “A4, then B4”, and the others “B4, then A4”. They compare. Only one story can get three voices.",
+    text: "The leader tells replica 1 “A4, then B4”, and the others “B4, then A4”. They compare. Only one story can get three votes.",
     experiment: { ...two, deeds: [{ what: "lie", who: 0, at: 60000, how: "equivocate" }] },
     part: phase(3, "request"),
   },
@@ -56,7 +56,7 @@ export const STOPS = [
   },
   {
     title: "Checkpoint: compare and forget",
-    text: "After every eighth number they compare the fingerprints of their lists. Three equal ones, and old messages can be forgotten.",
+    text: "After every eighth number the replicas compare fingerprints of their lists. When three fingerprints match, they can delete their old messages.",
     experiment: one,
     part: (run) => {
       const stable = run.steps.find((step) => step.e === "stable");

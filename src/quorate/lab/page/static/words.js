@@ -96,7 +96,7 @@ function narrateRound(run, slot, say) {
       `${run.quorum} of ${run.n} know that ${run.quorum} of ${run.n} agree. Now ${run.labels.get(committed.digest) ?? label} is certain, whatever happens.`,
     );
   } else if (!prepared && rivals.size > 1 && stories.length > 1 && times.prepare !== undefined) {
-    say(times.prepare + 1, `The replicas compare. No story has ${run.quorum} voices, so nothing is done.`);
+    say(times.prepare + 1, `The replicas compare. No story has ${run.quorum} votes, so nothing is done.`);
   }
   const gets = run.says.find(
     (line) => line.t > (times.reply ?? Infinity) && line.who >= run.n && line.text.startsWith("gets"),
@@ -203,7 +203,7 @@ const MESSAGES = {
   ],
   PREPARE: [
     "Prepare",
-    "“This is what I heard from the leader.” With a quorum of equal voices, no other story can win under this number.",
+    "“This is what I heard from the leader.” With a quorum of equal votes, no other story can win under this number.",
     "PREP-1",
   ],
   COMMIT: [
@@ -228,7 +228,7 @@ const MESSAGES = {
   ],
   "NEW-VIEW": [
     "New view",
-    "“I lead now, and here are the voices that made me the leader.” The others check that nothing certain was left out.",
+    "“I lead now, and here are the votes that made me the leader.” The others check that nothing certain was left out.",
     "NV-1",
   ],
   GARBAGE: ["Garbage", "Bytes that mean nothing. They are thrown away.", "FRAME-1"],
@@ -294,12 +294,12 @@ export function explainClient(run, node) {
 }
 
 export function explainVotes(run, slot, kind, by, now) {
-  const voices = (slot.votes.get(`${kind} ${by}`) ?? []).filter((voice) => voice.t <= now);
-  if (kind === "reply") return explainAnswers(run, by, voices);
+  const votes = (slot.votes.get(`${kind} ${by}`) ?? []).filter((vote) => vote.t <= now);
+  if (kind === "reply") return explainAnswers(run, by, votes);
   const isDone = slot.steps.get(`${kind === "prepare" ? "prepared" : "committed"} ${by}`) <= now;
-  const facts = voices.map((voice) => [
-    voice.from === by ? "itself" : `replica ${voice.from}`,
-    `“${run.labels.get(voice.digest) ?? "something else"}”`,
+  const facts = votes.map((vote) => [
+    vote.from === by ? "itself" : `replica ${vote.from}`,
+    `“${run.labels.get(vote.digest) ?? "something else"}”`,
   ]);
   const why =
     kind === "prepare"
@@ -313,8 +313,8 @@ export function explainVotes(run, slot, kind, by, now) {
   };
 }
 
-function explainAnswers(run, client, voices) {
-  const facts = voices.map((voice) => [`replica ${voice.from}`, voice.story ? "another answer" : "the same answer"]);
+function explainAnswers(run, client, votes) {
+  const facts = votes.map((vote) => [`replica ${vote.from}`, vote.story ? "another answer" : "the same answer"]);
   const why = `${run.answers} equal answers are enough: with ${run.f} ${run.f === 1 ? "liar" : "liars"} at most, one of them comes from an honest replica.`;
   return { title: `What ${nameOf(run, client)} was answered`, why, rule: "RO-5", facts };
 }
