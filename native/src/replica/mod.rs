@@ -4,9 +4,10 @@
 //! does, and gives the same effects. It works on what the replica remembers in a form of its own (`State`), which is
 //! taken over from the objects of Python's `Core` (`take_over`) and given back to them (`give_back`). Whatever is
 //! unusual is left to Python: a view change, a READ, a checkpoint, a client that is unknown. Only what has changed since
-//! is given back. So nobody makes a replica slow by making it go back and forth.
+//! is given back. `allowance` keeps a liar from slowing a replica down by making it go back and forth.
 
 mod agreement;
+mod allowance;
 mod attempts;
 mod batch;
 mod effects;
@@ -35,6 +36,7 @@ use bytes::Bytes;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
+use allowance::Allowance;
 use batch::{Batch, Request, Session};
 use effects::{Effect, Record, Trace};
 use known::{ClientKeys, Keyring, Keys, Known, PythonCore};
@@ -83,6 +85,7 @@ pub struct Replica {
     keeps_records: bool,
     /// Whether the state is here, and not in the objects of Python.
     is_here: bool,
+    allowance: Allowance,
     state: State,
     effects: Vec<Effect>,
 
@@ -128,6 +131,7 @@ impl NormalCase {
             recursion_limit: Cell::new(None),
             keeps_records,
             is_here: false,
+            allowance: Allowance::default(),
             state: State::default(),
             effects: Vec::new(),
             keys: Keys::default(),
@@ -324,7 +328,7 @@ impl Replica {
 
     /// Makes sure that the slot of a number is here. False: there is none.
     fn find_slot(&mut self, py: Python<'_>, number: u64) -> Turn<bool> {
-        match self.state.log.read_slot(py, number)? {
+        match self.state.log.read_slot(py, number, &mut self.allowance)? {
             Some(is_there) => Ok(is_there),
             None => self.leave(py),
         }
@@ -370,9 +374,7 @@ impl Replica {
         }
         let mut requests = Vec::new();
         for frame in field(batch, 3)?.cast::<PyTuple>()?.iter() {
-            let Some(request) = Request::read(Bytes::copy_from_slice(frame.cast::<PyBytes>()?.as_bytes())) else {
-                return Ok(None);
-            };
+            let Some(request) = self.read_request(&frame)? else { return Ok(None) };
             requests.push(request);
         }
         let batch = Arc::new(Batch::new(digest, field(batch, 1)?.extract()?, requests));

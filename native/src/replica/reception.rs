@@ -94,7 +94,7 @@ impl Replica {
         wall: i64,
         message: impl FnOnce(&mut Self) -> Turn<bool>,
     ) -> PyResult<bool> {
-        if !self.take_over(py, now, wall)? {
+        if !self.take_over_if_allowed(py, now, wall)? {
             return Ok(false);
         }
         match message(self) {

@@ -12,11 +12,14 @@ const PACE_MAX: i64 = 8;
 impl Replica {
     /// Draws all conclusions. False: Python has to do it.
     pub fn settle(&mut self, py: Python<'_>, now: i64, wall: i64) -> PyResult<bool> {
-        if !self.take_over(py, now, wall)? {
+        if !self.take_over_if_allowed(py, now, wall)? {
             return Ok(false);
         }
         match self.conclude_turn(py) {
-            Ok(()) => Ok(true),
+            Ok(()) => {
+                self.allowance.earn_for_turn();
+                Ok(true)
+            }
             Err(Stop::Unusual) => Ok(false),
             Err(Stop::Failed(error)) => Err(error),
         }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyList, PySet, PyTuple};
 
+use super::allowance::Allowance;
 use super::attempts::Attempts;
 use super::batch::{Proposal, Request, Session};
 use super::effects::Effect;
@@ -28,6 +29,12 @@ macro_rules! read {
 }
 
 impl Replica {
+    /// `take_over`, unless the allowance for it is used up. Only a new message or turn may be left to Python for that
+    /// reason: in the middle of a turn, Python would do the first half again.
+    pub fn take_over_if_allowed(&mut self, py: Python<'_>, now: i64, wall: i64) -> PyResult<bool> {
+        Ok((self.is_here || self.allowance.is_left(now)) && self.take_over(py, now, wall)?)
+    }
+
     /// Takes the state over, unless it is here already. False: something is unusual, and Python keeps it.
     pub fn take_over(&mut self, py: Python<'_>, now: i64, wall: i64) -> PyResult<bool> {
         if !self.is_here {
@@ -35,6 +42,7 @@ impl Replica {
             if !self.is_calm(py)? {
                 return Ok(false);
             }
+            self.allowance.pay_for_take_over();
             keyring.read(py, &mut self.keys)?;
             self.client_keys.clear();
             self.grants.clear();
@@ -141,7 +149,7 @@ impl Replica {
     fn read_parked(&mut self, py: Python<'_>) -> PyResult<bool> {
         for number in get!(self.python.objects.core.bind(py), parked).cast::<PySet>()?.iter() {
             let number = number.extract()?;
-            if self.state.log.read_slot(py, number)? != Some(true) {
+            if self.state.log.read_slot(py, number, &mut self.allowance)? != Some(true) {
                 return Ok(false);
             }
             self.state.parked.insert(number);
@@ -169,6 +177,13 @@ impl Replica {
         Ok(())
     }
 
+    /// The request in a frame that Python holds. None: only Python can read it.
+    pub fn read_request(&mut self, frame: &Object<'_>) -> PyResult<Option<Arc<Request>>> {
+        let frame = frame.cast::<PyBytes>()?.as_bytes();
+        self.allowance.pay_for_frame(frame.len());
+        Ok(Request::read(Bytes::copy_from_slice(frame)))
+    }
+
     fn read_waiting(&mut self, py: Python<'_>, state: &mut State) -> PyResult<bool> {
         let queue = self.python.objects.waiting.bind(py).clone();
         let (entries, large) = (dict!(queue, _entries), get!(queue, large));
@@ -180,8 +195,7 @@ impl Replica {
         let mut waiting = WaitingRequests { total_bytes: read!(queue, total_bytes), ..WaitingRequests::default() };
         for (table, into) in [(&entries, &mut waiting.entries), (&earlier, &mut waiting.large.earlier)] {
             for (key, held) in table.iter() {
-                let frame = field(&held, 2)?.cast_into::<PyBytes>()?;
-                let Some(request) = Request::read(Bytes::copy_from_slice(frame.as_bytes())) else { return Ok(false) };
+                let Some(request) = self.read_request(&field(&held, 2)?)? else { return Ok(false) };
                 into.insert(key.extract::<Session>()?, request);
             }
         }
@@ -228,12 +242,12 @@ impl Replica {
 
 impl Log {
     /// Makes sure that the slot of a number is here. False: there is none; None: only Python can read it.
-    pub fn read_slot(&mut self, py: Python<'_>, number: u64) -> PyResult<Option<bool>> {
+    pub fn read_slot(&mut self, py: Python<'_>, number: u64, allowance: &mut Allowance) -> PyResult<Option<bool>> {
         if self.slots.contains_key(&number) {
             return Ok(Some(true));
         }
         let Some(slot) = self.contents().slots.bind(py).get_item(number)? else { return Ok(Some(false)) };
-        let Some(slot) = Slot::taken_over(&slot)? else { return Ok(None) };
+        let Some(slot) = Slot::taken_over(&slot, allowance)? else { return Ok(None) };
         self.slots.insert(number, slot);
         Ok(Some(true))
     }
@@ -241,11 +255,12 @@ impl Log {
 
 impl Slot {
     /// A slot of Python's. None: only Python can read the proposal that is parked in it.
-    fn taken_over(slot: &Object<'_>) -> PyResult<Option<Self>> {
+    fn taken_over(slot: &Object<'_>, allowance: &mut Allowance) -> PyResult<Option<Self>> {
         let parked = get!(slot, parked);
         let parked = if parked.is_none() {
             None
         } else {
+            allowance.pay_for_frame(get!(field(&parked, 1)?, data).len()?);
             let Some(parked) = Parked::taken_over(&parked)? else { return Ok(None) };
             Some(parked)
         };

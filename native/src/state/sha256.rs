@@ -86,6 +86,7 @@ mod x86 {
         message.extend_from_slice(&bits.to_be_bytes());
     }
 
+    // SAFETY of this and the following unsafe functions: they use instructions that `is_supported` has to find first.
     #[target_feature(enable = "sse2")]
     unsafe fn first() -> State {
         let [a, b, c, d, e, f, g, h] =
