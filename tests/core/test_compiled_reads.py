@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from core.group import Group
+from peak_memory import megabytes_needed_by
 from quorate import native
 from quorate.core.replica import Replica
 from quorate.messages.reads import READ_OPERATIONS_MAX, Read
@@ -88,3 +89,12 @@ def test_a_read_waits_until_what_was_executed_is_committed(is_compiled):
     group.reaches = lambda sender, receiver, message: True
     group.advance(2000)
     assert [reply.answers[0].result for reply in group.answers] == 4 * [b"$3\r\nnew\r\n"]
+
+
+@pytest.mark.parametrize("is_compiled", [False, True])
+def test_a_read_is_not_answered_further_once_its_results_have_no_room(is_compiled):
+    """RO-8: all results of this READ would have 512 MB."""
+    group = RedisGroup(is_compiled)
+    group.write(b"SET name " + 1_000_000 * b"x")
+    assert megabytes_needed_by(lambda: group.ask((0, READ_OPERATIONS_MAX * (GET,)))) < 100
+    assert [sum(answer is not None for answer in reply.answers) for reply in group.answers] == 4 * [0]

@@ -143,6 +143,8 @@ impl<'py> Run<'_, 'py> {
     fn get(&mut self, key: &[u8]) -> Result<(), Stop> {
         match self.database.string(key)? {
             None => self.replies.extend_from_slice(self.null),
+            // Before the value is copied: MGET may name it a hundred thousand times.
+            Some(entry) if self.replies.len() + entry.value.len() > self.largest_reply => return Err(Stop::Unusual),
             Some(entry) => {
                 write!(self.replies, "${}\r\n", entry.value.len()).expect("memory can be written to");
                 self.replies.extend_from_slice(entry.value);

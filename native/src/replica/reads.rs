@@ -84,35 +84,38 @@ impl Replica {
     /// The READ-REPLYs to all that wait, by client. None: these are too many for one turn, or Python has to answer one.
     fn answers(&self, py: Python<'_>) -> PyResult<Option<Vec<(Digest, Vec<u8>)>>> {
         let Some(commands) = &self.python.objects.commands else { return Ok(None) };
-        let room = READ_BYTES_MAX.min(self.python.settings.reply_bytes_max);
-        let (mut operations, mut size) = (0, 0);
+        let mut room = READ_BYTES_MAX.min(self.python.settings.reply_bytes_max);
+        let mut operations = 0;
         let mut replies = Vec::with_capacity(self.state.reads.len());
         for waiting in in_turn(&self.state.reads) {
             let read = wire::Read::read(&waiting.payload).expect("it was read before");
             operations += read.operations.len();
-            let Some(answers) = self.answer_read(py, commands.get(), &read, &mut size)? else { return Ok(None) };
-            if operations > READ_OPERATIONS_MAX || size >= room {
+            if operations > READ_OPERATIONS_MAX {
                 return Ok(None);
             }
+            let Some(answers) = self.answer_read(py, commands.get(), &read, &mut room)? else { return Ok(None) };
             replies.push((waiting.client, answers));
         }
         Ok(Some(replies))
     }
 
-    /// READ-REPLY. None: Python has to answer.
+    /// READ-REPLY, whose results are taken from `room` (RO-8). None: Python has to answer.
     fn answer_read(
         &self,
         py: Python<'_>,
         commands: &HotCommands,
         read: &wire::Read<'_>,
-        size: &mut usize,
+        room: &mut usize,
     ) -> PyResult<Option<Vec<u8>>> {
         let mut reply = Writer::with_capacity(64 * read.operations.len() + 64);
         reply.array(6).natural(READ_REPLY).bytes(read.client).natural(read.nonce).natural(self.state.last_executed);
         reply.array(read.operations.len());
         for operation in &read.operations {
             let Ok(Some(result)) = commands.answer(py, operation) else { return Ok(None) };
-            *size += result.len();
+            if result.len() >= *room {
+                return Ok(None);
+            }
+            *room -= result.len();
             reply.array(2).bytes(&result).natural(self.state.changed_at);
         }
         reply.natural(self.python.settings.replica);

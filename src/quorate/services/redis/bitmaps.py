@@ -82,14 +82,15 @@ def bitop(call: Call, arguments: list[bytes]) -> bytes:
         raise CommandError(SYNTAX)
     if operation == b"NOT" and len(keys) != 1:
         raise CommandError("ERR BITOP NOT must be called with a single source key.")
-    values = [call.database.read(key, bytes) or b"" for key in keys]
-    length = max(map(len, values))
+    values = {key: call.database.read(key, bytes) or b"" for key in dict.fromkeys(keys)}
+    length = max(map(len, values.values()))
     if not length:
         if call.database.find(target) is not None:
             call.database.delete(target)
         return ZERO
-    result, *others = (int.from_bytes(value.ljust(length, b"\0")) for value in values)
-    for other in others:
+    numbers = (int.from_bytes(values[key].ljust(length, b"\0")) for key in keys)
+    result = next(numbers)
+    for other in numbers:
         result = _COMBINE[operation](result, other)
     combined = result.to_bytes(length)
     call.database.put(target, combined.translate(_INVERSE) if operation == b"NOT" else combined)

@@ -142,7 +142,7 @@ def pfadd(call: Call, arguments: list[bytes]) -> bytes:
 
 def _union(call: Call, keys: list[bytes]) -> bytes:
     """For each register the highest value that it has under these keys."""
-    found = [_registers(value) for key in keys if (value := _read(call, key)) is not None]
+    found = [_registers(value) for key in dict.fromkeys(keys) if (value := _read(call, key)) is not None]
     return bytes(map(max, *found)) if len(found) > 1 else found[0] if found else bytes(_REGISTERS)
 
 

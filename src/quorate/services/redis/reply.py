@@ -60,10 +60,14 @@ def bulks(values: Sequence[bytes]) -> bytes:
 
 
 def array(replies: Iterable[bytes]) -> bytes:
-    """An array of replies that are written already."""
-    items = list(replies)
-    if sum(map(len, items)) > _Room.largest:
-        raise CommandError(REPLY_TOO_LARGE)
+    """An array of replies that are written already. Give a generator if they may be large: it is not asked for more
+    replies than have room."""
+    items, room = [], _Room.largest
+    for reply in replies:
+        room -= len(reply)
+        if room < 0:
+            raise CommandError(REPLY_TOO_LARGE)
+        items.append(reply)
     return b"*%d\r\n" % len(items) + b"".join(items)
 
 

@@ -37,14 +37,10 @@ class _Request(NamedTuple):
     limit: int
     """The limit of ZINTERCARD. 0: there is none."""
 
-    def weighted(self) -> list[Scores]:
+    def weighted(self) -> list[tuple[Scores, float]]:
         """The inputs with their weights, the smallest one first: Redis adds scores in this order. Infinity with a
         weight of 0 is not a number."""
-        scaled = [
-            {member: score * weight for member, score in scores.items()}
-            for scores, weight in zip(self.inputs, self.weights, strict=True)
-        ]
-        return sorted(scaled, key=len)
+        return sorted(zip(self.inputs, self.weights, strict=True), key=lambda pair: len(pair[0]))
 
 
 Algebra = Callable[[_Request], Scores]
@@ -52,21 +48,21 @@ Algebra = Callable[[_Request], Scores]
 
 def _union(request: _Request) -> Scores:
     result: Scores = {}
-    for scores in request.weighted():
+    for scores, weight in request.weighted():
         for member, score in scores.items():
-            number = _number(score)
+            number = _number(score * weight)
             result[member] = request.aggregate(result[member], number) if member in result else number
     return result
 
 
 def _intersection(request: _Request) -> Scores:
-    smallest, *others = request.weighted()
+    (smallest, first_weight), *others = request.weighted()
     result: Scores = {}
     for member, score in smallest.items():
-        if all(member in other for other in others):
-            total = _number(score)
-            for other in others:  # what is no number here is one of the sum's terms: as in Redis, and unlike in a union
-                total = request.aggregate(total, other[member])
+        if all(member in other for other, _ in others):
+            total = _number(score * first_weight)
+            for other, weight in others:  # as in Redis, and unlike in a union, NaN is not replaced by 0 here
+                total = request.aggregate(total, other[member] * weight)
             result[member] = total
     return result
 
@@ -98,7 +94,9 @@ def _parse(call: Call, command: str, arguments: list[bytes], allowed: frozenset[
         raise CommandError(f"ERR at least 1 input key is needed for '{command}' command")
     if number > len(arguments) - 1:
         raise CommandError(SYNTAX)
-    inputs = [_input(call, key) for key in arguments[1 : 1 + number]]
+    keys = arguments[1 : 1 + number]
+    scores = {key: _input(call, key) for key in dict.fromkeys(keys)}
+    inputs = [scores[key] for key in keys]
     weights, aggregate, with_scores, limit = [1.0] * number, _AGGREGATES[b"SUM"], False, 0
     rest = arguments[1 + number :]
     while rest:

@@ -41,7 +41,7 @@ def _parse(call: Call, arguments: list[bytes], may_store: bool) -> _Request:
     offset, count, is_descending, is_text = 0, -1, False, False
     place = 2
     while place < len(arguments):
-        option, values = arguments[place].upper(), arguments[place + 1 :]
+        option, values = arguments[place].upper(), arguments[place + 1 : place + 3]
         if option in (b"ASC", b"DESC"):
             is_descending = option == b"DESC"
         elif option == b"ALPHA":
@@ -127,14 +127,15 @@ def _sort(may_store: bool) -> Handler:
             elements.reverse()
         start = max(request.offset, 0)
         chosen = elements[start:] if request.most < 0 else elements[start : start + request.most]
-        found = [_look_up(call, pattern, element) for element in chosen for pattern in request.get or [b"#"]]
+        found = (_look_up(call, pattern, element) for element in chosen for pattern in request.get or [b"#"])
         if request.target is None:
             return array(call.dialect.null if value is None else bulk(value) for value in found)
-        if found:
-            call.database.put(request.target, deque(value or b"" for value in found))
+        stored = deque(value or b"" for value in found)
+        if stored:
+            call.database.put(request.target, stored)
         elif call.database.find(request.target) is not None:
             call.database.delete(request.target)
-        return integer(len(found))
+        return integer(len(stored))
 
     return sort
 

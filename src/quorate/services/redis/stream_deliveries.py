@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from quorate.services.redis.arguments import integer_argument
@@ -9,7 +10,7 @@ from quorate.services.redis.command import NO_KEYS, ONE_KEY, Call, Command, Kind
 from quorate.services.redis.errors import SYNTAX, CommandError
 from quorate.services.redis.numbers import parse_integer
 from quorate.services.redis.reply import ZERO as NONE
-from quorate.services.redis.reply import array, bulk, bulks, integer
+from quorate.services.redis.reply import array, bulk, bulks, check_room, integer
 from quorate.services.redis.stream import LAST, ZERO, Group, Identity, Pending, Stream, following, text_of
 from quorate.services.redis.stream_groups import change_stream, find_group, now_of, see_consumer
 from quorate.services.redis.streams import (
@@ -75,6 +76,7 @@ class _Plan:
         self._reading = reading
         self._deliveries: list[_Delivery] = []
         self.replies: list[tuple[bytes, bytes]] = []
+        self._reply_bytes = 0
 
     def ask(self, key: bytes, stream: Stream, known: Identity | None) -> None:
         """Entries that nobody has got yet, or those after *known* that the consumer has got before."""
@@ -91,7 +93,10 @@ class _Plan:
                 waiting = sorted({*waiting, *new})
             ids = [identity for identity in waiting if identity > known][: self._reading.most]
         self._deliveries.append(_Delivery(key, ids, known is None))
-        self.replies.append((key, array(self._entry(stream, identity) for identity in ids)))
+        entries = array(self._entry(stream, identity) for identity in ids)
+        self._reply_bytes += len(entries)
+        check_room(0, self._reply_bytes)
+        self.replies.append((key, entries))
 
     def _entry(self, stream: Stream, identity: Identity) -> bytes:
         if identity in stream.entries:
@@ -201,11 +206,11 @@ def xclaim(call: Call, arguments: list[bytes]) -> bytes:
 
 def _claims(
     call: Call, stream: Stream, group: Group, consumer: bytes, ids: list[Identity], idle: int, options: _ClaimOptions
-) -> tuple[dict[Identity, Pending | None], list[bytes]]:
+) -> tuple[dict[Identity, Pending | None], Iterator[bytes]]:
     """What becomes of the entries that XCLAIM names, and the replies for those that are claimed. None: the entry is
     deleted, and nobody waits for it any more."""
     claimed: dict[Identity, Pending | None] = {}
-    replies = []
+    named = []
     for identity in ids:
         before = claimed.get(identity, group.pending.get(identity))
         if identity not in stream.entries:
@@ -219,8 +224,8 @@ def _claims(
         if options.deliveries is not None:
             deliveries = options.deliveries
         claimed[identity] = Pending(consumer, options.delivered, deliveries)
-        replies.append(bulk(text_of(identity)) if options.only_ids else entry_reply(stream, identity))
-    return claimed, replies
+        named.append(identity)
+    return claimed, (bulk(text_of(each)) if options.only_ids else entry_reply(stream, each) for each in named)
 
 
 class _ClaimOptions:

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from quorate.services.redis.arguments import integer_argument
 from quorate.services.redis.command import NO_KEYS, ONE_KEY, Call, Command, Handler, Kind
 from quorate.services.redis.errors import NO_SUCH_KEY, SYNTAX, CommandError, wrong_arity
-from quorate.services.redis.reply import OK, array, bulk, bulks, integer
+from quorate.services.redis.reply import OK, array, bulk, bulks, check_room, integer
 from quorate.services.redis.reply import ZERO as NONE
 from quorate.services.redis.stream import LAST, ZERO, Identity, Stream, following, preceding, text_of
 
@@ -352,13 +352,13 @@ def xread(call: Call, arguments: list[bytes]) -> bytes:
         known = (ZERO if stream is None else stream.last) if text == b"$" else id_argument(text)
         if stream is not None and stream.ids and stream.ids[-1] > known:
             found.append((key, stream, known))
-    return streams_reply(
-        call,
-        [
-            (key, entries_reply(stream, stream.between(following(known) or LAST, LAST, reading.most)))
-            for key, stream, known in found
-        ],
-    )
+    replies, size = [], 0
+    for key, stream, known in found:
+        entries = entries_reply(stream, stream.between(following(known) or LAST, LAST, reading.most))
+        size += len(entries)
+        check_room(0, size)
+        replies.append((key, entries))
+    return streams_reply(call, replies)
 
 
 def streams_reply(call: Call, streams: list[tuple[bytes, bytes]]) -> bytes:

@@ -152,8 +152,9 @@ def _set_with_deadline(name: str, time_format: TimeFormat) -> Handler:
 
 def mget(call: Call, arguments: list[bytes]) -> bytes:
     """MGET key [key ...]"""
-    entries = map(call.database.find, arguments[1:])
-    values = [entry.value if entry is not None else None for entry in entries]
+    keys = arguments[1:]
+    entries = {key: call.database.find(key) for key in dict.fromkeys(keys)}  # each look may copy the value
+    values = (None if entry is None else entry.value for entry in map(entries.get, keys))
     null = call.dialect.null
     return array(bulk(value) if type(value) is bytes else null for value in values)
 
