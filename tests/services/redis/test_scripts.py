@@ -229,7 +229,7 @@ def test_computed_keys_are_guarded_and_nothing_else() -> None:
         b"local key=... t[key(k)] = a['b'][ 1 ] .. [[x]] --[=[ [y] ]=]"
     )
     assert translate(b"return redis.call('a', (b))[1] , (c)").endswith(b"return (redis.call('a', (b)))[1] , (c)")
-    assert translate(b"local key = t[i]").startswith(b"local key1=... ")
+    assert translate(b"local key = t[i]").startswith(b"local keyc013e8b1ceef=... ")
     assert translate(b'return \'[a]\', "\\"[b]", t[t[i]]').endswith(b'return \'[a]\', "\\"[b]", t[key(t[key(i)])]')
 
 
@@ -277,3 +277,50 @@ def test_replicas_of_version_0_1_know_no_scripts() -> None:
         answer = service.execute(encode_operation(Pipeline(0, 2, command(*words))), context)
         assert answer.startswith(b"-ERR unknown command")
     assert b"eval" not in service.execute(encode_operation(Pipeline(0, 2, command("COMMAND", "LIST"))), context)
+
+
+LONG_STRINGS = "local s = 'x' for _ = 1, 21 do s = s .. s end local t = s .. 'y' "
+COMPARE_OFTEN = " for _ = 1, 20000 do local _ = s == t end"
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "string.rep('', 1/0) for _ = 1, 2e7 do end",
+        "table.insert({}, -1e8, 1)",
+        "table.insert({}, 2^32 - 1e8, 1)",
+        "string.rep('x', 1/0)",
+        "table.insert({}, 0/0, 1)",
+        LONG_STRINGS + "for _ = 1, 50 do coroutine.wrap(function() for _ = 1, 900 do end end)() end",
+        "local s = '--' .. string.rep('x', 10000) for _ = 1, 2000 do loadstring(s) end",
+        LONG_STRINGS + "redis.call('ping')" + COMPARE_OFTEN,
+        LONG_STRINGS + "string.rep('x', 1)" + COMPARE_OFTEN,
+        LONG_STRINGS + "table.concat({})" + COMPARE_OFTEN,
+    ],
+)
+def test_no_work_is_hidden_from_the_count_of_steps(script: str) -> None:
+    """Each of these ends by itself, so that a defect fails the test. In a loop they would stop all replicas."""
+    assert b"does it end?" in evaluate(script)
+
+
+def test_long_arguments_make_steps_count_more() -> None:
+    script = "for _ = 1, 1e6 do end return 1"
+    assert evaluate(script, b"short") == b":1\r\n"
+    assert b"does it end?" in evaluate(script, bytes(2 << 20))
+
+
+def test_repeating_nothing_takes_no_time() -> None:
+    """Lua itself counts up to the number, which would take an hour here."""
+    assert evaluate("for _ = 1, 1000 do string.rep('', 2e9) end return string.rep('x', -2^32 + 5)") == b"$0\r\n\r\n"
+
+
+@pytest.mark.parametrize("opening", [b"[[", b"--[[\n", b'\\"', b"\\'"])
+def test_what_is_opened_and_never_closed_is_read_once(opening: bytes) -> None:
+    """Searching for the end again from each opening would take hours with a script of 2 MB."""
+    source = opening * 100 + b"t[i]"
+    assert translate(source).endswith(source)
+
+
+@pytest.mark.parametrize("before", ["-- a comment\r", "local s = 'two\\\r\nlines' ", 'local s = "two\\\r\nlines" '])
+def test_no_kind_of_line_end_hides_a_key_that_differs_from_replica_to_replica(before: str) -> None:
+    assert b"cannot be a key here" in evaluate(before + "local t = {} t[t] = 1 return 'a' .. \"b\"")

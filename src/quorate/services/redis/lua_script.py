@@ -35,16 +35,18 @@ IsAllowed = Callable[[list[bytes]], bool | None]
 
 _TOKEN: Final = re.compile(
     rb"""
-    --\[(=*)\[.*?\]\1\]                       # a long comment
-    | --[^\n]*
-    | \[(=*)\[.*?\]\2\]                       # a long string
-    | "(?:\\.|[^"\\\n])*" | '(?:\\.|[^'\\\n])*'
+    --\[(=*)\[.*?(?:\]\1\]|\Z)                # a long comment
+    | --[^\r\n]*
+    | \[(=*)\[.*?(?:\]\2\]|\Z)                # a long string
+    | "(?:\\\r\n|\\.|[^"\\\n])*"? | '(?:\\\r\n|\\.|[^'\\\n])*'?
     | \[\s*(?:\d+|"[^"\\\n]*"|'[^'\\\n]*')\s*\] # a constant key
     | \breturn\s+redis\.p?call\s*\(
     | [\[\]()]
     """,
     re.DOTALL | re.VERBOSE,
 )
+"""The parts of a script that `translate` has to know. A string that is never closed is one too, which Lua refuses
+later. Otherwise its end would be searched for again and again."""
 
 
 @lru_cache(_TRANSLATED)
@@ -59,10 +61,9 @@ def translate(source: bytes) -> bytes:
     error could not name it."""
     if source.startswith(_BYTECODE):
         return source.replace(_BYTECODE, b"\\", 1)  # no bytecode: it could do anything. This is a syntax error
-    name, number = b"key", 0
-    while name in source:
-        number += 1
-        name = b"key%d" % number
+    name = b"key"
+    while name in source:  # a digest, since a script could list all numbered names
+        name = b"key" + sha1(name + source).hexdigest()[:12].encode()
 
     opened: list[bytes] = []
     """What each parenthesis that is open ends with."""

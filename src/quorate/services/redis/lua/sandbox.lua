@@ -39,24 +39,29 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
 
     local function charge(steps)
         used = used + steps
-        if used > steps_max then
+        if not (used <= steps_max) then -- also if it is not a number
+            used = steps_max
             stop("ERR the script needs more than " .. format("%d", steps_max) .. " steps: does it end?")
         end
+    end
+
+    local function note_growth()
+        local now = count_memory("count")
+        if now - memory > longest then
+            longest = now - memory
+        end
+        memory = now
     end
 
     local function look()
         if over then
             error(over, 0)
         end
-        local now = count_memory("count")
-        if now - memory > longest then
-            longest = now - memory
-        end
-        memory = now
+        note_growth()
         charge(LOOK_EVERY * (1 + longest / LONG))
     end
 
-    -- A string of known size is there. What the memory has grown by is no sign of a longer one.
+    -- A string of known size was made since `note_growth`. What the memory has grown by is no sign of a longer one.
     local function note_string(size)
         if size / 1024 > longest then
             longest = size / 1024
@@ -319,6 +324,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
             size = size + #word
         end
         charge(100 + size / 16)
+        note_growth()
         local reply = ask("call", script_protocol, unpack(words, 1, count))
         memory = count_memory("count")
         return (read_reply(reply, 1))
@@ -431,8 +437,12 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
     strings.rep = for_scripts(function(text, count)
         text = text_of(text, 1)
         local times = tonumber(count) or bad_argument(2, "number expected, got " .. (count == nil and "no value" or type(count)))
-        local size = #text * (times > 0 and times or 0)
+        if text == "" or not (times >= 1) then
+            return "" -- Lua itself would count up to two billion for nothing
+        end
+        local size = #text * times
         charge(size / 4)
+        note_growth()
         local result = raw.string_rep(text, times)
         note_string(size)
         return result
@@ -463,6 +473,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
 
     tables.concat = for_scripts(function(list, ...)
         charge(type(list) == "table" and #list or 0)
+        note_growth()
         local result = concat(list, ...)
         note_string(#result)
         return result
@@ -473,6 +484,10 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
         tables[name] = for_scripts(function(list, ...)
             if type(list) == "table" and select("#", ...) > (name == "insert" and 1 or 0) then
                 charge(#list / 8)
+                local place = name == "insert" and tonumber((...)) or 0
+                if not (place >= 0 and place < 2 ^ 31) then
+                    charge(raw.abs(place)) -- Lua moves every element from there on, also those that do not exist
+                end
             end
             return plain(list, ...)
         end, name)
@@ -531,6 +546,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
     end
 
     local function compile(text, name)
+        charge(#text)
         local chunk, problem = raw.loadstring(ask("translate", text), name or text)
         if not chunk then
             return nil, problem
@@ -542,6 +558,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
     end
 
     local function new_coroutine(body)
+        look() -- its last instructions, fewer than LOOK_EVERY, are never counted
         local created = raw.create(body)
         sethook(created, look, "", LOOK_EVERY)
         return created
@@ -625,6 +642,12 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
     local library = is_library and modules("library")(fail, redis, to_text, READ_ONLY)
     local is_loading = is_library
     raw.setfenv(chunk, library and library.environment or globals)
+    -- Long arguments are usual, and mostly only handed on to a command. So they count an eighth of strings that a script makes.
+    for _, texts in ipairs({ { source }, keys or {}, arguments or {} }) do
+        for _, text in ipairs(texts) do
+            longest = raw.max(longest, #text / 1024 / 8)
+        end
+    end
     sethook(look, "", LOOK_EVERY)
 
     local function run()
