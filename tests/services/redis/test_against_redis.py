@@ -97,3 +97,9 @@ def test_replies_are_those_of_redis(family: str, protocol: int, oracle: Any, new
                 database = int(words[1])
 
     check()
+
+
+def test_bitcount_of_an_empty_range_from_the_end_ignores_its_unit(oracle: Any, subject: Any) -> None:
+    oracle.start_over(2)
+    for words in (("SET", "a", "x"), ("BITCOUNT", "a", -1, -7, "bits"), ("BITCOUNT", "a", -7, -1, "bits")):
+        assert subject.ask(*words) == oracle.ask(*words), words

@@ -56,6 +56,8 @@ def bitcount(call: Call, arguments: list[bytes]) -> bytes:
     if len(arguments) not in (4, 5):
         raise CommandError(SYNTAX)
     start, end = integer_argument(arguments[2]), integer_argument(arguments[3])
+    if end < start < 0 and call.keyspace.clock.state_format >= 2:
+        return ZERO  # Redis answers this before it looks at the unit
     unit = arguments[4].upper() if len(arguments) == 5 else b"BYTE"
     if unit not in (b"BYTE", b"BIT"):
         raise CommandError(SYNTAX)
