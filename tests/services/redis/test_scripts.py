@@ -324,3 +324,20 @@ def test_what_is_opened_and_never_closed_is_read_once(opening: bytes) -> None:
 @pytest.mark.parametrize("before", ["-- a comment\r", "local s = 'two\\\r\nlines' ", 'local s = "two\\\r\nlines" '])
 def test_no_kind_of_line_end_hides_a_key_that_differs_from_replica_to_replica(before: str) -> None:
     assert b"cannot be a key here" in evaluate(before + "local t = {} t[t] = 1 return 'a' .. \"b\"")
+
+
+@pytest.mark.parametrize("value", ["pcall", "cjson.null", "coroutine.create(function() end)"])
+def test_an_error_shows_no_address(value: str) -> None:
+    """Replicas keep a client's last reply in their state, so their checkpoints would differ too."""
+    text = evaluate(f"return tostring({value})").split(b"\r\n")[1]
+    assert evaluate(f"error({value})").startswith(b"-ERR %b script:" % text)
+
+
+@pytest.mark.parametrize("key", ["nil) or (t", "(nil)) or ((t)", "(t])[(1"])
+def test_a_script_cannot_close_the_parenthesis_of_the_guard(key: str) -> None:
+    assert evaluate(f"local t = {{}} t[{key}] = 1").startswith(b"-ERR Error compiling")
+
+
+@pytest.mark.parametrize("call", ["math.randomseed(0/0)", "math.randomseed({})", "redis.acl_check_cmd({})"])
+def test_a_wrong_argument_is_an_error_of_the_script(call: str) -> None:
+    assert b"bad argument #1" in Subject().ask("EVAL", call, 0)

@@ -64,27 +64,26 @@ def translate(source: bytes) -> bytes:
     name = b"key"
     while name in source:  # a digest, since a script could list all numbered names
         name = b"key" + sha1(name + source).hexdigest()[:12].encode()
+    return b"local " + name + b"=... " + _TOKEN.sub(partial(_translate_token, name, []), source)
 
-    opened: list[bytes] = []
-    """What each parenthesis that is open ends with."""
 
-    def guard(token: re.Match[bytes]) -> bytes:
-        found = token[0]
-        match found:
-            case b"[":
-                return b"[" + name + b"("
-            case b"]":
-                return b")]"
-            case b"(":
-                opened.append(b")")
-            case b")" if opened:
-                return opened.pop()
-        if found.startswith(b"return"):
-            opened.append(b"))")
-            return found.replace(b"redis", b"(redis", 1)
-        return found
-
-    return b"local " + name + b"=... " + _TOKEN.sub(guard, source)
+def _translate_token(guard: bytes, opened: list[bytes], token: re.Match[bytes]) -> bytes:
+    """What takes the place of one token. *opened* says what each open bracket or parenthesis has to end with."""
+    found = token[0]
+    match found:
+        case b"[":
+            opened.append(b")]")
+            return b"[" + guard + b"("
+        case b"(":
+            opened.append(b")")
+        case b")" | b"]" if opened:
+            end = opened.pop()
+            # `t[nil) or (t]` would get past the guard. It has to stay a syntax error, and `]` inside `(` is one.
+            return end if end.endswith(found) else b"]"
+    if found.startswith(b"return"):
+        opened.append(b"))")
+        return found.replace(b"redis", b"(redis", 1)
+    return found
 
 
 class LuaScript:

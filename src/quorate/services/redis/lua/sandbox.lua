@@ -131,7 +131,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
 
     -- Errors of this file's functions name the place where the script called them, as those of Lua's own functions do.
     local function without_place(problem)
-        return (raw.gsub(tostring(problem), "^sandbox:%d+: ", ""))
+        return (raw.gsub(problem, "^sandbox:%d+: ", ""))
     end
 
     local function relay(name, is_well, ...)
@@ -400,7 +400,12 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
         if select("#", ...) == 0 then
             fail("ERR Please specify at least one argument for this redis.acl_check_cmd() call")
         end
-        local allowed = ask("allowed", ...)
+        local words = { ... }
+        for index = 1, select("#", ...) do
+            words[index] = text_of(words[index], index)
+            charge(#words[index] / 16)
+        end
+        local allowed = ask("allowed", unpack(words))
         if allowed == 0 then
             fail("ERR Invalid command passed to redis.acl_check_cmd()")
         end
@@ -506,9 +511,13 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
         return floor(drawn * (upper - lower + 1)) + lower
     end, "random")
 
-    function numbers.randomseed(seed)
+    numbers.randomseed = for_scripts(function(seed)
+        seed = tonumber(seed)
+        if not (seed and raw.abs(seed) < raw.huge) then
+            bad_argument(1, "finite number expected")
+        end
         ask("seed", seed)
-    end
+    end, "randomseed")
 
     --------------------------------------------------------------------------------------------------------- basics
 
@@ -670,7 +679,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
             local told = raw.rawget(raised, "err")
             text = (type(told) == "string" or type(told) == "number") and told or "ERR unknown error"
         end
-        text = text or "ERR " .. without_place(raised)
+        text = text or "ERR " .. without_place(to_text(raised))
         if is_loading then
             return "ERR Error registering functions: " .. text
         end
