@@ -12,7 +12,8 @@ from lupa import lua51
 
 from quorate.core.ports import Context
 from quorate.services.redis import Pipeline, RedisService, Transaction, encode_operation, script_cache
-from quorate.services.redis.lua_script import LuaScript, translate
+from quorate.services.redis.lua_script import LuaScript
+from quorate.services.redis.lua_source import translate
 from services.redis.conftest import Subject, command
 
 SCRIPTS = [
@@ -341,3 +342,37 @@ def test_a_script_cannot_close_the_parenthesis_of_the_guard(key: str) -> None:
 @pytest.mark.parametrize("call", ["math.randomseed(0/0)", "math.randomseed({})", "redis.acl_check_cmd({})"])
 def test_a_wrong_argument_is_an_error_of_the_script(call: str) -> None:
     assert b"bad argument #1" in Subject().ask("EVAL", call, 0)
+
+
+@pytest.mark.parametrize("places", ["0, 2^31 - 1", "-2^31, 2^31 - 1", "-2^31", "2^31, 2^32", "'0', '2147483647'"])
+def test_unpack_of_a_huge_range_does_not_end_the_process(places: str) -> None:
+    assert b"too many results to unpack" in evaluate(f"return unpack({{1, 2, 3}}, {places})")
+
+
+@pytest.mark.parametrize("head", ["t.f(a, b, c, d, ...)", "t:f(a, b, c, ...)", "--[[(]] t.f(a, b, -- )\r c, d, ...)"])
+def test_functions_that_would_write_behind_the_stack_are_refused(head: str) -> None:
+    script = f"local t = {{}} function {head} return ... end return t.f()"
+    assert b"at most 3 named parameters" in evaluate(script)
+    assert b"at most 3 named parameters" in evaluate("return assert(loadstring(ARGV[1]))", script.encode())
+
+
+def test_other_functions_may_have_any_arguments() -> None:
+    script = "local function f(a, b, c, ...) return math.max(a, b, c, a, ...) end -- function(a, b, c, d, ...)\n"
+    assert evaluate(script + "return (function(a, b, c, d) return f(a, b, c, d) end)(1, 2, 3, 4)") == b":4\r\n"
+
+
+@pytest.mark.parametrize("catch", ["pcall(spin)", "xpcall(spin, function() end)"])
+def test_steps_count_where_calls_are_nested_too_deep_for_the_hook(catch: str) -> None:
+    script = f"""
+        local function spin() for _ = 1, 2000 do end end
+        local function deep(n)
+            if n > 0 then return select(2, pcall(deep, n - 1)) end
+            if pcall(spin) or not pcall(type, 1) then return end
+            for _ = 1, 20000 do {catch} end
+        end
+        for n = 180, 205 do deep(n) end"""
+    assert b"does it end?" in evaluate(script)
+
+
+def test_no_code_of_a_script_runs_after_its_steps_were_counted() -> None:
+    assert b"late" not in evaluate("getmetatable('').__tostring = function() return 'late' end error('x')")

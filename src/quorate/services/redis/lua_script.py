@@ -6,10 +6,9 @@ Lua and Python. What a script may use is counted, never timed, so that it ends a
 
 from __future__ import annotations
 
-import re
 import struct
 from collections.abc import Callable
-from functools import cache, lru_cache, partial
+from functools import cache, partial
 from hashlib import sha1
 from importlib.resources import files
 from typing import Any, Final
@@ -17,14 +16,12 @@ from typing import Any, Final
 from lupa import lua51
 
 from quorate.services.redis.errors import CommandError
+from quorate.services.redis.lua_source import translate
 
 STEPS_MAX: Final = 10_000_000
 """A script may need so many steps. One is an instruction of Lua, of about ten nanoseconds."""
 MEMORY_MAX: Final = 64 << 20
 """Bytes of memory that a script may use in all. Nothing is given back before its end."""
-_TRANSLATED: Final = 256
-"""So many translated scripts are kept."""
-_BYTECODE: Final = b"\x1b"
 _MASK: Final = (1 << 48) - 1
 _LONG: Final = 1 << 63
 
@@ -32,58 +29,6 @@ Run = Callable[[int, list[bytes]], bytes]
 """Executes a Redis command of a script, which speaks this version of the protocol. Returns the reply."""
 IsAllowed = Callable[[list[bytes]], bool | None]
 """Whether the client may run a command; None: there is no such command."""
-
-_TOKEN: Final = re.compile(
-    rb"""
-    --\[(=*)\[.*?(?:\]\1\]|\Z)                # a long comment
-    | --[^\r\n]*
-    | \[(=*)\[.*?(?:\]\2\]|\Z)                # a long string
-    | "(?:\\\r\n|\\.|[^"\\\n])*"? | '(?:\\\r\n|\\.|[^'\\\n])*'?
-    | \[\s*(?:\d+|"[^"\\\n]*"|'[^'\\\n]*')\s*\] # a constant key
-    | \breturn\s+redis\.p?call\s*\(
-    | [\[\]()]
-    """,
-    re.DOTALL | re.VERBOSE,
-)
-"""The parts of a script that `translate` has to know. A string that is never closed is one too, which Lua refuses
-later. Otherwise its end would be searched for again and again."""
-
-
-@lru_cache(_TRANSLATED)
-def translate(source: bytes) -> bytes:
-    """Put a function call around every computed key of a table: `t[k]` becomes `t[key(k)]`.
-
-    That function refuses tables and functions as keys. Lua puts such a key at a place that depends on its address. So
-    the order of `pairs` and the result of `#t` would differ from replica to replica. The function has a name that does
-    not occur in the source, so that a script cannot replace it.
-
-    `return redis.call(...)` becomes `return (redis.call(...))`. Otherwise Lua forgets the line before the call, and an
-    error could not name it."""
-    if source.startswith(_BYTECODE):
-        return source.replace(_BYTECODE, b"\\", 1)  # no bytecode: it could do anything. This is a syntax error
-    name = b"key"
-    while name in source:  # a digest, since a script could list all numbered names
-        name = b"key" + sha1(name + source).hexdigest()[:12].encode()
-    return b"local " + name + b"=... " + _TOKEN.sub(partial(_translate_token, name, []), source)
-
-
-def _translate_token(guard: bytes, opened: list[bytes], token: re.Match[bytes]) -> bytes:
-    """What takes the place of one token. *opened* says what each open bracket or parenthesis has to end with."""
-    found = token[0]
-    match found:
-        case b"[":
-            opened.append(b")]")
-            return b"[" + guard + b"("
-        case b"(":
-            opened.append(b")")
-        case b")" | b"]" if opened:
-            end = opened.pop()
-            # `t[nil) or (t]` would get past the guard. It has to stay a syntax error, and `]` inside `(` is one.
-            return end if end.endswith(found) else b"]"
-    if found.startswith(b"return"):
-        opened.append(b"))")
-        return found.replace(b"redis", b"(redis", 1)
-    return found
 
 
 class LuaScript:

@@ -13,8 +13,13 @@ end
 raw.wrap_coroutine, raw.table_insert, raw.string_rep = coroutine.wrap, table.insert, string.rep
 local byte, find, format, sub, concat = string.byte, string.find, string.format, string.sub, table.concat
 local error, floor, getinfo, pcall, select, type, unpack = error, math.floor, debug.getinfo, pcall, select, type, unpack
-local count_memory, sethook, tostring = collectgarbage, debug.sethook, tostring
+local count_memory, sethook = collectgarbage, debug.sethook
 local TOO_MUCH_MEMORY = "ERR the script needs too much memory"
+
+-- A script can give strings a `__tostring`. That must not run here, where steps are not always counted.
+local function tostring(value)
+    return type(value) == "string" and value or raw.tostring(value)
+end
 
 -- *name* is the digest of a script, or the name of a function if *source* is a library. Without *keys* nothing is run: the
 -- script is only compiled, and the library only loaded.
@@ -75,6 +80,8 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
             error(over, 0)
         elseif not is_well and problem == "not enough memory" then
             stop(TOO_MUCH_MEMORY)
+        elseif not is_well and type(problem) == "string" and sub(problem, -14) == "stack overflow" then
+            look() -- the call that had no room may have been the hook's
         end
         return is_well, problem, ...
     end
@@ -545,7 +552,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
     end
 
     -- The place of a table, function or coroutine among the keys of a table depends on its address. So they cannot be keys:
-    -- `lua_script` puts this function around what stands in brackets.
+    -- `lua_source` puts this function around what stands in brackets.
     bound_key = function(key)
         local kind = type(key)
         if kind == "table" or kind == "function" or kind == "thread" or kind == "userdata" then
@@ -577,21 +584,35 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
         return settle(raw.resume(thread, ...))
     end
 
+    -- The handler of `xpcall` runs after the call has ended. Lua would run it at once, uncounted if the hook has failed.
+    local function handle(handler, is_well, ...)
+        if is_well then
+            return true, ...
+        end
+        local _, handled = settle(pcall(handler, (...)))
+        return false, handled
+    end
+
+    -- Lua 5.1 counts the results of `unpack` in 32 bits, and writes beyond its stack if that overflows.
+    local function checked_unpack(list, first, last)
+        local from, to = tonumber(first) or 1, tonumber(last) or type(list) == "table" and #list or 0
+        if not (raw.abs(from) < 2 ^ 29 and raw.abs(to) < 2 ^ 29) then
+            error("too many results to unpack", 0)
+        end
+        return unpack(list, first, last)
+    end
+
     local READ_ONLY = "Attempt to modify a readonly table"
     globals = {
         KEYS = keys, ARGV = arguments, _VERSION = _VERSION, redis = redis,
         string = strings, table = tables, math = numbers,
         assert = assert, error = error, getmetatable = getmetatable, ipairs = ipairs, next = next, pairs = pairs,
         rawequal = rawequal, rawget = rawget, select = select, setmetatable = setmetatable, tonumber = tonumber,
-        tostring = to_text, type = type, unpack = unpack,
+        tostring = to_text, type = type, unpack = for_scripts(checked_unpack, "unpack"),
         collectgarbage = function(option) return 0 end,
         gcinfo = function() return 0 end,
         pcall = function(...) return settle_call(settle(pcall(...))) end,
-        xpcall = function(body, handler)
-            return settle(raw.xpcall(body, function(problem)
-                return over and problem or handler(problem)
-            end))
-        end,
+        xpcall = function(body, handler) return handle(handler, settle(pcall(body))) end,
         rawset = function(list, key, value)
             if list == globals then
                 fail("ERR " .. READ_ONLY)
