@@ -103,3 +103,11 @@ def test_bitcount_of_an_empty_range_from_the_end_ignores_its_unit(oracle: Any, s
     oracle.start_over(2)
     for words in (("SET", "a", "x"), ("BITCOUNT", "a", -1, -7, "bits"), ("BITCOUNT", "a", -7, -1, "bits")):
         assert subject.ask(*words) == oracle.ask(*words), words
+
+
+def test_numbers_far_out_of_range_get_a_reply(oracle: Any, subject: Any) -> None:
+    oracle.start_over(2)
+    for words in (("XADD", "x", "9" * 5000, "f", "v"), ("XADD", "x", "9" * 5000 + "-*", "f", "v")):
+        assert subject.ask(*words) == oracle.ask(*words)
+    subject.ask("ZADD", "z", "inf", "a", "-1e308", "b", "-1", "c")
+    assert subject.ask("GEOPOS", "z", "a", "b", "c").startswith(b"*3")  # what they are is not defined in Redis

@@ -50,8 +50,8 @@ def score_of(place: Place, latitude_max: float = LATITUDE_MAX) -> int:
 
 
 def place_of(score: float) -> Place:
-    """The middle of the small area that a number stands for."""
-    bits = f"{int(score):064b}"
+    """The middle of the small area that a number stands for. ZADD can give a member any number, also infinity."""
+    bits = f"{int(min(max(score, 0), 2**64 - 1)):064b}"
     longitude, latitude = _middle(int(bits[::2], 2), LONGITUDE_MAX), _middle(int(bits[1::2], 2), LATITUDE_MAX)
     return Place(longitude, latitude)
 

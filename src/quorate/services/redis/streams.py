@@ -50,7 +50,7 @@ def parse_id(text: bytes, missing_number: int = 0) -> Identity | None:
 
 
 def _parse_number(text: bytes) -> int | None:
-    found = _number(text)
+    found = len(text) <= _LONGEST_ID and _number(text)
     return int(found[1]) if found and int(found[1]) <= _NUMBER_MAX else None
 
 
