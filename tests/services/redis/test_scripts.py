@@ -281,7 +281,7 @@ def test_replicas_of_version_0_1_know_no_scripts() -> None:
 
 
 LONG_STRINGS = "local s = 'x' for _ = 1, 21 do s = s .. s end local t = s .. 'y' "
-COMPARE_OFTEN = " for _ = 1, 20000 do local _ = s == t end"
+COMPARE_OFTEN = " for _ = 1, 100000 do local _ = s == t end"
 
 
 @pytest.mark.parametrize(
@@ -376,3 +376,8 @@ def test_steps_count_where_calls_are_nested_too_deep_for_the_hook(catch: str) ->
 
 def test_no_code_of_a_script_runs_after_its_steps_were_counted() -> None:
     assert b"late" not in evaluate("getmetatable('').__tostring = function() return 'late' end error('x')")
+
+
+def test_ordinary_bulk_work_has_enough_steps() -> None:
+    assert evaluate("for i = 1, 15000 do redis.call('set', 'k' .. i, i) end return 1") == b":1\r\n"
+    assert evaluate("return redis.call('del', unpack(ARGV))", *(b"%d" % each for each in range(7000))) == b"+OK\r\n"

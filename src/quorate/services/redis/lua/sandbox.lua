@@ -34,6 +34,8 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
     -- Therefore each instruction counts more when a long string may exist. Its length is at most what the memory has grown
     -- by between two looks. A step then takes about ten nanoseconds at most.
     local LOOK_EVERY, LONG = 1000, 16
+    -- Harmless scripts have long arguments, and their memory grows between commands. So only this share of both counts.
+    local USUAL = 1 / 8
     local used, longest, memory = 0, 0, count_memory("count")
     local over
 
@@ -50,10 +52,10 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
         end
     end
 
-    local function note_growth()
+    local function note_growth(share)
         local now = count_memory("count")
-        if now - memory > longest then
-            longest = now - memory
+        if (now - memory) * share > longest then
+            longest = (now - memory) * share
         end
         memory = now
     end
@@ -62,7 +64,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
         if over then
             error(over, 0)
         end
-        note_growth()
+        note_growth(1)
         charge(LOOK_EVERY * (1 + longest / LONG))
     end
 
@@ -331,7 +333,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
             size = size + #word
         end
         charge(100 + size / 16)
-        note_growth()
+        note_growth(USUAL)
         local reply = ask("call", script_protocol, unpack(words, 1, count))
         memory = count_memory("count")
         return (read_reply(reply, 1))
@@ -454,7 +456,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
         end
         local size = #text * times
         charge(size / 4)
-        note_growth()
+        note_growth(USUAL)
         local result = raw.string_rep(text, times)
         note_string(size)
         return result
@@ -485,7 +487,7 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
 
     tables.concat = for_scripts(function(list, ...)
         charge(type(list) == "table" and #list or 0)
-        note_growth()
+        note_growth(USUAL)
         local result = concat(list, ...)
         note_string(#result)
         return result
@@ -672,10 +674,9 @@ return function(host, modules, steps_max, source, name, keys, arguments, client_
     local library = is_library and modules("library")(fail, redis, to_text, READ_ONLY)
     local is_loading = is_library
     raw.setfenv(chunk, library and library.environment or globals)
-    -- Long arguments are usual, and mostly only handed on to a command. So they count an eighth of strings that a script makes.
     for _, texts in ipairs({ { source }, keys or {}, arguments or {} }) do
         for _, text in ipairs(texts) do
-            longest = raw.max(longest, #text / 1024 / 8)
+            longest = raw.max(longest, #text / 1024 * USUAL)
         end
     end
     sethook(look, "", LOOK_EVERY)
