@@ -40,6 +40,9 @@ LARGE_MAX: Final = 16
 FOLLOWED: Final = 3
 """So many requests of a batch are followed from the client and back."""
 FOLLOWED_MAX: Final = 200
+BURST: Final = 4
+"""From so many numbers between two questions of the watcher on, each one makes the stride four times as long. The
+watcher needs a second or two to notice that an idle cluster has become busy."""
 PATIENCE: Final = 5_000_000
 """When nobody has asked for so long, in microseconds, nobody watches."""
 LOOKED_AT: Final = frozenset({PrePrepare, Prepare, Commit, Checkpoint, ViewChange, NewView})
@@ -72,6 +75,8 @@ class Witness:
         self._written = 0
         self._stride = 0
         """One of so many numbers is looked at. 0: nobody watches."""
+        self._numbers_told = 0
+        """How many numbers were looked at since the watcher asked last."""
         self._has_values = False
         self._asked_at = 0
         self._came: OrderedDict[RequestKey, int] = OrderedDict()
@@ -83,6 +88,7 @@ class Witness:
         """The lines since the *after*-th, and how many there were in all. From now on look at every *stride*-th
         number."""
         self._stride, self._has_values, self._asked_at = stride, has_values, now()
+        self._numbers_told = 0
         missing = min(len(self._lines), max(0, self._written - after))
         return self._written, tuple(self._lines)[len(self._lines) - missing :]
 
@@ -161,6 +167,10 @@ class Witness:
         is_seen = event in STEPS and isinstance(number, int) and number % self._stride == 0
         if is_seen or event in RARE_STEPS or (event == "refused" and isinstance(details.get("sender"), int)):
             self._put("step", describe_step(event, details, self._names))
+        if is_seen and event == "executed":
+            self._numbers_told += 1
+            if self._numbers_told >= BURST:
+                self._stride *= 4
 
     # ------------------------------------------------------------------------------------------------- inside
 

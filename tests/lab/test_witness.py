@@ -1,0 +1,21 @@
+"""What a watched replica tells stays little, however busy its cluster becomes."""
+
+from __future__ import annotations
+
+import json
+
+from quorate.core.effects import Trace
+from quorate.lab.attack.witness import Witness
+
+
+def numbers_told(witness: Witness, executed: range) -> list[int]:
+    """The watcher asks for every number, these are executed, and it asks again."""
+    after, _ = witness.tell(0, 1, False)
+    witness.does(Trace("executed", {"sequence_number": number}) for number in executed)
+    return [json.loads(line)["sequence_number"] for line in witness.tell(after, 1, False)[1]]
+
+
+def test_a_sudden_load_is_thinned_out_before_the_watcher_knows_of_it() -> None:
+    witness = Witness()
+    assert numbers_told(witness, range(1, 1000)) == [1, 2, 3, 4, 8, 16, 64, 256]
+    assert numbers_told(witness, range(1000, 1003)) == [1000, 1001, 1002]
