@@ -49,7 +49,7 @@ _REPORT_SECONDS: Final = 60.0
 @click.option("--service", default="", help="redis, counter, or your own, as module:Class.  [default: registers]")
 @click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
 @click.option("--scheduler", metavar="ADDRESS", help="A Dask scheduler.  [default: one on this machine]")
-@click.option("--rules", type=click.Choice(RULES), default="python", show_default=True, help=RULES_HELP)
+@click.option("--rules", type=click.Choice(RULES), metavar="NAME", default="python", help=RULES_HELP)
 @click.option("--jobs", type=click.IntRange(min=1), help="Workers on this machine.  [default: one a core]")
 @click.option("--seconds", type=click.FloatRange(min=0, min_open=True), help="Stop after so long.")
 @click.option(

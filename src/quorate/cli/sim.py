@@ -36,7 +36,7 @@ from quorate.lab.sim.world import Outcome, World
 @click.option("--service", default="", help="redis, counter, or your own, as module:Class.  [default: registers]")
 @click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
 @click.option("--reads", type=click.Choice(["on", "off"]), help="The read-only path.  [default: by the seed]")
-@click.option("--rules", type=click.Choice(RULES), default="python", show_default=True, help=RULES_HELP)
+@click.option("--rules", type=click.Choice(RULES), metavar="NAME", default="python", help=RULES_HELP)
 @click.option("--jobs", default=1, show_default=True, help="How many seeds at once, each on a core of its own.")
 @click.option("--trace", is_flag=True, help="Print every message and event of the one seed.")
 @click.option("--number", type=click.IntRange(min=1), help="With --trace: only what concerns this sequence number.")

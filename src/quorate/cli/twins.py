@@ -28,7 +28,7 @@ SHOWN_MAX = 10
 @click.option("--samples", default=0, metavar="N", help="Instead of all scenarios, run N long ones drawn from seeds.")
 @click.option("--rounds", default=12, show_default=True, help="How many phases a sample has.")
 @click.option("--seed", default=0, show_default=True, help="The first sample's seed.")
-@click.option("--rules", type=click.Choice(RULES), default="python", show_default=True, help=RULES_HELP)
+@click.option("--rules", type=click.Choice(RULES), metavar="NAME", default="python", help=RULES_HELP)
 @click.option("--jobs", default=1, show_default=True, help="How many scenarios at once, each on a core of its own.")
 @click.option("--scenario", metavar="NAME", help="Run the one scenario of this name, and print every message.")
 @click.option("--json", "as_json", is_flag=True, help="One JSON document instead of text.")

@@ -24,7 +24,10 @@ from quorate.messages.records import Record
 
 RulesName = Literal["python", "compiled", "mixed", "compared"]
 RULES: Final[tuple[str, ...]] = get_args(RulesName)
-RULES_HELP: Final = "The rules that replicas run. mixed: every second one is compiled. compared: both, turn by turn."
+RULES_HELP: Final = (
+    "The rules that replicas run: python, compiled, mixed (every second replica is compiled), or compared (both, turn "
+    "by turn).  [default: python]"
+)
 
 STATE_EVERY: Final = 251
 """A replica's whole state is compared once in so many turns. Each look makes the compiled rules hand their state to
