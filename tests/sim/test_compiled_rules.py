@@ -36,6 +36,12 @@ def test_both_do_the_same_among_twins(seed: int) -> None:
     assert run_scenario(sample(4, 4, seed), "compared").verdict is None
 
 
+@pytest.mark.parametrize("seed", [15, 23])
+def test_a_primary_that_has_executed_more_than_it_proposed_has_room(seed: int) -> None:
+    """The compiled rules counted its batches in progress below zero, in an unsigned number."""
+    assert run_scenario(sample(4, 12, seed), "compared").verdict is None
+
+
 @pytest.mark.parametrize(("rules", "compiled"), [("python", 0), ("mixed", 2), ("compiled", 4), ("compared", 4)])
 def test_the_option_says_how_many_replicas_are_compiled(rules: RulesName, compiled: int) -> None:
     world = World(Selection("calm", (4,), rules=rules).world_of(CALM).plan(CALM))

@@ -105,7 +105,8 @@ impl Replica {
     /// `normal_case.has_room`.
     fn has_room(&self) -> bool {
         let next = self.state.next_sequence_number;
-        self.is_in_window(next) && next - 1 - self.state.last_executed < self.python.settings.batches_in_flight
+        // No subtraction: a primary may have executed numbers that it has not given out itself.
+        self.is_in_window(next) && next <= self.state.last_executed + self.python.settings.batches_in_flight
     }
 
     /// `replica.may_order_tick`.
