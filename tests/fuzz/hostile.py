@@ -9,7 +9,6 @@ from contextlib import suppress
 from unittest.mock import patch
 
 from core.compiled import compiled_rules, maker
-
 from core.group import Group
 from fuzz.source import Source
 from quorate import native
