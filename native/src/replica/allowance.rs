@@ -13,7 +13,7 @@ const FRAME: i64 = 3;
 const BYTES_PER_MICROSECOND: i64 = 1000;
 /// What the cheapest turn saves when it is compiled.
 const TURN: i64 = 20;
-/// One part in so many of all time may be spent, also if nothing is saved.
+/// The allowance grows by one microsecond in every 50, which is 2 % of the time.
 const TIME_PARTS: i64 = 50;
 /// The most that can be saved up.
 const SAVED_MAX: i64 = 10_000;

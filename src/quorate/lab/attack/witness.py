@@ -41,8 +41,8 @@ FOLLOWED: Final = 3
 """So many requests of a batch are followed from the client and back."""
 FOLLOWED_MAX: Final = 200
 BURST: Final = 4
-"""From so many numbers between two questions of the watcher on, each one makes the stride four times as long. The
-watcher needs a second or two to notice that an idle cluster has become busy."""
+"""How many numbers are told at the stride that the watcher asked for. After that the stride grows fourfold with each
+number, because the watcher needs a second or two to notice that an idle cluster has become busy."""
 PATIENCE: Final = 5_000_000
 """When nobody has asked for so long, in microseconds, nobody watches."""
 LOOKED_AT: Final = frozenset({PrePrepare, Prepare, Commit, Checkpoint, ViewChange, NewView})

@@ -26,8 +26,8 @@ _TOKEN: Final = re.compile(
     """,
     re.DOTALL | re.VERBOSE,
 )
-"""The parts of a script that `translate` has to know. A string that is never closed is one too, which Lua refuses
-later. Otherwise its end would be searched for again and again."""
+"""The parts of a script that `translate` has to know. An unclosed string also counts as one token, so that its
+end is searched for only once. Lua refuses it later."""
 
 
 @lru_cache(_TRANSLATED)
