@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+import pytest
+
+from quorate import native
 from quorate.core.ports import Opened
 from quorate.core.replica import Replica
 
@@ -25,6 +28,18 @@ def compiled_rules() -> type[Replica]:
                 super().receive(opened, now, wall)
 
     return Compiled
+
+
+BOTH_RULES = pytest.mark.parametrize(
+    "rules",
+    [
+        pytest.param(Replica, id="python"),
+        pytest.param(
+            compiled_rules(), id="compiled", marks=pytest.mark.skipif(not native.is_used, reason=str(native.why_not))
+        ),
+    ],
+)
+"""Runs a test with each core."""
 
 
 def maker(rules: type[Replica]) -> Callable[..., Replica]:

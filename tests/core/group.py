@@ -90,6 +90,8 @@ class Group:
         settings: Settings | None = None,
         has_entropy: bool = False,
         holds_commits: bool = False,
+        rules: Callable[..., Replica] | None = None,
+        service: Callable[[], CounterService] | None = None,
     ) -> None:
         settings = settings or Settings()
         delay = settings.commit_delay_ms if holds_commits else 0
@@ -99,9 +101,9 @@ class Group:
             ReplicaAuthenticator(number, key_pair(number + 1), self.configuration) for number in range(replica_count)
         ]
         self.kept: list[dict[int, int]] = [{} for _ in range(replica_count)]
-        self.services: list[CounterService] = [KeptCounter(kept) for kept in self.kept]
+        self.services: list[CounterService] = [service() if service else KeptCounter(kept) for kept in self.kept]
         self.replicas = [
-            Replica(
+            (rules or Replica)(
                 number, self.configuration, self.services[number], self.authenticators[number], entropy=self.entropy
             )
             for number in range(replica_count)

@@ -26,6 +26,8 @@ const WHOLE_BYTES_MAX: usize = 256;
 const NESTED_CALLS: i64 = 1000;
 /// If the agreed time is ahead of a proposal by more, the clocks were set back.
 const AHEAD_MAX: i64 = 60_000_000;
+/// `guard.DEADLINE_MAX`.
+const DEADLINE_MAX: i64 = 1 << 62;
 /// So many bytes of results wait here to be given to Python's `LargeResults`.
 const LARGE_BYTES_MAX: usize = 16 << 20;
 
@@ -237,8 +239,8 @@ impl Replica {
         }
         let deadline = self.python.objects.service.bind(py).call_method0(pyo3::intern!(py, "next_deadline"));
         match deadline.and_then(|deadline| deadline.extract()) {
-            Ok(deadline) => Ok(deadline),
-            Err(_) => self.python.known.next_deadline.bind(py).call1((&self.python.objects.core,))?.extract(),
+            Ok(deadline @ (None | Some(0..=DEADLINE_MAX))) => Ok(deadline),
+            _ => self.python.known.next_deadline.bind(py).call1((&self.python.objects.core,))?.extract(),
         }
     }
 

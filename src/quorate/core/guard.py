@@ -37,6 +37,9 @@ if TYPE_CHECKING:
 FIRST_PAUSE: Final = 1_000_000
 """Microseconds until the service is asked again after it failed. The pause doubles each time."""
 LAST_PAUSE: Final = 60_000_000
+DEADLINE_MAX: Final = 1 << 62
+"""A service's deadline counts as this one if it is later: 146,000 years from now. The native core has 64 bits for a
+time, and adds to it."""
 FULL: Final = frozenset(
     {errno.ENOSPC, errno.EDQUOT, errno.EIO, errno.EROFS, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.EAGAIN}
 )
@@ -178,7 +181,7 @@ def next_deadline(core: Core) -> int | None:
     """GUARD-1: the agreed time at which the service wants its next tick; None: it wants none, or does not say."""
     try:
         deadline = core.service.next_deadline()
-        return None if deadline is None else int(deadline)
+        return None if deadline is None else min(max(int(deadline), 0), DEADLINE_MAX)
     except Exception as error:  # noqa: BLE001 - as in `requests.execute_operation`
         core.refuse("SERVICE", f"raised {type(error).__name__}", "next_deadline")
         return None
