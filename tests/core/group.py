@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.auth.keys import KeyPair
+from quorate.compiled_replica import CompiledReplica
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.core.context import Core
 from quorate.core.effects import Broadcast, Effect, Persist, Send, SendReply, Trace
@@ -27,6 +28,8 @@ from quorate.storage.memory import MemoryJournal
 
 Filter = Callable[[int, int, Message], bool]
 """Whether a message of a sender reaches a receiver."""
+NATIVE_TURNS = 997
+"""The invariants of a replica with the native core are checked after so many turns."""
 
 
 def key_pair(number: int) -> KeyPair:
@@ -122,6 +125,7 @@ class Group:
         self.reaches: Filter = lambda sender, receiver, message: True
         self.stopped: set[int] = set()
         self.unauthentic = 0
+        self.turns = [0] * replica_count
 
     def perform(self, sender: int, effects: list[Effect]) -> None:
         """Do what a replica wants done."""
@@ -165,10 +169,13 @@ class Group:
         self.settle(receiver)
 
     def settle(self, number: int) -> None:
-        """Let one replica draw its conclusions now."""
+        """Let one replica draw its conclusions now. A look at the invariants takes the log from the native core, which
+        a running replica seldom does. So that core keeps it for several checkpoints."""
         replica = self.replicas[number]
         self.perform(number, replica.settle(self.now, self.wall))
-        replica.check_invariants()
+        self.turns[number] += 1
+        if not isinstance(replica, CompiledReplica) or self.turns[number] % NATIVE_TURNS == 0:
+            replica.check_invariants()
 
     def core(self, number: int) -> Core:
         """The insides of one replica."""

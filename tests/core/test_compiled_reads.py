@@ -41,10 +41,6 @@ class RedisGroup(Group):
         self.nonce += 1
         self.submit(self.request((operation(*commands),), self.session, self.nonce))
 
-    def settle(self, number: int) -> None:
-        """Without a look at the insides, which would give the state to Python."""
-        self.perform(number, self.replicas[number].settle(self.now, self.wall))
-
     def ask(self, *reads: tuple[int, tuple[bytes, ...]]) -> None:
         """READs of clients come in one turn."""
         for number, replica in enumerate(self.replicas):

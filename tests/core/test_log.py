@@ -75,7 +75,7 @@ def test_history_is_bounded_by_numbers_and_bytes() -> None:
         log.slot(number).decided = body.digest
     log.move_low_watermark(39)
     assert list(log.history) == list(range(32, 40))
-    assert set(log.batches) == set(log.history.values())
+    assert set(log.batches) == {past.digest for past in log.history.values()}
     assert log._history_bytes == sum(len(batch(number).data) for number in log.history)
     big = OpenBatch(X, 1, (), (), (), bytes(HISTORY_BYTES_MAX + 1))
     log.hold(big, 40)
@@ -121,7 +121,7 @@ def test_nothing_outlives_the_low_watermark(steps: list[tuple[int, int, bool]]) 
             log.hold(body, number)
         assert all(log.in_window(at) for at in [*log.slots, *log.pre_prepared_claims])
         assert len(log.slots) <= log.window
-        needed = set(log.history.values())
+        needed = {past.digest for past in log.history.values()}
         assert all(held.sequence_number > log.low_watermark or d in needed for d, held in log.batches.items())
         for at, slot in log.slots.items():
             assert log.decided_digest(at) == slot.decided

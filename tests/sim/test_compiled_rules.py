@@ -42,6 +42,11 @@ def test_a_primary_that_has_executed_more_than_it_proposed_has_room(seed: int) -
     assert run_scenario(sample(4, 12, seed), "compared").verdict is None
 
 
+def test_a_batch_that_arrives_after_its_number_became_history_is_counted_right() -> None:
+    """The history subtracted bytes that it had never added."""
+    assert run_seed(880000439, Campaign(rules="compiled")).verdict is None
+
+
 @pytest.mark.parametrize(("rules", "compiled"), [("python", 0), ("mixed", 2), ("compiled", 4), ("compared", 4)])
 def test_the_option_says_how_many_replicas_are_compiled(rules: RulesName, compiled: int) -> None:
     world = World(Selection("calm", (4,), rules=rules).world_of(CALM).plan(CALM))

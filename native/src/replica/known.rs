@@ -47,6 +47,7 @@ known! {
     ordered: "quorate.core.state" Ordered,
     own_trouble: "quorate.core.guard" OwnTrouble,
     parked: "quorate.core.log" Parked,
+    past_batch: "quorate.core.log" PastBatch,
     persist: "quorate.core.effects" Persist,
     pre_prepared_record: "quorate.messages.records" PrePreparedRecord,
     prepared_claim: "quorate.messages.protocol" PreparedClaim,

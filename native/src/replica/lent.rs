@@ -92,7 +92,8 @@ impl LentLog {
         let history = contents.history.bind(py);
         let mut bytes = number!(into, _history_bytes);
         for (number, digest, size) in &log.history {
-            history.set_item(number, PyBytes::new(py, digest))?;
+            let past = self.python.tuple(py, &self.python.known.past_batch, (PyBytes::new(py, digest), *size))?;
+            history.set_item(number, past)?;
             bytes += *size as i64;
         }
         set!(into, _history_bytes, bytes);
@@ -140,15 +141,11 @@ impl LentLog {
         for claims in [&contents.prepared_claims, &contents.pre_prepared_claims] {
             forget(claims.bind(py), |number, _| Ok(number.extract::<u64>()? <= low_watermark))?;
         }
-        let size_in_python = |digest: &Object<'_>| match log.batches.get(&digest.extract::<Digest>()?) {
-            Some((batch, _)) => Ok(batch.size),
-            None => size_of(batches, digest),
-        };
         let kept_from = low_watermark as i64 - self.python.settings.window as i64;
-        trim_history(into, contents.history.bind(py), &mut log.history, kept_from, size_in_python)?;
+        trim_history(into, contents.history.bind(py), &mut log.history, kept_from)?;
         let mut kept: std::collections::HashSet<Digest> = log.history.iter().map(|(_, digest, _)| *digest).collect();
-        for digest in contents.history.bind(py).values().iter() {
-            kept.insert(digest.extract()?);
+        for past in contents.history.bind(py).values().iter() {
+            kept.insert(field(&past, 0)?.extract()?);
         }
         forget(batches, |digest, held| {
             Ok(field(held, 1)?.extract::<u64>()? <= low_watermark && !kept.contains(&digest.extract::<Digest>()?))
@@ -280,7 +277,7 @@ impl PythonCore {
         PyTuple::new(py, requests.collect::<PyResult<Vec<_>>>()?)
     }
 
-    /// `log.OpenBatch`, perhaps one of those that are held already.
+    /// `log.OpenBatch`, perhaps one of those that are held already. One digest may have forms of several sizes.
     pub fn batch_in_python<'py>(
         &self,
         py: Python<'py>,
@@ -289,7 +286,10 @@ impl PythonCore {
     ) -> PyResult<Object<'py>> {
         let digest = PyBytes::new(py, &batch.digest);
         if let Some(held) = held.get_item(&digest)? {
-            return field(&held, 0);
+            let held = field(&held, 0)?;
+            if get!(held, data).len()? == batch.size {
+                return Ok(held);
+            }
         }
         let fields = (
             digest,
@@ -328,15 +328,14 @@ fn trim_history(
     in_python: &Bound<'_, PyDict>,
     history: &mut VecDeque<(u64, Digest, usize)>,
     kept_from: i64,
-    size_of: impl Fn(&Object<'_>) -> PyResult<usize>,
 ) -> PyResult<()> {
     let mut older = number!(log, _history_bytes) as usize;
     let mut newer: usize = history.iter().map(|(_, _, size)| size).sum();
-    while let Some((number, digest)) = first(in_python) {
+    while let Some((number, past)) = first(in_python) {
         if number.extract::<i64>()? > kept_from && older + newer <= HISTORY_BYTES_MAX {
             return Ok(());
         }
-        older -= size_of(&digest)?;
+        older -= field(&past, 1)?.extract::<usize>()?;
         in_python.del_item(number)?;
         set!(log, _history_bytes, older);
     }

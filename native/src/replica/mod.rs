@@ -366,10 +366,11 @@ impl Replica {
         Ok(Some(batch))
     }
 
-    /// A batch of Python's. None: only Python can read one of its requests.
+    /// A batch of Python's. None: only Python can read one of its requests, or the batch is not in its shortest form.
     fn decode_batch(&mut self, batch: &Object<'_>) -> PyResult<Option<Arc<Batch>>> {
         let digest: Digest = field(batch, 0)?.extract()?;
-        if let Some(known) = self.decoded.get(&digest) {
+        let size = get!(batch, data).len()?;
+        if let Some(known) = self.decoded.get(&digest).filter(|known| known.size == size) {
             return Ok(Some(known.clone()));
         }
         let mut requests = Vec::new();
@@ -378,6 +379,9 @@ impl Replica {
             requests.push(request);
         }
         let batch = Arc::new(Batch::new(digest, field(batch, 1)?.extract()?, requests));
+        if batch.size != size {
+            return Ok(None);
+        }
         self.remember(&batch);
         Ok(Some(batch))
     }

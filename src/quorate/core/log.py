@@ -168,6 +168,15 @@ class HeldBatch(NamedTuple):
     sequence_number: int
 
 
+class PastBatch(NamedTuple):
+    """A decided batch at or below the low watermark."""
+
+    digest: bytes
+    size: int
+    """What it counts in the history. The digest does not say: it covers neither the authentication of the requests nor
+    what stands beside them, so the batch may be held in a longer form later, or arrive only later."""
+
+
 class MessageLog:
     """The slots between the watermarks, the sets P and Q with the batches that they name, and some history below."""
 
@@ -188,8 +197,8 @@ class MessageLog:
         self.covered = 0
         """The highest sequence number that this NEW-VIEW speaks of. The PRE-PREPAREs of the view have higher ones."""
         self.batches: dict[bytes, HeldBatch] = {}
-        self.history: dict[int, bytes] = {}
-        """The digests that were decided at and below the low watermark, the oldest first. For replicas that lag."""
+        self.history: dict[int, PastBatch] = {}
+        """The batches that were decided at and below the low watermark, the oldest first. For replicas that lag."""
         self._history_bytes = 0
         null = open_batch(b"\x92\x00\x90")
         self._null_batch = HeldBatch(null, 0)
@@ -247,10 +256,11 @@ class MessageLog:
         return None if held is None else held.batch
 
     def body_bytes(self, slot: Slot) -> int:
-        """How large the batch of a slot is, as far as it is here."""
+        """How large the batch of a slot is, as far as it is here. The slot's frame may have it in a longer form than
+        the one that is held under its digest."""
         if slot.parked is not None:
             return len(slot.parked.batch.data)
-        return 0 if slot.digest is None else self._bytes_of(slot.digest)
+        return 0 if slot.digest is None else max(self._bytes_of(slot.digest), len(slot.frame))
 
     def hold(self, batch: OpenBatch, sequence_number: int) -> bool:
         """Keep a batch until the low watermark passes *sequence_number*. Returns False if it is kept for that long
@@ -272,7 +282,16 @@ class MessageLog:
     def decided_digest(self, sequence_number: int) -> bytes | None:
         """The digest that is decided for a sequence number, in the window or in the history."""
         slot = self.slots.get(sequence_number)
-        return slot.decided if slot is not None else self.history.get(sequence_number)
+        if slot is not None:
+            return slot.decided
+        past = self.history.get(sequence_number)
+        return None if past is None else past.digest
+
+    def is_history_bounded(self) -> bool:
+        """Whether the history is within its bounds in numbers and in bytes, and its bytes are counted right."""
+        if len(self.history) > self.window:
+            return False
+        return self._history_bytes == sum(past.size for past in self.history.values()) <= HISTORY_BYTES_MAX
 
     def is_prepared(self, slot: Slot) -> bool:
         """prepared(m, v, n, i): the PRE-PREPARE and quorum - 1 matching PREPAREs of distinct backups (PREP-1)."""
@@ -303,7 +322,7 @@ class MessageLog:
         self.pre_prepared_claims = {n: claims for n, claims in self.pre_prepared_claims.items() if n >= above}
         self.low_watermark = sequence_number
         self._trim_history()
-        kept = set(self.history.values())
+        kept = {past.digest for past in self.history.values()}
         self.batches = {
             digest: held
             for digest, held in self.batches.items()
@@ -311,8 +330,8 @@ class MessageLog:
         }
 
     def _remember(self, sequence_number: int, digest: bytes) -> None:
-        self.history[sequence_number] = digest
-        self._history_bytes += self._bytes_of(digest)
+        past = self.history[sequence_number] = PastBatch(digest, self._bytes_of(digest))
+        self._history_bytes += past.size
 
     def _trim_history(self) -> None:
         oldest_kept = self.low_watermark - self.window
@@ -320,7 +339,7 @@ class MessageLog:
             number = next(iter(self.history))
             if number > oldest_kept and self._history_bytes <= HISTORY_BYTES_MAX:
                 return
-            self._history_bytes -= self._bytes_of(self.history.pop(number))
+            self._history_bytes -= self.history.pop(number).size
 
     def _bytes_of(self, digest: bytes) -> int:
         held = self.batches.get(digest)

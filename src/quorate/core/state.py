@@ -349,7 +349,7 @@ def check_invariants(core: Core) -> None:
     )
     require(log.low_watermark in core.checkpoints.held, "INV-7: the checkpoint of the low watermark is held")
     require(len(core.waiting) <= core.settings.waiting_requests_max, "INV-8: the waiting requests are bounded")
-    require(len(log.history) <= log.window, "INV-9: the history is bounded")
+    require(log.is_history_bounded(), "INV-9: the history is bounded, and its bytes are counted right")
     if core.mode is Mode.VIEW_CHANGE:
         own = core.views.view_changes.get(core.replica_id)
         require(core.views.pending_new_view is not None or own is not None, "INV-10: a view change was announced")
