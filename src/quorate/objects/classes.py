@@ -15,6 +15,7 @@ elsewhere. The class stays an ordinary one: `Account().deposit(5)` works without
 from __future__ import annotations
 
 import inspect
+import sys
 from collections.abc import Callable, Iterable
 from copy import copy, deepcopy
 from functools import cached_property
@@ -381,11 +382,21 @@ def _fields_of(cls: type) -> tuple[str, ...]:
     """The annotated names of a class and of its bases, without class variables."""
     names: dict[str, None] = {}
     for base in reversed(cls.__mro__):
-        for name, annotation in vars(base).get("__annotations__", {}).items():
+        for name, annotation in _annotations_of(base).items():
             is_variable = annotation is ClassVar or get_origin(annotation) is ClassVar or "ClassVar" in str(annotation)
             if not is_variable:
                 names[name] = None
     return tuple(names)
+
+
+def _annotations_of(cls: type) -> dict[str, Any]:
+    """The annotations in the body of a class. They may name classes that are declared below it."""
+    if sys.version_info >= (3, 14):  # they are evaluated on demand, and are not among the class's `vars`
+        import annotationlib
+
+        return annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF)
+    else:
+        return inspect.get_annotations(cls)
 
 
 def _upgrade_of(cls: type) -> Callable[[Any, dict[str, Any]], None] | None:
