@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from core.group import Group
 from quorate.config import Settings
-from quorate.core import awaited
-from quorate.core.awaits import COMPARED_MAX, KEPT
+from quorate.core import awaited, awaits
+from quorate.core.awaits import COMPARED_MAX, KEPT, PAUSE, SAVED_MAX
 from quorate.core.execution import shut_out
 from quorate.messages.access import AccessRow
 from quorate.messages.digests import answer_digest
@@ -94,35 +96,49 @@ def shut_out_from(group: Group, replica: int, client: int) -> None:
     shut_out(core, key)
 
 
+def kept(client: bytes, nonce: int) -> awaited.Awaited:
+    return awaited.Awaited(Await(client * 32, nonce, b"get", b"d" * 32), 9)
+
+
 def test_ro_9_one_client_has_no_more_than_its_share() -> None:
+    """Of the room, and of the comparisons."""
     table = awaited.Awaits()
-    for client in (b"a" * 32, b"b" * 32):
-        for nonce in range(awaited.AWAITS_PER_CLIENT_MAX + 9):
-            table.add(awaited.Awaited(Await(client, nonce, b"get", b"d" * 32), 9))
-    assert len(table) == 2 * awaited.AWAITS_PER_CLIENT_MAX
-    for client in range(40):
-        for nonce in range(150):
-            table.add(awaited.Awaited(Await(b"%032d" % client, nonce, b"get", b"d" * 32), 9))
-    assert len(table) == awaited.AWAITS_MAX
-    newest = b"n" * 32
-    table.add(awaited.Awaited(Await(newest, 1, b"get", b"d" * 32), 9))
+    dropped = [table.add(kept(b"a", nonce)) for nonce in range(awaited.AWAITS_MAX + 2)]
+    assert dropped == [None] * awaited.AWAITS_MAX + [kept(b"a", 0), kept(b"a", 1)]
+    assert table.add(kept(b"b", 1)) == kept(b"a", 2)
+    assert table.add(kept(b"b", 1)) is None, "it takes the place of the one with its nonce"
     assert len(table) == awaited.AWAITS_MAX
     taken = [table.take(1, 0) for _ in range(awaited.AWAITS_MAX)]
-    assert newest in {one.message.client for one in taken if one is not None}
+    assert kept(b"b", 1) in taken[:2]
+    assert len(set(taken) - {None}) == awaited.AWAITS_MAX
     assert table.take(1, 0) is None
 
 
-def test_ro_9_a_turn_compares_no_more_than_its_share() -> None:
+def test_ro_9_each_is_compared_although_the_state_changes_all_the_time() -> None:
+    table = awaited.Awaits()
+    for nonce in range(100):
+        table.add(kept(b"a", nonce))
+    assert len({table.take(changed_at, 0) for changed_at in range(100)}) == 100
+
+
+def test_ro_9_whoever_loses_its_place_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(awaited, "AWAITS_MAX", 3)
     group = Group(4, SETTINGS)
-    session = group.open_session()
-    for nonce in range(3 * COMPARED_MAX):
+    for nonce in range(4):
         wait_for_another(group, b"0", nonce=nonce)
-    group.advance(100)
-    group.submit(group.request((b"add 5",), session, 1))
-    counts = [sum(answer.replica == 0 for answer in group.answers)]
-    for _ in range(5):
-        group.advance(10)
-        counts.append(sum(answer.replica == 0 for answer in group.answers))
-    steps = [later - earlier for earlier, later in zip([0, *counts], counts, strict=False)]
-    assert max(steps) <= COMPARED_MAX
-    assert counts[-1] == 3 * COMPARED_MAX
+    assert told(group) == [(replica, 0, (None,)) for replica in range(4)]
+
+
+def test_ro_9_a_turn_compares_no_more_than_its_share(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Turns follow each other at once after a quiet time, but not for long."""
+    group = Group(1, SETTINGS)
+    core, turns = group.core(0), []
+    for nonce in range(200 * COMPARED_MAX):
+        core.awaits.add(kept(b"a", nonce)._replace(until=1 << 62))
+    monkeypatch.setattr(awaits, "compare", lambda core, message: turns[-1].append(message) or 0)
+    core.now += 5 * SAVED_MAX
+    while core.awaits.due <= core.now:
+        turns.append([])
+        awaits.settle(core)
+    assert [len(turn) for turn in turns] == [COMPARED_MAX] * (1 + SAVED_MAX // PAUSE)
+    assert core.awaits.due == core.now + PAUSE

@@ -6,8 +6,12 @@ RO-9  A client that knows the answer to an operation sends AWAIT. A replica keep
       Example: a client watches the length of a queue, which is 0. Nothing travels until somebody puts an item into the
       queue. Then each replica says "ask again", and the client gets 1 by a READ.
 
-      What a replica says here proves nothing, so the state need not be committed. After a change at most 64 answers are
-      compared every 10 milliseconds, so ordered requests do not wait for long.
+      What a replica says here proves nothing, so the state need not be committed. A replica that has no room for an
+      AWAIT says that it cannot tell, and the client polls.
+
+      After a change at most 64 answers are compared in a turn, so ordered requests do not wait for long. While the
+      state changes all the time there is one such turn in 10 milliseconds. After a quiet second a hundred follow each
+      other at once.
 """
 
 from __future__ import annotations
@@ -24,16 +28,20 @@ from quorate.messages.reads import Await, ReadReply
 KEPT: Final = 20_000 * MILLISECOND
 COMPARED_MAX: Final = 64
 PAUSE: Final = 10 * MILLISECOND
+SAVED_MAX: Final = 1000 * MILLISECOND
+"""So much time without comparisons counts as pauses that were made in advance."""
 
 
 def on_await(core: Core, opened: Opened) -> None:
     """AWAIT: keep it, if its client may use the cluster."""
     message = opened.message
     assert isinstance(message, Await)
-    if core.tables.may_use(message.client):
-        core.awaits.add(Awaited(message, core.now + KEPT))
-    else:
+    if not core.tables.may_use(message.client):
         admission.note_refusal(core, "AWAIT", "of an unknown client", message.client.hex()[:8])
+        return
+    dropped = core.awaits.add(Awaited(message, core.now + KEPT))
+    if dropped is not None and core.now < dropped.until and core.tables.may_use(dropped.message.client):
+        tell(core, dropped.message, has_changed=False)
 
 
 def are_behind(core: Core) -> bool:
@@ -46,7 +54,7 @@ def settle(core: Core) -> None:
     """Compare some of the known answers with the present ones."""
     if core.now < core.awaits.due or not are_behind(core):
         return
-    core.awaits.due = core.now + PAUSE
+    core.awaits.due = max(core.awaits.due, core.now - SAVED_MAX) + PAUSE
     size = 0
     for _ in range(COMPARED_MAX):
         awaited = core.awaits.take(core.reads.changed_at, core.now)
@@ -68,6 +76,11 @@ def compare(core: Core, message: Await) -> int:
     if found is not None and answer_digest(found.result) == message.known:
         return len(found.result)
     core.awaits.remove(message.client, message.nonce)
-    answers = (None,) if found is None else ()
-    core.reply(ReadReply(message.client, message.nonce, core.last_executed, answers, core.replica_id))
+    tell(core, message, has_changed=found is not None)
     return 0 if found is None else len(found.result)
+
+
+def tell(core: Core, message: Await, *, has_changed: bool) -> None:
+    """Tell the client that the answer has changed, or else that this replica cannot tell."""
+    answers = () if has_changed else (None,)
+    core.reply(ReadReply(message.client, message.nonce, core.last_executed, answers, core.replica_id))

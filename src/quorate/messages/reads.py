@@ -34,7 +34,7 @@ class Await(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, ta
     answer is another one.
 
     That READ-REPLY has no answers and proves nothing: it tells the client to ask again. It has one None instead if the
-    replica cannot tell, because the answer depends on the time."""
+    replica cannot tell, because the answer depends on the time or it has no room for the AWAIT."""
 
     client: ClientId
     nonce: Natural
