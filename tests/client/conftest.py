@@ -20,7 +20,7 @@ from quorate.auth.keys import KeyPair
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.folder import CLUSTER_FILE, ClusterFolder, create_cluster, load_client, load_replica, render_configuration
 from quorate.messages.protocol import Inspect, Inspection, Outcome, Reply, Request
-from quorate.messages.reads import Answer, Read, ReadReply
+from quorate.messages.reads import Answer, Await, Read, ReadReply
 from quorate.net.links import Identity, Link, Listener, listen
 
 Twist = Callable[[Reply], Reply | None]
@@ -41,6 +41,7 @@ class FakeReplica:
         self.twist: Twist = lambda reply: reply
         self.twist_read: Callable[[ReadReply], ReadReply | None] = lambda reply: reply
         self.reads: list[Read] = []
+        self.awaits: list[Await] = []
         self.executed: list[bytes] = []
         self.requests: list[Request] = []
         self.closed_sessions: set[int] = set()
@@ -88,6 +89,9 @@ class FakeReplica:
             if isinstance(message, Inspect):
                 inspection = Inspection(message.nonce, self.report, self.replica_id)
                 link.send(self._authenticator.seal_inspection(inspection, message.client))
+                continue
+            if isinstance(message, Await):
+                self.awaits.append(message)
                 continue
             if isinstance(message, Read):
                 self.reads.append(message)

@@ -155,6 +155,7 @@ class Seat:
             assert client is not None
             keys = key_pair(200 + client)
             authenticator = ClientAuthenticator(keys, self.configuration)
+            authenticator.learn(0, self.assembly.half)
         here, there = socket.socketpair()
         for end in here, there:
             end.setblocking(False)

@@ -164,10 +164,10 @@ class _Keys:
         self._half_for_clients = half
         self._client_keys.clear()
 
-    def learn_as_client(self, replica: int, half: bytes) -> None:
+    def learn_as_client(self, replica: int, half: bytes | None) -> None:
         """The client's part of `greet_clients`. Raises AuthenticationFailed."""
-        secret = self.key_pair.agree_half(half)
         own, other = self.key_pair.public_key, self.replica_keys[replica]
+        secret = self.key_pair.agree(other) if half is None else self.key_pair.agree_half(half)
         self.from_replicas[replica] = session_key(secret, self.domain, other, own)
 
     def _agree_anew(self, replica: int) -> None:
@@ -368,10 +368,18 @@ class ClientAuthenticator:
         """Compiled code keeps it. So it does not lead back here, as nobody would find that circle."""
         self._mailbox: Mailbox | None = None
 
-    def learn(self, replica: int, half: bytes) -> None:
-        """From now on believe only MACs of this replica that follow from its *half* (KEY-5). Raises
-        AuthenticationFailed, and keeps the old key, if that is not possible."""
+    def learn(self, replica: int, half: bytes | None) -> None:
+        """From now on believe only MACs of this replica that follow from its *half* (KEY-5); None: from its long-term
+        key. Raises AuthenticationFailed, and keeps the old key, if that is not possible."""
         self._keys.learn_as_client(replica, half)
+        self._tell_mailbox(replica)
+
+    def forget(self, replica: int, secret: bytes) -> None:
+        """Accept no MAC of this replica until the next `learn`. Its key becomes *secret*, 32 random bytes."""
+        self._keys.from_replicas[replica] = secret
+        self._tell_mailbox(replica)
+
+    def _tell_mailbox(self, replica: int) -> None:
         if self._mailbox is not None:
             self._mailbox.learn(replica, self._keys.from_replicas[replica])
 

@@ -83,11 +83,11 @@ class AsyncClient:
         self._replicas = Replicas(
             key_pair,
             configuration,
+            self._authenticator,
             link_limits,
             self._receive,
             self._link_changed,
             credentials,
-            self._authenticator.learn,
             self._refused,
         )
         self._inspections = Inspections(self._authenticator, self._replicas)
@@ -315,6 +315,8 @@ class AsyncClient:
     def _link_changed(self, replica_id: int) -> None:
         self._let_mailbox_send()
         self._coalescer.link_changed(replica_id)
+        if replica_id in self.connected:
+            self._awaits.send_again(replica_id)
 
     def _receive_from_links(self, frames_max: int) -> list[tuple[int, list[bytes]]]:
         """Let the mailbox read the links. Returns what it leaves to `_receive`."""

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import secrets
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
@@ -40,6 +42,7 @@ _REMEDIES: Final = {
 }
 """What to do about refusals that do not end by themselves."""
 _UNKNOWN: Final = str(HandshakeRefused(Refusal.UNKNOWN_KEY, is_theirs=True))
+_KEY_BYTES: Final = 32
 
 
 class Replicas:
@@ -49,14 +52,15 @@ class Replicas:
         self,
         key_pair: KeyPair,
         configuration: ClusterConfiguration,
+        authenticator: ClientAuthenticator,
         limits: LinkLimits,
         on_frames: Callable[[list[bytes]], None],
         on_change: Callable[[int], None],
         credentials: Credentials | None = None,
-        learn: Callable[[int, bytes], None] = lambda replica_id, half: None,
         on_refusal: Callable[[str | None], None] = lambda reason: None,
     ) -> None:
-        """*learn* gets a replica's session keys before any message of that link.
+        """KEY-5: *authenticator* has a replica's session key only while there is a link whose handshake named it.
+        Otherwise a thief of an old key could answer in that replica's name, by the link of another one.
 
         *on_refusal* is told why this client may not use the cluster, as soon as a quorum says so, and None when that
         has changed. If a quorum refuses, the others are too few for any answer to be believed. If fewer refuse, they
@@ -66,7 +70,8 @@ class Replicas:
         self._on_frames = on_frames
         self._on_change = on_change
         self._on_refusal = on_refusal
-        self._learn = learn
+        self._authenticator = authenticator
+        self._forget_keys(*range(configuration.replica_count))
         self._opened = asyncio.Event()
         self._refusing: set[int] = set()
         """The replicas that did not know this client when it connected last."""
@@ -145,9 +150,9 @@ class Replicas:
             self._refusing.remove(link.peer.replica_id)
             if len(self._refusing) == self._enough - 1:
                 self._on_refusal(None)
-        if link.peer.replica_id is not None and link.peer.half != NO_HALF:
+        if link.peer.replica_id is not None:
             with suppress(AuthenticationFailed):  # a liar's: what it says will not be authentic
-                self._learn(link.peer.replica_id, link.peer.half)
+                self._authenticator.learn(link.peer.replica_id, None if link.peer.half == NO_HALF else link.peer.half)
         self._opened.set()
         self._changed(link)
 
@@ -157,7 +162,13 @@ class Replicas:
 
     def link_closed(self, link: Link, reason: str) -> None:
         """A replica is lost."""
+        if link.peer.replica_id is not None:
+            self._forget_keys(link.peer.replica_id)
         self._changed(link)
+
+    def _forget_keys(self, *replica_ids: int) -> None:
+        for replica_id in replica_ids:
+            self._authenticator.forget(replica_id, secrets.token_bytes(_KEY_BYTES))
 
     def _refused(self, replica_id: int, address: str, reason: str) -> None:
         """A replica ended the handshake. Nobody signs that, so it says nothing about requests that were sent before."""

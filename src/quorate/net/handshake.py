@@ -186,6 +186,11 @@ def version_of(configuration: ClusterConfiguration) -> int:
     return 1 if configuration.format == 1 else VERSION
 
 
+def names_halves(configuration: ClusterConfiguration) -> bool:
+    """Whether the handshake of this cluster can tell clients a replica's half (KEY-5)."""
+    return version_of(configuration) > 1
+
+
 def _peers_of(configuration: ClusterConfiguration) -> dict[bytes, Peer]:
     peers = [
         Peer(bytes.fromhex(member.public_key), replica_id, f"replica {replica_id}")

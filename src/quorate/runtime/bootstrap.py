@@ -21,6 +21,7 @@ from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.errors import QuorateError
 from quorate.folder import ReplicaFolder
+from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import Dialer, Identity, LinkHandler, LinkLimits, Listener, Rate, listen
 from quorate.net.switchboard import switchboard_if_compiled
 from quorate.net.tls import Credentials, credentials_of
@@ -101,6 +102,9 @@ class Assembly:
         self.folder: Final = folder
         found = self.found = find(folder)
         self.authenticator: Final = ReplicaAuthenticator(folder.replica_id, folder.key_pair, configuration)
+        greet = self.authenticator.greet_clients
+        self.half: Final = greet(secrets.token_bytes(HALF_BYTES)) if names_halves(configuration) else NO_HALF
+        """KEY-5: the keys of its MACs to clients follow from this, until it stops."""
         self.telemetry: Final = Telemetry(folder.replica_id, clock.now, lambda: _standing(self.replica))
         attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
         self.service: Final = WatchedService(found.service, self.telemetry, attempts.words)
@@ -266,7 +270,7 @@ def _until_signal() -> Iterator[asyncio.Future[bool]]:
 async def _connect(assembly: Assembly) -> tuple[Listener, list[Dialer]]:
     """Listen, and connect to the replicas with lower ids, so that there is one link for each pair."""
     folder = assembly.folder
-    identity = Identity(folder.key_pair, folder.configuration, assembly.name_of_client)
+    identity = Identity(folder.key_pair, folder.configuration, assembly.name_of_client, assembly.half)
     members = folder.configuration.replicas
     own = members[folder.replica_id]
     settings = folder.configuration.settings

@@ -44,7 +44,9 @@ class LyingClient:
         self._liar = make_liar(strategies, self._authenticator, configuration, Random(seed), Conspiracy())
         self._dialect = dialect
         self._register = register
-        self._replicas = Replicas(key_pair, configuration, LinkLimits(), self._receive, lambda _: None)
+        self._replicas = Replicas(
+            key_pair, configuration, self._authenticator, LinkLimits(), self._receive, lambda _: None
+        )
         self._session = self._open()
         self._begun = 0
         self._task = asyncio.create_task(self._lie())

@@ -1,0 +1,40 @@
+"""A client that stays connected while all replicas of a real cluster start again."""
+
+import asyncio
+
+import pytest
+
+from quorate.cli.operations import redis_operation
+from quorate.client import awaits
+from quorate.client.aio import connect
+from quorate.net.handshake import NO_HALF
+
+pytestmark = pytest.mark.processes
+
+
+async def halves(client):
+    await client._replicas.until(lambda connected: len(connected) == 4)
+    return {dialer.link.peer.half for dialer in client._replicas._dialers}
+
+
+def test_key_5_a_replica_names_another_half_at_each_start(start_cluster, monkeypatch):
+    """And thousands who waited before the restart are all woken after it, without asking again by themselves."""
+    monkeypatch.setattr(awaits, "AWAIT_SECONDS", 3600)
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    question = redis_operation([b"GET", b"k"])
+
+    async def scenario():
+        async with asyncio.timeout(120), connect(cluster.directory) as client:
+            before = await halves(client)
+            known = await client.query(question)
+            waiting = [asyncio.ensure_future(client.until_changed(question, known)) for _ in range(3000)]
+            await client.query(question)  # by now all AWAITs are sent
+            await asyncio.to_thread(cluster.end)
+            await asyncio.to_thread(start_cluster(with_redis=False, directory=cluster.directory).wait_until_up)
+            after = await halves(client)
+            assert len((before | after) - {NO_HALF}) == 8
+            assert not any(one.done() for one in waiting)
+            await client.invoke(redis_operation([b"SET", b"k", b"v"]))
+            await asyncio.gather(*waiting)
+
+    asyncio.run(scenario())
