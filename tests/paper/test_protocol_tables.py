@@ -40,7 +40,7 @@ def rows(columns: int) -> list[list[str]]:
 
 
 MESSAGES = rows(7)
-RULES = rows(5)
+RULES = rows(6)
 
 
 def test_every_message_stands_in_the_table_once() -> None:
@@ -76,6 +76,11 @@ def ids_in_source() -> set[str]:
     return {found for path in (ROOT / "src/quorate/core").rglob("*.py") for found in ID.findall(path.read_text())}
 
 
+def test_no_rule_lacks_a_column() -> None:
+    """Id, rule, source, function, Rust function or a dash, tests."""
+    assert [row[0] for row in rows(5)] == []
+
+
 def test_every_rule_stands_in_source_and_page() -> None:
     """Both ways."""
     named = [row[0] for row in RULES]
@@ -93,6 +98,43 @@ def test_a_rules_function_exists_and_says_so(row: list[str]) -> None:
     assert row[0] in Path(module.__file__ or "").read_text()
 
 
+def rust_functions_of(row: list[str]) -> list[str]:
+    return [] if row[4] == "-" else [name.strip("`") for name in row[4].split(", ")]
+
+
+@cache
+def rust_modules() -> dict[str, str]:
+    """By name, as `replica::agreement`, the text of each module of the native extension."""
+    folder = ROOT / "native" / "src"
+    return {
+        "::".join(path.relative_to(folder).with_suffix("").parts).removesuffix("::mod"): path.read_text()
+        for path in folder.rglob("*.rs")
+    }
+
+
+@pytest.mark.parametrize("row", [row for row in RULES if rust_functions_of(row)], ids=lambda row: row[0])
+def test_a_rules_rust_functions_exist(row: list[str]) -> None:
+    """In the module that the page names."""
+    for name in rust_functions_of(row):
+        module, _, function = name.rpartition("::")
+        assert re.search(rf"\bfn {function}\b", rust_modules()[module]), name
+
+
+def test_every_rule_that_rust_has_names_its_function() -> None:
+    """Rust has a rule if it cites the rule's id. A Rust function whose comment begins with the name of a rule's Python
+    function is the one that the page has to name."""
+    cited = set(ID.findall("".join(rust_modules().values())))
+    assert cited <= {row[0] for row in RULES if rust_functions_of(row)}
+    twins: dict[str, set[str]] = {}
+    for module, text in rust_modules().items():
+        for python, function in re.findall(r"/// `(\w+\.\w+)`.*\n(?: *(?:///|#).*\n)* *(?:pub )?fn (\w+)", text):
+            twins.setdefault(python, set()).add(f"{module}::{function}")
+    assert len(twins) > 40
+    for row in RULES:
+        found = twins.get(".".join(row[3].strip("`").split(".")[-2:]))
+        assert found is None or found & set(rust_functions_of(row)), (row[0], found)
+
+
 @cache
 def names_in(file: str) -> set[str]:
     tree = ast.parse((ROOT / "tests" / file).read_text())
@@ -103,7 +145,7 @@ def names_in(file: str) -> set[str]:
 def test_a_rules_tests_exist(row: list[str]) -> None:
     """At least one test a rule, and each that is named is there."""
     named = 0
-    for group in row[4].split("; "):
+    for group in row[5].split("; "):
         file, _, tests = group.partition(": ")
         present = names_in(file.strip("`"))
         for test in tests.split(", "):
@@ -120,4 +162,4 @@ def test_every_test_of_a_rule_is_named() -> None:
             for path in (ROOT / "tests" / folder).glob("test_*.py"):
                 for name in names_in(f"{folder}/{path.name}"):
                     if slug.search(name.removeprefix("test")):
-                        assert f"`{name}`" in row[4], (row[0], name)
+                        assert f"`{name}`" in row[5], (row[0], name)
