@@ -10,6 +10,7 @@ from quorate.errors import RequestFailed
 from quorate.messages.protocol import Reply
 from quorate.messages.reads import ReadReply
 from quorate.objects.classes import Plan
+from quorate.objects.surroundings import Host
 from quorate.state.table import Table as Table
 
 INTERFACE: int
@@ -361,7 +362,7 @@ class DirectCalls:
     def __init__(
         self,
         table: Table[Any],
-        seed: Callable[[Context], bytes],
+        host: Host,
         go_on: Callable[[bytes, Context], bytes],
         raised: Callable[[Exception, int], bytes],
     ) -> None: ...

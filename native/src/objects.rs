@@ -89,7 +89,7 @@ type Plans = HashMap<String, HashMap<String, Plan>>;
 #[pyclass(frozen, module = "quorate_native")]
 pub struct DirectCalls {
     table: Py<Table>,
-    seed: Py<PyAny>,
+    host: Py<PyAny>,
     go_on: Py<PyAny>,
     raised: Py<PyAny>,
     /// `object.__new__`, which makes an object without calling the methods of its class.
@@ -133,11 +133,11 @@ impl<'data> Call<'data> {
 #[pymethods]
 impl DirectCalls {
     #[new]
-    fn new(table: Py<Table>, seed: Py<PyAny>, go_on: Py<PyAny>, raised: Py<PyAny>, py: Python<'_>) -> PyResult<Self> {
+    fn new(table: Py<Table>, host: Py<PyAny>, go_on: Py<PyAny>, raised: Py<PyAny>, py: Python<'_>) -> PyResult<Self> {
         let surroundings: Bound<'_, PyModule> = py.import("quorate.objects.surroundings")?;
         Ok(DirectCalls {
             table,
-            seed,
+            host,
             go_on,
             raised,
             new_object: py.import("builtins")?.getattr("object")?.getattr("__new__")?.unbind(),
@@ -162,7 +162,7 @@ impl DirectCalls {
     }
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
-        visit.call(&self.seed)?;
+        visit.call(&self.host)?;
         if let Ok(last) = self.last.try_lock() {
             visit.call(&*last)?;
         }
@@ -221,7 +221,7 @@ impl DirectCalls {
                 return Ok(last);
             }
         }
-        self.surroundings.bind(py).call1((context, &self.seed))
+        self.surroundings.bind(py).call1((context, &self.host))
     }
 
     /// `surroundings.surround`.

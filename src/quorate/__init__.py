@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from quorate.objects.classes import reads, replicated
     from quorate.objects.containers import Log, Map
     from quorate.objects.opened import aio, call
-    from quorate.objects.surroundings import caller, now, pretend, random
+    from quorate.objects.surroundings import caller, next_token, now, pretend, random
     from quorate.services.table import TableService
     from quorate.state import Table
 
@@ -74,6 +74,7 @@ __all__ = [
     "caller",
     "connect",
     "connect_sync",
+    "next_token",
     "now",
     "pretend",
     "random",
@@ -107,6 +108,7 @@ _MODULES = {
     "caller": "quorate.objects.surroundings",
     "connect": "quorate.client.aio",
     "connect_sync": "quorate.client.sync",
+    "next_token": "quorate.objects.surroundings",
     "now": "quorate.objects.surroundings",
     "pretend": "quorate.objects.surroundings",
     "random": "quorate.objects.surroundings",

@@ -118,7 +118,7 @@ class Grant:
     """A lock or a place, until it is released or its time is up."""
 
     token: int
-    """Larger than that of every earlier grant."""
+    """Larger than that of every earlier grant, also after a restore."""
     until: datetime
 
 
@@ -136,7 +136,7 @@ class Lock:
         """Get the lock for so many seconds; None: somebody else has it."""
         if self.until is not None and quorate.now() < self.until:
             return None
-        self.token += 1
+        self.token = quorate.next_token(self.token)
         self.until = quorate.now() + timedelta(seconds=seconds)
         return Grant(self.token, self.until)
 
@@ -174,7 +174,7 @@ class Semaphore:
         self.taken = {token: until for token, until in self.taken.items() if quorate.now() < until}
         if len(self.taken) >= self.places:
             return None
-        self.token += 1
+        self.token = quorate.next_token(self.token)
         self.taken[self.token] = quorate.now() + timedelta(seconds=seconds)
         return Grant(self.token, self.taken[self.token])
 
@@ -205,9 +205,11 @@ class Election:
         """Become the leader for so many seconds, or stay it, if nobody else leads. Returns who leads now."""
         now = quorate.now()
         if self.leader is None or now >= self.leader.until:
-            self.terms += 1
+            self.terms = quorate.next_token(self.terms)
         elif self.leader.name != name:
             return self.leader
+        elif self.terms < quorate.next_token(0):  # it leads since before a restore: later terms may have been lost
+            self.terms = quorate.next_token(self.terms)
         self.leader = Leader(name, self.terms, now + timedelta(seconds=seconds))
         return self.leader
 

@@ -92,3 +92,22 @@ def test_an_item_that_is_not_done_in_time_comes_back(replica_of: Callable[..., A
     assert queue.take(10) is None
     assert (queue.failed(), queue.size()) == ([(1, Job("one"))], 0)
     assert [queue.retry(1), queue.retry(1), queue.take(10).tries] == [True, False, 1]
+
+
+def test_tokens_and_terms_leap_over_a_restore(replica_of: Callable[..., Any]) -> None:
+    """Also those of objects that the backup does not know, and the term of a leader that is still in office."""
+    replica = replica_of(quorate.Lock, quorate.Semaphore, quorate.Election)
+    ways: list[Callable[[str], int]] = [
+        lambda name: replica.open(quorate.Lock, name).acquire(0).token,
+        lambda name: replica.open(quorate.Semaphore, name).acquire(0).token,
+        lambda name: replica.open(quorate.Election, name).stand("a", 0).term,
+    ]
+    lasting = replica.open(quorate.Election, "lasting")
+    assert [way("known") for way in ways] + [lasting.stand("a", 60).term] == [1, 1, 1, 1]
+
+    replica.service.raise_token_floor(1000)
+    replica.service.raise_token_floor(10)
+
+    for name in ("known", "unknown"):
+        assert [(way(name), way(name)) for way in ways] == [(1001, 1002)] * 3
+    assert [lasting.stand("a", 60).term for _ in range(2)] == [1001, 1001]

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from random import Random
-from typing import Final
+from typing import Final, Protocol
 
 import msgspec
 
@@ -15,11 +15,29 @@ from quorate.core.ports import Context
 _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
+class Host(Protocol):
+    """The service that runs a method. It is asked only if the method wants random numbers or a token."""
+
+    def next_seed(self, context: Context) -> bytes:
+        """Another seed for each operation."""
+
+    def token_floor(self) -> int:
+        """The number that all new fencing tokens lie above."""
+
+
+class _PretendedHost:
+    def next_seed(self, context: Context) -> bytes:
+        return context.seed
+
+    def token_floor(self) -> int:
+        return 0
+
+
 class Surroundings(msgspec.Struct):
-    """The surroundings of an operation. *seed* is asked only if a method wants random numbers."""
+    """The surroundings of an operation."""
 
     context: Context
-    seed: Callable[[Context], bytes]
+    host: Host
     generator: Random | None = None
     """One for the whole operation, so that it goes on where it was."""
 
@@ -30,7 +48,7 @@ class Surroundings(msgspec.Struct):
     def random(self) -> Random:
         """Random numbers that follow from the order of operations."""
         if self.generator is None:
-            self.generator = Random(self.seed(self.context))
+            self.generator = Random(self.host.next_seed(self.context))
         return self.generator
 
     def caller(self) -> str:
@@ -78,6 +96,14 @@ def caller() -> str:
     return _ask("caller").caller()
 
 
+def next_token(last: int) -> int:
+    """The fencing token after *last*, inside a replicated method. It is `last + 1`, except after a restore from a
+    backup: then it leaps beyond all tokens that the lost history can have given out.
+
+    Example: `self.token = quorate.next_token(self.token)`"""
+    return max(last, _ask("next_token").host.token_floor()) + 1
+
+
 @contextmanager
 def pretend(time: datetime | None = None, seed: int = 0, caller: str = "") -> Iterator[None]:
     """For unit tests: let `now`, `random` and `caller` answer as they would at a replica.
@@ -88,7 +114,7 @@ def pretend(time: datetime | None = None, seed: int = 0, caller: str = "") -> It
         raise ValueError("the time needs a time zone: datetime(2030, 1, 1, tzinfo=UTC)")
     microseconds = (present - _BEGINNING) // timedelta(microseconds=1)
     context = Context(bytes.fromhex(caller), microseconds, b"%d" % seed, 0)
-    before = surround(Surroundings(context, lambda context: context.seed))
+    before = surround(Surroundings(context, _PretendedHost()))
     try:
         yield
     finally:

@@ -31,8 +31,10 @@ _TRAVELS: Final = (str, bytes, int, float, bool, type(None))
 _NAMES_MAX: Final = 10_000
 _DRAWS: Final = b"\0random"
 """The key under which the draws are counted. No object has it."""
-_VERSION: Final = b"\0version"
+VERSION_KEY: Final = b"\0version"
 """The key of the version that is in force."""
+_TOKENS: Final = b"\0tokens"
+"""The key of the number that all new fencing tokens lie above. Only a restore writes it."""
 
 
 class _Rows:
@@ -79,7 +81,7 @@ class ObjectsService(TableService):
         if native.is_used:
             from quorate_native import DirectCalls
 
-            self._direct = DirectCalls(self.table, self._seed, self.go_on, self._raised)
+            self._direct = DirectCalls(self.table, self, self.go_on, self._raised)
             self.execute = self._direct.execute  # type: ignore[method-assign]
 
     def execute(self, operation: bytes, context: Context) -> bytes:
@@ -99,7 +101,7 @@ class ObjectsService(TableService):
             return encode(Raised(0, "ValueError", [f"the operation is damaged: {error}"]))
         rows = _Rows(self.table)
         values: list[msgspec.Raw] = []
-        before = surround(Surroundings(context, self._seed))
+        before = surround(Surroundings(context, self))
         try:
             for call in calls:
                 values.append(msgspec.Raw(self._run(call, context, rows)))
@@ -133,17 +135,17 @@ class ObjectsService(TableService):
         """Use the classes of the version that is in force."""
         if self._versions is None:
             return
-        version = self.table.get(_VERSION) or self._versions.present
+        version = self.table.get(VERSION_KEY) or self._versions.present
         if version != self._version:
             self._kinds, self._version = self._versions.kinds(version), version
 
     def _put_into_force(self) -> bool:
         """Let the state say which version is in force, if it does not yet. False: a query is asked, which cannot."""
-        if self._version is None or _VERSION in self.table:
+        if self._version is None or VERSION_KEY in self.table:
             return True
         if self.table.is_asked:
             return False
-        self.table.put(_VERSION, self._version)
+        self.table.put(VERSION_KEY, self._version)
         return True
 
     def _note_force(self, is_in_force: bool) -> None:
@@ -215,7 +217,7 @@ class ObjectsService(TableService):
         if self._versions is None:
             raise LookupError("these classes come with Quorate, and have its version")
         self._versions.kinds(*arguments)  # a replica that lacks it stops here, and says so
-        rows.put(_VERSION, arguments[0])
+        rows.put(VERSION_KEY, arguments[0])
         self._note_force(False)
         return None
 
@@ -231,11 +233,32 @@ class ObjectsService(TableService):
             raise LookupError(f"{call.kind} has no method {call.method} at the replicas: is their file an older one?")
         return kind, method
 
-    def _seed(self, context: Context) -> bytes:
+    def next_seed(self, context: Context) -> bytes:
         """Another seed for each operation that draws: those of one batch have the same one in their context."""
         seed, draws = context.seed, self.table.get(_DRAWS) or 0
         self.table.put(_DRAWS, draws + 1)
         return seed + b"%d" % draws
+
+    def token_floor(self) -> int:
+        """The number that all new fencing tokens lie above."""
+        return self.table.get(_TOKENS) or 0
+
+    # What a restore looks at and changes, before any replica has the state
+
+    def raise_token_floor(self, floor: int) -> None:
+        """Let all fencing tokens from now on lie above *floor*."""
+        self.table.put(_TOKENS, max(floor, self.token_floor()))
+
+    @property
+    def version_in_force(self) -> str | None:
+        """The version that the state names."""
+        version: str | None = self.table.get(VERSION_KEY)
+        return version
+
+    def adopt(self, version: str) -> None:
+        """Let the state name this version."""
+        self.table.put(VERSION_KEY, version)
+        self._note_force(False)
 
 
 def _key_of(kind: Kind, name: str) -> bytes:
