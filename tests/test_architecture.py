@@ -81,7 +81,8 @@ MAY_IMPORT: dict[str, set[str]] = {
     "gateways": {"client", "config", "errors", "folder", "messages", "native", "services"},
     "moving": {"errors", "gateways", "rdb", "services"},
     "backup": {
-        *("auth", "client", "config", "core", "errors", "folder", "messages", "runtime", "services", "storage"),
+        *("auth", "client", "config", "core", "errors", "folder", "messages", "runtime", "service_import"),
+        *("services", "storage"),
     },
     "cli": {
         *("auth", "backup", "client", "config", "core", "errors", "folder", "gateways", "generals", "local"),
@@ -124,7 +125,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "client": CORE_PORTS,
     "objects": CORE_PORTS,
     "cli": CORE_PORTS,
-    "backup": {*CORE_PORTS, "access", "replica", "tables", "vouchers"},
+    "backup": {*CORE_PORTS, "access", "context", "execution", "guard", "log", "replica", "tables", "vouchers"},
     "__init__": CORE_PORTS,
     "lab.adversary": {*CORE_PORTS, "effects", "new_view"},
     "runtime": {*CORE_PORTS, "effects", "replica"},

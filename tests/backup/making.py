@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import io
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from quorate.auth.authenticator import ReplicaAuthenticator
+from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import public_part
 from quorate.backup.file import BackupWriter, describe
 from quorate.backup.gathering import Gathering
+from quorate.backup.supplement import Supplement
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.access import AccessTable
 from quorate.core.ports import Context, Service
@@ -91,6 +93,7 @@ def make_backup(
     service: Service | None = None,
     tables: TablesSnapshot | None = None,
     certificate: tuple[bytes, ...] | None = None,
+    beside: tuple[Supplement | None, Sequence[KeyPair]] = (None, ()),
 ) -> Made:
     """The bytes of a backup of this service's state."""
     service = service or counter()
@@ -101,7 +104,8 @@ def make_backup(
     target = Target(NUMBER, checkpoint_digest(service_digest, tables.digest()))
     frames = certificate_of(cluster, target) if certificate is None else certificate
     file = io.BytesIO()
-    writer = BackupWriter(file, describe(public_part(cluster.configuration), target, service_digest, frames), tables)
+    description = describe(public_part(cluster.configuration), target, service_digest, frames)
+    writer = BackupWriter(file, description, tables, *beside)
     gathering = Gathering(service_digest)
     while paths := gathering.take(64):
         for path in paths:

@@ -78,9 +78,9 @@ def test_a_foreign_file_is_told(file: Path, cluster: ClusterFolder, foreign: byt
 def test_a_newer_file_is_told(file: Path, cluster: ClusterFolder, made: Made) -> None:
     header, rest = made.data[: HEADER.size], made.data[HEADER.size :]
     _, _, version, length = HEADER.unpack(header)
-    assert version == FORMAT
-    checksum = crc32(HEADER.pack(MAGIC, 0, version + 1, length) + rest[:length])
-    file.write_bytes(HEADER.pack(MAGIC, checksum, version + 1, length) + rest)
+    assert version == 1, "without a supplement older versions can read it"
+    checksum = crc32(HEADER.pack(MAGIC, 0, FORMAT + 1, length) + rest[:length])
+    file.write_bytes(HEADER.pack(MAGIC, checksum, FORMAT + 1, length) + rest)
     assert f"has format {FORMAT + 1}" in refusal(file, cluster.path)
     assert "use a newer version" in refusal(file, cluster.path)
 

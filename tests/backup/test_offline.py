@@ -1,4 +1,4 @@
-"""Backing up from the folder of one stopped replica, which stays as it is."""
+"""Backing up from the folders of stopped replicas, which stay as they are."""
 
 from __future__ import annotations
 
@@ -7,12 +7,15 @@ from pathlib import Path
 import pytest
 
 from backup.making import NUMBER, Made, certificate_of, make_backup, make_cluster
+from fuzz.backups import with_checksums
+from quorate.auth.keys import KeyPair
 from quorate.backup.live import Progress, Result
-from quorate.backup.offline import back_up_folder, is_replicas_folder
-from quorate.backup.restore import Restorer
-from quorate.backup.verification import anchor_of, open_backup, verify
+from quorate.backup.offline import back_up_folders, is_replicas_folder
+from quorate.backup.restore import Choices, Restorer
+from quorate.backup.supplement import Supplement, Tail
+from quorate.backup.verification import Summary, anchor_of, open_backup, verify
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.folder import ClusterFolder, load_cluster, load_replica
+from quorate.folder import ClusterFolder, load_client, load_cluster, load_replica
 from quorate.messages.records import StableRecord
 from quorate.runtime.durability import owner_of, storage_of
 from quorate.runtime.lifetime import AlreadyRunning, hold_folder
@@ -26,7 +29,12 @@ def no_passphrase(path: Path) -> str:
 def back_up(folder: Path, file: Path) -> Result:
     steps: list[Progress] = []
     with file.open("w+b") as out:
-        return back_up_folder(folder, out, steps.append, no_passphrase)
+        return back_up_folders([folder], out, steps.append, no_passphrase)
+
+
+def summary_of(file: Path, cluster: ClusterFolder) -> Summary:
+    with open_backup(file) as reader:
+        return verify(reader, anchor_of(reader, cluster.path, None), lambda path, leaf: None, lambda position: None)
 
 
 @pytest.fixture
@@ -74,14 +82,49 @@ def test_one_that_has_kept_nothing_is_told(tmp_path: Path) -> None:
     assert not (cluster.replica(0) / "storage").exists()
 
 
-def test_one_without_a_stable_checkpoint_is_told(tmp_path: Path) -> None:
-    cluster = make_cluster(tmp_path / "young")
-    journal = journal_of(cluster.replica(0))
-    journal.path.parent.mkdir(parents=True)
-    journal.rewrite()
-    journal.close()
-    with pytest.raises(ConfigurationError, match="no stable checkpoint yet"):
-        back_up(cluster.replica(0), tmp_path / "file")
+def test_a_damaged_state_is_taken_from_another_folder(stopped: ClusterFolder, tmp_path: Path) -> None:
+    (storage_of(load_replica(stopped.replica(0))) / "state-1.log").unlink()
+    with (tmp_path / "file").open("w+b") as out:
+        result = back_up_folders(stopped.replicas()[:2], out, lambda step: None, no_passphrase)
+    assert result.remarks == (f"{stopped.replica(0)}: its state is not the one that was signed",)
+    summary = summary_of(tmp_path / "file", stopped)
+    assert (summary.leaves, summary.may_be_missing) == (1, None)
+
+
+def test_folders_of_two_clusters_are_refused(stopped: ClusterFolder, tmp_path: Path) -> None:
+    folders = [stopped.replica(0), make_cluster(tmp_path / "other").replica(1)]
+    with (tmp_path / "file").open("w+b") as out, pytest.raises(ConfigurationError, match="not of the same cluster"):
+        back_up_folders(folders, out, lambda step: None, no_passphrase)
+
+
+def test_no_byte_can_be_changed_without_the_keys_of_the_folders(stopped: ClusterFolder, tmp_path: Path) -> None:
+    """Not even with checksums that fit: the settings and the supplement are signed."""
+    file = tmp_path / "file"
+    back_up(stopped.replica(1), file)
+    content = file.read_bytes()
+    for old, new in (
+        (b'"sessions_per_client":64', b'"sessions_per_client":63'),
+        (b"highest\xcc\x80", b"highest\xcc\x81"),
+    ):
+        assert old in content
+        file.write_bytes(with_checksums(content.replace(old, new)))
+        with pytest.raises(BackupRefused, match="not what its makers signed"):
+            summary_of(file, stopped)
+
+
+@pytest.mark.parametrize("has_tail", [False, True])
+def test_each_supplement_needs_its_own_kind_of_maker(cluster: ClusterFolder, tmp_path: Path, has_tail: bool) -> None:
+    """Replicas vouch for batches, and an administrator for what it adds to a certified checkpoint."""
+    file = tmp_path / "file"
+    supplement = Supplement(Tail((), (0,), 0) if has_tail else None, authorities="some")
+    administrator, replica = load_client(cluster.path)[0], load_replica(cluster.replica(0)).key_pair
+    right, wrong = (replica, administrator) if has_tail else (administrator, replica)
+    file.write_bytes(make_backup(cluster, beside=(supplement, [right])).data)
+    assert summary_of(file, cluster).is_certified
+    for makers in ([], [wrong], [right, KeyPair(bytes(32))]):
+        file.write_bytes(make_backup(cluster, beside=(supplement, makers)).data)
+        with pytest.raises(BackupRefused, match="not what its makers signed"):
+            summary_of(file, cluster)
 
 
 @pytest.mark.parametrize("name", ["votes.log", "state-1.log"])
@@ -107,5 +150,9 @@ def test_a_laggards_certificate_says_nothing_of_its_checkpoint(stopped: ClusterF
     frames = (*stable.certificate[:1], *certificate_of(stopped, later, (1, 2, 3)))
     journal.append([StableRecord(stable.sequence_number, stable.digest, frames)])
     journal.close()
-    with pytest.raises(BackupRefused, match="1 of the 3 signatures that it needs; take another"):
-        back_up(stopped.replica(3), tmp_path / "file")
+    file = tmp_path / "file"
+    back_up(stopped.replica(3), file)
+    summary = summary_of(file, stopped)
+    assert (summary.signers, summary.is_certified) == ([0], False)
+    with open_backup(file) as reader, pytest.raises(BackupRefused, match="nothing of it is certified"):
+        Restorer(reader, anchor_of(reader, stopped.path, None), print, no_passphrase, Choices(True)).state()

@@ -333,14 +333,19 @@ def test_a_history_that_starts_empty_says_so(own: ClusterFolder, own_file: Path)
 # ------------------------------------------------------------------------------------------------ what does not fit
 
 
-@pytest.mark.parametrize(
-    ("settings", "words"),
-    [(Settings(durability="memory"), "keeps nothing"), (replace(SYNC, checkpoint_interval=100), "no multiple")],
-)
-def test_settings_that_do_not_fit(file: Path, made: Made, tmp_path: Path, settings: Settings, words: str) -> None:
-    with pytest.raises(ConfigurationError, match=words):
-        restore_new(file, tmp_path / "new", made.cluster.path, WANTED._replace(settings=settings))
+def test_a_cluster_in_memory_is_refused(file: Path, made: Made, tmp_path: Path) -> None:
+    with pytest.raises(ConfigurationError, match="keeps nothing"):
+        restore_new(file, tmp_path / "new", made.cluster.path, WANTED._replace(settings=Settings(durability="memory")))
     assert not (tmp_path / "new").exists()
+
+
+@pytest.mark.parametrize(("interval", "first"), [(100, 200), (1000, 1000), (32, NUMBER)])
+def test_another_checkpoint_interval(file: Path, made: Made, tmp_path: Path, interval: int, first: int) -> None:
+    """The sequence numbers go on at the next multiple."""
+    wanted = WANTED._replace(settings=replace(SYNC, checkpoint_interval=interval))
+    restored = restore_new(file, tmp_path / "new", made.cluster.path, wanted)
+    report = start(restored.cluster.replica(0)).report()
+    assert (report.stable_checkpoint, report.state_digest) == (first, restored.digest.hex())
 
 
 def test_another_service_is_refused(file: Path, made: Made, tmp_path: Path) -> None:
@@ -359,6 +364,25 @@ def test_a_filled_folder_is_left_alone(file: Path, made: Made, tmp_path: Path) -
 def with_rows(tables: TablesSnapshot, *more: AccessRow) -> TablesSnapshot:
     rows = sorted((*decode_rows(tables.access), *more), key=lambda row: row.grant.public_key)
     return replace(tables, access=encode_access(tuple(rows)))
+
+
+@pytest.mark.parametrize("survivors", [None, 1, 3])
+def test_added_clients_are_listed_after_a_restore_in_place(
+    own: ClusterFolder, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, survivors: int | None
+) -> None:
+    """Also when the first attempt was cut off while it rewrote the files."""
+    rows = AccessRow(Grant(b"a" * 32, "app", prefixes=(b"app:",))), AccessRow(Grant(b"g" * 32, "gone"), 5)
+    file = tmp_path / "file"
+    file.write_bytes(make_backup(own, tables=with_rows(tables_of(own.configuration), *rows)).data)
+    if survivors is not None:
+        monkeypatch.setattr(restoring, "replace_file", failing(restoring.replace_file, survivors + 2))
+        with pytest.raises(ConfigurationError, match="not ended"):
+            restore_into(file, own.path, own.path, may_replace=True)
+        monkeypatch.undo()
+    restored = restore_into(file, own.path, own.path, may_replace=True)
+    cluster = load_cluster(own.path)
+    assert_begins(cluster, restored.digest)
+    assert {one.name: one.prefixes for one in cluster.configuration.clients} == {"client": (), "app": ("app:",)}
 
 
 def test_a_client_that_was_revoked_does_not_come_back(tmp_path: Path, cluster: ClusterFolder) -> None:

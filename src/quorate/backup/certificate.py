@@ -59,16 +59,26 @@ class Voucher:
             return None
         return message.replica
 
-    def require_quorum(self, target: Target, epochs: Epochs, frames: Iterable[bytes]) -> list[int]:
-        """The replicas that vouch for the checkpoint. Raises BackupRefused unless each frame is another one's, and
-        they make a quorum."""
+    def signers(self, target: Target, epochs: Epochs, frames: Iterable[bytes]) -> list[int]:
+        """The replicas that vouch for the checkpoint. Raises BackupRefused unless each frame is another one's."""
         signers = [self.signer(target, epochs, frame) for frame in frames]
         distinct = {signer for signer in signers if signer is not None}
         if len(distinct) != len(signers):
             raise BackupRefused("its certificate has signatures that are not those of these replicas")
-        if len(distinct) < self.quorum:
-            raise BackupRefused(f"its certificate has {len(distinct)} of the {self.quorum} signatures that it needs")
         return sorted(distinct)
+
+    def require_quorum(self, target: Target, epochs: Epochs, frames: Iterable[bytes]) -> list[int]:
+        """The same, if they make a quorum."""
+        signers = self.signers(target, epochs, frames)
+        if len(signers) < self.quorum:
+            raise BackupRefused(f"its certificate has {len(signers)} of the {self.quorum} signatures that it needs")
+        return signers
+
+
+def is_signed(key: bytes, data: bytes, signature: bytes) -> bool:
+    """Whether this is the signature of *data* by the owner of a public key."""
+    public_key = _key(key.hex())
+    return public_key is not None and public_key.verify(data, signature)
 
 
 def _key(text: str) -> PublicKey | None:

@@ -3,6 +3,7 @@
     magic, checksum, version, length     20 bytes; the checksum (CRC-32) covers them and what follows
     description                          msgpack: the cluster's public part, the checkpoint, its certificate
     length, tables                       the core's replicated tables
+    length, supplement                   format 2 only: what no quorum certifies, signed by who made the backup
     kind, length, node                   each node of the service's tree that is not empty, parents before children
     SHA-256                              of all of it
 
@@ -14,7 +15,7 @@ no signature covers, and so that damage is told from forgery.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from hashlib import sha256
 from struct import Struct
 from typing import BinaryIO, Final
@@ -22,6 +23,8 @@ from zlib import crc32
 
 import msgspec
 
+from quorate.auth.keys import KeyPair
+from quorate.backup.supplement import Signed, Supplement, sign, statement
 from quorate.config import ClusterConfiguration
 from quorate.core.tables import TablesSnapshot, decode_snapshot, encode_snapshot
 from quorate.core.vouchers import Target
@@ -30,8 +33,9 @@ from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import REPLICAS_MAX, Digest, Natural
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, NodeKind, Path, child_digests, kind_of_node
 
-FORMAT: Final = 1
-"""The version of the file. A newer one is refused; magic, checksum, version and length stay where they are."""
+FORMAT: Final = 2
+"""The version of the file. A newer one is refused; magic, checksum, version and length stay where they are. A backup
+without a supplement is written in format 1."""
 MAGIC: Final = b"\x89QRT-BAK"
 HEADER: Final = Struct(">8sIII")
 _CHECKSUM: Final = slice(8, 12)
@@ -75,16 +79,27 @@ def canonical_tables(tables: TablesSnapshot) -> bytes:
 class BackupWriter:
     """Writes a backup. Whoever calls it has verified what it writes, and keeps the order."""
 
-    def __init__(self, file: BinaryIO, description: Description, tables: TablesSnapshot) -> None:
+    def __init__(
+        self,
+        file: BinaryIO,
+        description: Description,
+        tables: TablesSnapshot,
+        supplement: Supplement | None = None,
+        makers: Sequence[KeyPair] = (),
+    ) -> None:
         self._file = file
         self._hash = sha256()
         self.written = 0
         encoded = _encode(description)
-        header = HEADER.pack(MAGIC, 0, FORMAT, len(encoded))
+        header = HEADER.pack(MAGIC, 0, 1 if supplement is None else FORMAT, len(encoded))
         checksum = crc32(header + encoded).to_bytes(4, "big")
         self._write(header[: _CHECKSUM.start] + checksum + header[_CHECKSUM.stop :] + encoded)
         rows = canonical_tables(tables)
         self._write(_LENGTH.pack(len(rows)) + rows)
+        if supplement is not None:
+            signed = _encode(sign(encoded, supplement, makers))
+            self._write(_LENGTH.pack(len(signed)))
+            self._write(signed)
 
     def add(self, kind: NodeKind, data: bytes) -> None:
         """The next node, parents before children, in the order of the paths."""
@@ -107,7 +122,7 @@ class BackupReader:
     """Reads a backup; what it hands out is what the checkpoint's digest covers. Raises BackupRefused where the file is
     not what it was, ConfigurationError where it is no backup or a newer one.
 
-    That someone vouches for the digest is for `certificate.Voucher` to say."""
+    That someone vouches for the digest and for the supplement is for `verification.verify` to say."""
 
     def __init__(self, file: BinaryIO, name: str) -> None:
         self._file = file
@@ -115,9 +130,15 @@ class BackupReader:
         self._hash = sha256()
         self.size: Final = os.fstat(file.fileno()).st_size
         self.position = 0
-        self.description: Final = self._read_description()
+        version, encoded = self._read_header()
+        self.description: Final = self._decode_description(encoded)
         self.configuration: Final = self._read_configuration()
         self.tables: Final = self._read_tables()
+        signed = Signed(_encode(Supplement()), ()) if version == 1 else self._read_signed()
+        self.supplement: Final = self._decode_supplement(signed.supplement)
+        self.signatures: Final = signed.signatures
+        self.statement: Final = None if version == 1 else statement(encoded, signed.supplement)
+        """What the signatures have to be of; None: the file has no supplement."""
 
     def leaves(self) -> Iterator[tuple[Path, bytes]]:
         """The leaves in the order of their paths. Only when they have come to an end is the file known to be whole."""
@@ -136,7 +157,7 @@ class BackupReader:
             unread += reversed(children)
         self._end()
 
-    def _read_description(self) -> Description:
+    def _read_header(self) -> tuple[int, bytes]:
         header = self._read(HEADER.size) if self.size >= HEADER.size else b""
         if header[:8] != MAGIC:
             raise ConfigurationError(f"{self.name} is no backup of Quorate's, or its first bytes are rotten")
@@ -145,10 +166,14 @@ class BackupReader:
         blank = header[: _CHECKSUM.start] + bytes(4) + header[_CHECKSUM.stop :]
         if crc32(blank + encoded) != checksum:
             raise self.refused("its header is rotten")
-        if version != FORMAT:
+        if not 1 <= version <= FORMAT:
             raise ConfigurationError(
-                f"{self.name} has format {version}; this version of Quorate reads format {FORMAT}: use a newer version"
+                f"{self.name} has format {version}; this version of Quorate reads formats 1 to {FORMAT}: "
+                "use a newer version"
             )
+        return version, encoded
+
+    def _decode_description(self, encoded: bytes) -> Description:
         try:
             return _decode(encoded)
         except msgspec.DecodeError as error:
@@ -171,6 +196,19 @@ class BackupReader:
         if checkpoint_digest(description.service_digest, tables.digest()) != description.digest:
             raise self.refused("its client and access tables are not those that are vouched for")
         return tables
+
+    def _read_signed(self) -> Signed:
+        (length,) = _LENGTH.unpack(self._read(_LENGTH.size))
+        try:
+            return msgspec.msgpack.decode(self._read(length), type=Signed)
+        except (msgspec.DecodeError, RecursionError) as error:
+            raise self.refused(f"its supplement is none: {error}") from None
+
+    def _decode_supplement(self, encoded: bytes) -> Supplement:
+        try:
+            return msgspec.msgpack.decode(encoded, type=Supplement)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            raise self.refused(f"its supplement is none: {str(error)[:200]}") from None
 
     def _read_node(self, path: Path) -> tuple[NodeKind, bytes]:
         at = self.position

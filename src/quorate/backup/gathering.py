@@ -10,6 +10,9 @@ from collections.abc import Iterator, Sequence
 from heapq import heappop, heappush
 from typing import Final, NamedTuple
 
+from quorate.core.ports import Service
+from quorate.errors import BackupRefused
+from quorate.messages.protocol import BACKUP_PATHS_MAX
 from quorate.messages.tree import EMPTY, NodeKind, Path, child_digests, kind_of_node
 
 AHEAD_BYTES: Final = 32 << 20
@@ -88,3 +91,21 @@ class Gathering:
             self._vouched[path] = digest
             heappush(self._wanted, path)
             heappush(self._order, path)
+
+
+def digest_of(service: Service, sequence_number: int) -> bytes:
+    """Freeze a service's state under a sequence number, and hash all of it."""
+    digest = service.checkpoint(sequence_number)
+    while digest is None:
+        digest = service.digest(sequence_number)
+    return digest
+
+
+def nodes_of(service: Service, sequence_number: int, service_digest: bytes) -> Iterator[Node]:
+    """The nodes of a checkpoint that a service holds. Raises BackupRefused if they do not make this digest."""
+    gathering = Gathering(service_digest)
+    while paths := gathering.take(BACKUP_PATHS_MAX):
+        for path in paths:
+            if not gathering.put(path, service.fetch(sequence_number, path) or b""):
+                raise BackupRefused("its state is not the one that was signed")
+        yield from gathering.come_out()

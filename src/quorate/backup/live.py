@@ -14,10 +14,13 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import BinaryIO, Final, NamedTuple
 
+from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import Epochs, Voucher, public_part
 from quorate.backup.file import BackupWriter, describe
 from quorate.backup.gathering import Gathering
 from quorate.backup.large_nodes import complete
+from quorate.backup.supplement import Supplement
+from quorate.backup.verification import administrators_of
 from quorate.client.aio import AsyncClient
 from quorate.client.backups import Pieces
 from quorate.core.quorum import quorums_of
@@ -67,13 +70,19 @@ class Result(NamedTuple):
     liars: list[int]
     """Replicas that sent something else than what a quorum vouches for."""
     written: int
+    remarks: tuple[str, ...] = ()
+    """What an operator should know of the folders that were read."""
 
 
 class LiveBackup:
     """Makes one backup."""
 
-    def __init__(self, client: AsyncClient, tell: Tell, patience: float) -> None:
+    def __init__(
+        self, client: AsyncClient, tell: Tell, patience: float, beside: tuple[Supplement, KeyPair] | None = None
+    ) -> None:
         self._client = client
+        self._beside = beside
+        """What the administrator adds to the checkpoint, and its key."""
         self._configuration = client.configuration
         self._quorums = quorums_of(self._configuration.replica_count)
         self._voucher = Voucher(self._configuration)
@@ -197,9 +206,7 @@ class LiveBackup:
         """Write the whole of it; how many bytes, 0: nobody holds it any more."""
         file.seek(0)
         file.truncate()
-        certificate = tuple(frame for _, frame in sorted(self._frames[offer.target].items()))
-        public = public_part(self._configuration)
-        writer = BackupWriter(file, describe(public, offer.target, offer.service_digest, certificate), offer.tables)
+        writer = self._begin(offer, file)
         gathering = Gathering(offer.service_digest)
         self._nodes = 0
         number = offer.target.sequence_number
@@ -218,6 +225,15 @@ class LiveBackup:
             return 0
         writer.end()
         return writer.written
+
+    def _begin(self, offer: Offer, file: BinaryIO) -> BackupWriter:
+        """An administrator who was added after the checkpoint adds nothing: nobody could check its signature."""
+        certificate = tuple(frame for _, frame in sorted(self._frames[offer.target].items()))
+        description = describe(public_part(self._configuration), offer.target, offer.service_digest, certificate)
+        if self._beside is None or self._beside[1].public_key not in administrators_of(offer.tables):
+            return BackupWriter(file, description, offer.tables)
+        supplement, key_pair = self._beside
+        return BackupWriter(file, description, offer.tables, supplement, [key_pair])
 
     async def _ask_on(self, replica: int, number: int, gathering: Gathering, writer: BackupWriter) -> None:
         """Ask one replica for one piece after the other, as long as it has some and something is wanted."""

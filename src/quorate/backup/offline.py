@@ -1,27 +1,63 @@
-"""Backing up from the folder of one stopped replica: its stable checkpoint, if a quorum's signatures are with it."""
+"""Backing up from the folders of stopped replicas: the newest stable checkpoint among them, and the batches above it
+that any of them has prepared (`tail`)."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path as FilePath
-from typing import BinaryIO
+from typing import BinaryIO, NamedTuple
 
 from quorate.auth.keyfile import PassphraseSource
+from quorate.backup import classes
 from quorate.backup.certificate import Epochs, Voucher, public_part
 from quorate.backup.file import BackupWriter, describe
-from quorate.backup.gathering import Gathering
+from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.live import Progress, Result, Tell
-from quorate.config import ClusterConfiguration
-from quorate.core.tables import decode_snapshot
+from quorate.backup.replay import first_tables
+from quorate.backup.supplement import Ordered, Supplement, Tail
+from quorate.backup.tail import batches_above, highest_known, of_kind
+from quorate.backup.trust import authorities_in
+from quorate.core.ports import Service
+from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.core.vouchers import Target
 from quorate.errors import BackupRefused, ConfigurationError, StorageDamaged
 from quorate.folder import REPLICA_FILE, ReplicaFolder, load_replica
-from quorate.messages.protocol import BACKUP_PATHS_MAX
-from quorate.messages.records import CheckpointRecord, Record, StableRecord
+from quorate.messages.digests import checkpoint_digest
+from quorate.messages.records import CheckpointRecord, Record, RecoveryRecord, StableRecord
+from quorate.runtime.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.durability import owner_of, storage_of
 from quorate.runtime.lifetime import hold_folder
+from quorate.runtime.skipped import Batch, read_skipped
 from quorate.services.loading import load_service
 from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
+
+
+class _Kept(NamedTuple):
+    """The records of one replica."""
+
+    replica: ReplicaFolder
+    records: list[Record]
+
+    @property
+    def stable(self) -> int:
+        """Its low watermark."""
+        return max((record.sequence_number for record in of_kind(StableRecord, self.records)), default=0)
+
+    @property
+    def has_its_votes(self) -> bool:
+        """A replica that recovers has not. It knows only what the others told it since."""
+        return RecoveryRecord(False) not in self.records
+
+
+class _Base(NamedTuple):
+    """The checkpoint of a backup, and a service that holds it."""
+
+    service: Service
+    target: Target
+    service_digest: bytes
+    tables: TablesSnapshot
 
 
 def is_replicas_folder(folder: FilePath) -> bool:
@@ -29,64 +65,162 @@ def is_replicas_folder(folder: FilePath) -> bool:
     return (folder / REPLICA_FILE).exists()
 
 
-def back_up_folder(folder: FilePath, file: BinaryIO, tell: Tell, passphrase_of: PassphraseSource) -> Result:
-    """Write what a stopped replica kept to *file*; its folder stays as it is. Raises ConfigurationError when it runs,
-    BackupRefused when what it kept is damaged or its certificate is none for just this state."""
-    replica = load_replica(folder, passphrase_of)
-    with hold_folder(folder):
+def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, passphrase_of: PassphraseSource) -> Result:
+    """Write what stopped replicas kept to *file*; their folders stay as they are. A folder that is empty or damaged is
+    passed over with a remark.
+
+    Raises ConfigurationError when a replica runs or the folders do not belong together, and BackupRefused when none of
+    them has a whole state."""
+    replicas = [load_replica(folder, passphrase_of) for folder in folders]
+    _refuse_strangers(replicas)
+    with ExitStack() as stack:
+        for folder in folders:
+            stack.enter_context(hold_folder(folder))
+        remarks: list[str] = []
+        kept = _read_all(replicas, remarks)
+        for one in sorted(kept, key=lambda one: -one.stable):
+            if not one.has_its_votes and not one.stable:
+                continue
+            try:
+                result = _write(one, kept, file, tell)
+            except _UnusableState as error:
+                remarks.append(f"{one.replica.path}: {error}")
+            else:
+                return result._replace(remarks=(*remarks, *_deadly_batches(kept)))
+    raise BackupRefused(f"{'; '.join(remarks)}; take another replica's folder")
+
+
+class _UnusableState(Exception):
+    """The backup cannot begin with this replica's stable checkpoint."""
+
+
+def _refuse_strangers(replicas: Sequence[ReplicaFolder]) -> None:
+    first = replicas[0]
+    seen: dict[int, FilePath] = {}
+    for replica in replicas:
+        if replica.configuration.domain() != first.configuration.domain():
+            raise ConfigurationError(
+                f"{replica.path} and {first.path} are not of the same cluster and incarnation: leave one of them out"
+            )
+        if replica.replica_id in seen:
+            raise ConfigurationError(
+                f"{replica.path} and {seen[replica.replica_id]} are both of replica {replica.replica_id}: "
+                "name only the one that it ran from last"
+            )
+        seen[replica.replica_id] = replica.path
+
+
+def _read_all(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> list[_Kept]:
+    kept: list[_Kept] = []
+    is_damaged = False
+    for replica in replicas:
+        journal = FileJournal(storage_of(replica), owner_of(replica))
         try:
-            return _write(replica, file, tell)
-        except (BackupRefused, StorageDamaged) as error:
-            raise BackupRefused(f"{folder}: {error}; take another replica's folder") from None
+            journal.load()
+        except FileNotFoundError:
+            remarks.append(f"{journal.path} does not exist: this replica has kept nothing")
+            continue
+        except (StorageDamaged, OSError) as error:
+            is_damaged = True
+            remarks.append(f"{replica.path}: {error}")
+            continue
+        kept.append(_Kept(replica, journal.records()))
+        if not kept[-1].has_its_votes:
+            remarks.append(f"{replica.path}: this replica has lost its votes, and has not recovered yet")
+    if not kept and not is_damaged:
+        raise ConfigurationError("; ".join(remarks))
+    return kept
 
 
-def _write(replica: ReplicaFolder, file: BinaryIO, tell: Tell) -> Result:
-    journal = FileJournal(storage_of(replica), owner_of(replica))
+def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> Result:
+    """Write the backup that begins with the stable checkpoint of *owner*."""
+    configuration = owner.replica.configuration
+    base = _base_of(owner)
+    certificate = _signatures_under(base, kept, Voucher(configuration))
+    if not owner.has_its_votes and len(certificate) < Voucher(configuration).quorum:
+        raise _UnusableState("no quorum vouches for its state")  # REC-2
+    signers = sorted(certificate)
+    frames = tuple(certificate[signer] for signer in signers)
+    description = describe(public_part(configuration), base.target, base.service_digest, frames)
+    supplement = Supplement(
+        _tail_of(base.target.sequence_number, kept),
+        classes.sources_of(configuration.service),
+        classes.present_version(configuration.service),
+        authorities_in(owner.replica.path, configuration),
+    )
+    file.seek(0)
+    file.truncate()
+    writer = BackupWriter(file, description, base.tables, supplement, [one.replica.key_pair for one in kept])
     try:
-        journal.load()
-    except FileNotFoundError:
-        raise ConfigurationError(f"{journal.path} does not exist: this replica has kept nothing") from None
-    checkpoint, stable = _checkpoint_of(journal.records(), replica.path)
-    service = load_service(replica.configuration.service, replica.configuration.settings)
-    states = StateLog(journal.path.parent, owner_of(replica))
-    service.install(stable.sequence_number, states.load(stable.sequence_number).leaves)
-    target = Target(stable.sequence_number, stable.digest)
-    tables = decode_snapshot(checkpoint.tables)
-    certificate, signers = _certificate_of(stable, Epochs(tables), replica.configuration)
-    description = describe(public_part(replica.configuration), target, checkpoint.service_digest, certificate)
-    writer = BackupWriter(file, description, tables)
-    gathering = Gathering(checkpoint.service_digest)
-    nodes = 0
-    while paths := gathering.take(BACKUP_PATHS_MAX):
-        for path in paths:
-            if not gathering.put(path, service.fetch(target.sequence_number, path) or b""):
-                raise BackupRefused("its state is not the one that was signed")
-        for node in gathering.come_out():
+        for count, node in enumerate(nodes_of(base.service, base.target.sequence_number, base.service_digest), 1):
             writer.add(node.kind, node.data)
-            nodes += 1
-        tell(Progress("reading", nodes, writer.written))
-    writer.end()
-    return Result(target, signers, [], writer.written)
-
-
-def _certificate_of(
-    stable: StableRecord, epochs: Epochs, configuration: ClusterConfiguration
-) -> tuple[tuple[bytes, ...], list[int]]:
-    """The signatures under just this checkpoint. A laggard's may be under later ones (CP-5): they say nothing of it."""
-    target = Target(stable.sequence_number, stable.digest)
-    voucher = Voucher(configuration)
-    signers = ((voucher.signer(target, epochs, frame), frame) for frame in stable.certificate)
-    signed = {signer: frame for signer, frame in signers if signer is not None}
-    try:
-        quorum = voucher.require_quorum(target, epochs, signed.values())
+            tell(Progress("reading", count, writer.written))
     except BackupRefused as error:
-        raise BackupRefused(f"checkpoint {target.sequence_number}: {error}") from None
-    return tuple(signed[signer] for signer in quorum), quorum
+        raise _UnusableState(str(error)) from None
+    writer.end()
+    return Result(base.target, signers, [], writer.written)
 
 
-def _checkpoint_of(records: list[Record], folder: FilePath) -> tuple[CheckpointRecord, StableRecord]:
-    stable = next((record for record in records if isinstance(record, StableRecord)), None)
-    for record in records:
-        if stable and isinstance(record, CheckpointRecord) and record.sequence_number == stable.sequence_number:
-            return record, stable
-    raise ConfigurationError(f"{folder}: this replica has no stable checkpoint yet; back up the living cluster")
+def _base_of(kept: _Kept) -> _Base:
+    """A replica's stable checkpoint. Before the first one it is the state with which the cluster began."""
+    replica, number = kept.replica, kept.stable
+    service = load_service(replica.configuration.service, replica.configuration.settings)
+    if not number:
+        if replica.configuration.restored:
+            raise _UnusableState("the state with which this incarnation began is not here")
+        tables, service_digest = first_tables(replica.configuration), digest_of(service, 0)
+        return _Base(service, Target(0, checkpoint_digest(service_digest, tables.digest())), service_digest, tables)
+    record = next((one for one in of_kind(CheckpointRecord, kept.records) if one.sequence_number == number), None)
+    if record is None:
+        raise _UnusableState(f"its stable checkpoint {number} is not among its records")
+    try:
+        service.install(number, StateLog(storage_of(replica), owner_of(replica)).load(number).leaves)
+    except (StorageDamaged, OSError) as error:
+        raise _UnusableState(str(error)) from None
+    return _Base(service, Target(number, record.digest), record.service_digest, decode_snapshot(record.tables))
+
+
+def _signatures_under(base: _Base, kept: Sequence[_Kept], voucher: Voucher) -> dict[int, bytes]:
+    """By signer the CHECKPOINTs for just this checkpoint. A laggard's may be for later ones (CP-5): they say nothing
+    of it."""
+    epochs = Epochs(base.tables)
+    frames = [frame for one in kept for record in of_kind(StableRecord, one.records) for frame in record.certificate]
+    signers = ((voucher.signer(base.target, epochs, frame), frame) for frame in frames)
+    return {signer: frame for signer, frame in signers if signer is not None}
+
+
+def _tail_of(checkpoint: int, kept: Sequence[_Kept]) -> Tail:
+    records = [record for one in kept for record in one.records]
+    skipped = _skipped(kept)
+    batches = tuple(
+        Ordered(batch.data, Batch(number, batch.digest) in skipped)
+        for number, batch in enumerate(batches_above(checkpoint, records), checkpoint + 1)
+    )
+    witnesses = [one.replica.replica_id for one in kept if one.has_its_votes and one.stable <= checkpoint]
+    return Tail(batches, tuple(sorted(witnesses)), highest_known(records))
+
+
+def _skipped(kept: Sequence[_Kept]) -> set[Batch]:
+    """The batches that an operator had skipped, unless another replica executed them: it may have answered."""
+    places = [(one.replica.path, one.replica.configuration.incarnation) for one in kept]
+    lists = [(read_skipped(*place), read_notes(*place).done) for place in places]
+    return {
+        batch
+        for skipped, _ in lists
+        for batch in skipped
+        if all(batch in others or done < batch.sequence_number for others, done in lists)
+    }
+
+
+def _deadly_batches(kept: Sequence[_Kept]) -> list[str]:
+    """What ended a replica again and again may end a restore too."""
+    remarks = []
+    for replica, _ in kept:
+        suspect = read_notes(replica.path, replica.configuration.incarnation).suspect
+        if suspect is not None and suspect.deaths >= DEATHS_MAX:
+            number = suspect.batch.sequence_number
+            remarks.append(
+                f"{replica.path}: this replica died {suspect.deaths} times of batch {number}; if `quorate restore` "
+                f"dies of it too, give it --skip {number}"
+            )
+    return remarks

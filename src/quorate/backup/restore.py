@@ -1,7 +1,7 @@
 """A cluster that begins with the state of a backup: a new incarnation, all of whose replicas hold one checkpoint.
 
 Everything is made beside what is there, read back, and compared; only then it takes its place. The sequence numbers go
-on from the checkpoint, and the client table is kept: what was executed is not executed again, and no name of a session
+on from the backup's, and the client table is kept: what was executed is not executed again, and no name of a session
 comes twice. Signatures and MACs are bound to the incarnation, so nothing of the old history counts in the new one; the
 recoveries of the old one, which say from where on a replica's signatures and keys count, are left behind.
 """
@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import secrets
 import shutil
+import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path as FilePath
@@ -20,9 +21,11 @@ from msgspec.structs import replace
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.files import is_free, new_folder, replace_file
 from quorate.auth.keyfile import PassphraseSource
+from quorate.backup import classes, trust
 from quorate.backup.file import BackupReader, canonical_tables
+from quorate.backup.replay import Replay, State
 from quorate.backup.verification import Anchor, Summary, verify
-from quorate.config import ClientEntry, ClusterConfiguration, Settings
+from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration, Settings
 from quorate.core.replica import Replica
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
@@ -35,6 +38,7 @@ from quorate.folder import (
     create_cluster,
     load_client,
     load_cluster,
+    load_configuration,
     load_key,
     load_replica,
     render_configuration,
@@ -47,6 +51,8 @@ from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import Path
 from quorate.runtime.durability import STORAGE_FOLDER, find, make_place, owner_of, storage_of
 from quorate.runtime.lifetime import MARKER_FILE, forget_start, hold_folder
+from quorate.services.loading import load_service
+from quorate.services.objects import ObjectsService
 from quorate.storage.log_file import sync_folder
 from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
@@ -62,6 +68,19 @@ class Wanted(NamedTuple):
     settings: Settings
     passphrase: str | None
     """With it all private keys are encrypted."""
+    authority: FilePath | None = None
+    """With TLS the folder of the old cluster's authority, which becomes the new one's. None: a new one is made."""
+
+
+class Choices(NamedTuple):
+    """What an operator wants to be different from the history in the backup."""
+
+    is_certified_only: bool = False
+    """The batches after the checkpoint are left out."""
+    skipped: tuple[int, ...] = ()
+    """The numbers of batches that are not executed, as after `quorate skip`."""
+    adopts: bool = False
+    """The present file of the replicated classes takes the place of the version that is in force."""
 
 
 class Restored(NamedTuple):
@@ -75,24 +94,39 @@ class Restored(NamedTuple):
     """The name under which the client of the folder was let in; None: it was known."""
     left_out: list[str]
     """Clients that may use the cluster, but cannot be written into `cluster.toml`."""
+    has_new_authority: bool
+    """Whether old clients need the new `authority.pem`."""
+    module: FilePath | None
+    """The file of the replicated classes, if it was made from the backup."""
 
 
 class Restorer:
     """Verifies a backup and makes a cluster of it."""
 
     def __init__(
-        self, reader: BackupReader, anchor: Anchor, tell: Callable[[int], None], passphrase_of: PassphraseSource
+        self,
+        reader: BackupReader,
+        anchor: Anchor,
+        tell: Callable[[int], None],
+        passphrase_of: PassphraseSource,
+        choices: Choices | None = None,
     ) -> None:
         self._reader = reader
         self._anchor = anchor
         self._tell = tell
         self._passphrase_of = passphrase_of
+        self._choices = choices or Choices()
+        self._module: FilePath | None = None
+        self.on_batch: Callable[[int], None] = lambda number: None
+        """Is told the number of each batch before it is executed."""
 
     def into_new_folder(self, directory: FilePath, wanted: Wanted) -> Restored:
         """Make the folder of a new cluster, with new keys. Nothing is left behind when that fails."""
         if not is_free(directory):
             raise ConfigurationError(f"{directory} exists and is not an empty folder; choose another")
-        summary, leaves = self._verified()
+        _refuse_memory(wanted.settings, directory)
+        old = None if wanted.authority is None else trust.open_old_authority(wanted.authority, self._passphrase_of)
+        summary, state = self.state()
         if wanted.passphrase is not None:
             self._passphrase_of = lambda _: wanted.passphrase or ""
         changed = directory if directory.is_dir() else directory.absolute().parent
@@ -100,103 +134,135 @@ class Restorer:
             with new_folder(directory, last=CLIENT_FOLDER) as temporary:
                 service = self._anchor.configuration.service
                 made = create_cluster(temporary, wanted.addresses, service, wanted.settings, wanted.passphrase)
-                restored = self._begin(made, replace(made.configuration, restored=True), summary, leaves)
-                left_out = _list_clients(restored.cluster, restored.tables)
+                restored = self._begin(made, replace(made.configuration, restored=True), summary, state)
+                _write_configuration(restored.cluster)
+                if old is not None:
+                    trust.hand_over(made, old, wanted.passphrase)
+                has_new_authority = trust.believe_too(made, self._authorities())
                 _sync_all(made.path)
             sync_folder(changed)
         except OSError as error:
             raise ConfigurationError(
                 f"{directory} could not be made: {error.strerror or error}; choose a place that you may write to"
             ) from error
-        cluster = restored.cluster._replace(path=directory)
-        return Restored(cluster, summary, restored.digest, restored.administrator, left_out)
+        return restored._replace(cluster=restored.cluster._replace(path=directory), has_new_authority=has_new_authority)
 
     def into_cluster(self, directory: FilePath, may_replace: bool) -> Restored:
         """Give a stopped cluster, all of whose members are in *directory*, a new incarnation that begins with the
         backup. Until everything is made and compared nothing of the present one is touched."""
+        _mend_unfinished(directory)
         cluster = load_cluster(directory, self._passphrase_of)
         with ExitStack() as stack:
             for folder in (directory, *cluster.replicas()):
                 stack.enter_context(hold_folder(folder))
-            if not may_replace and any(map(_has_run, cluster.replicas())):
-                raise ConfigurationError(
-                    f"{directory} holds a cluster that has run: what it holds would be gone. Back it up first; then "
-                    "--replace it, or choose another folder"
-                )
-            summary, leaves = self._verified()
-            if summary.configuration.service != cluster.configuration.service:
-                raise ConfigurationError(
-                    f"{directory} replicates {cluster.configuration.service}; the backup is of the service "
-                    f"{summary.configuration.service}"
-                )
+            _refuse_unfit(cluster, self._reader.configuration.service, may_replace)
+            summary, state = self.state()
             configuration = replace(cluster.configuration, incarnation=secrets.token_hex(16), restored=True)
             try:
-                begun = self._begin(cluster, configuration, summary, leaves)
+                restored = self._begin(cluster, configuration, summary, state)
+                has_new_authority = trust.believe_too(cluster, self._authorities())
             except BaseException as error:
                 _forget(cluster, configuration.incarnation)
                 if isinstance(error, OSError):
                     raise ConfigurationError(f"{directory} is as it was: {error.strerror or error}") from error
                 raise
-            _change_over(cluster, configuration.incarnation)
-        return Restored(begun.cluster, summary, begun.digest, begun.administrator, [])
+            _change_over(cluster, restored.cluster.configuration)
+        return restored._replace(has_new_authority=has_new_authority)
 
-    def _verified(self) -> tuple[Summary, dict[Path, bytes]]:
+    def _authorities(self) -> str:
+        """Those that the old cluster believed, as the backup and the operator's folder say."""
+        folder = self._anchor.folder
+        own = "" if folder is None else trust.authorities_in(folder, self._anchor.configuration)
+        return self._reader.supplement.authorities + own
+
+    def state(self) -> tuple[Summary, State]:
+        """Verify the backup, and make the state that the cluster is to begin with."""
         leaves: dict[Path, bytes] = {}
         summary = verify(self._reader, self._anchor, leaves.__setitem__, self._tell)
-        return summary, leaves
+        summary = _chosen_part(summary, self._choices, self._reader.name)
+        state = State(summary.sequence_number, self._reader.tables, self._reader.description.service_digest, leaves)
+        configuration, supplement = summary.configuration, self._reader.supplement
+        self._module = classes.unpack(configuration.service, supplement.sources, summary.version)
+        service = load_service(configuration.service, configuration.settings)
+        if summary.last == summary.sequence_number and not isinstance(service, ObjectsService):
+            return summary, state
+        replay = Replay(configuration, service, state)
+        if isinstance(service, ObjectsService):
+            classes.begin_with(service, configuration.service, summary.version, self._choices.adopts)
+        if summary.tail is not None and supplement.tail is not None:
+            replay.execute(supplement.tail, self._choices.skipped, self.on_batch)
+        if isinstance(service, ObjectsService):
+            classes.end_with(service, configuration.service, self._choices.adopts, self._module)
+            # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
+            service.raise_token_floor(max(time.time_ns() // 1000, replay.time))
+        return summary, replay.state()
 
     def _begin(
-        self,
-        cluster: ClusterFolder,
-        configuration: ClusterConfiguration,
-        summary: Summary,
-        leaves: dict[Path, bytes],
-    ) -> _Begun:
+        self, cluster: ClusterFolder, configuration: ClusterConfiguration, summary: Summary, state: State
+    ) -> Restored:
         """Write what each replica begins with, and see that it begins with it."""
-        _refuse_unfit(configuration.settings, summary.sequence_number, cluster.client())
+        interval = configuration.settings.checkpoint_interval
+        number = max(1, -(-state.sequence_number // interval)) * interval
         client, _ = load_client(cluster.client(), self._passphrase_of)
-        tables, administrator = _let_in(self._reader.tables, client.public_key)
-        service_digest = self._reader.description.service_digest
-        digest = checkpoint_digest(service_digest, tables.digest())
+        tables, administrator = _let_in(state.tables, client.public_key)
+        clients, left_out = _list_clients(tables)
+        if set(clients) != set(configuration.clients):
+            configuration = replace(configuration, clients=clients)
+        digest = checkpoint_digest(state.service_digest, tables.digest())
         replicas = [
             ReplicaFolder(folder, settings, load_key(folder / KEY_FILE, self._passphrase_of), configuration)
             for folder, settings in (
                 (folder, load_replica(folder, self._passphrase_of).settings) for folder in cluster.replicas()
             )
         ]
-        message = Checkpoint(summary.sequence_number, digest, 0, 0)
+        message = Checkpoint(number, digest, 0, 0)
         certificate = tuple(
             _authenticator(replica).seal(replace(message, replica=replica.replica_id)) for replica in replicas
         )
         records: list[Record] = [
-            CheckpointRecord(summary.sequence_number, digest, service_digest, canonical_tables(tables)),
-            StableRecord(summary.sequence_number, digest, certificate),
+            CheckpointRecord(number, digest, state.service_digest, canonical_tables(tables)),
+            StableRecord(number, digest, certificate),
         ]
         for replica in replicas:
-            _write(replica, summary.sequence_number, leaves, records)
-        leaves.clear()  # a replica's rules need the memory now: they read the same state from the disk
+            _write(replica, number, state.leaves, records)
+        state.leaves.clear()  # a replica's rules need the memory now: they read the same state from the disk
         for replica in replicas:
-            _read_back(replica, summary.sequence_number, digest)
-        return _Begun(cluster._replace(configuration=configuration), digest, tables, administrator)
+            _read_back(replica, number, digest)
+        begun = cluster._replace(configuration=configuration)
+        return Restored(begun, summary, digest, administrator, left_out, False, self._module)
 
 
-class _Begun(NamedTuple):
-    cluster: ClusterFolder
-    digest: bytes
-    tables: TablesSnapshot
-    administrator: str | None
+def _chosen_part(summary: Summary, choices: Choices, name: str) -> Summary:
+    """The summary of what is restored. Raises an error if the choices do not fit the backup."""
+    if choices.is_certified_only:
+        if not summary.is_certified:
+            raise BackupRefused(f"{name}: no quorum has signed its checkpoint, so nothing of it is certified")
+        summary = summary._replace(tail=None)
+    for number in choices.skipped:
+        if not summary.sequence_number < number <= summary.last:
+            raise ConfigurationError(f"--skip {number}: {name} has no batch of that number after its checkpoint")
+    if choices.adopts and not classes.has_versions(summary.configuration.service):
+        raise ConfigurationError(f"--adopt is for your own replicated classes; {name} has none")
+    return summary
 
 
-def _refuse_unfit(settings: Settings, sequence_number: int, folder: FilePath) -> None:
+def _refuse_unfit(cluster: ClusterFolder, service: str, may_replace: bool) -> None:
+    if not may_replace and any(map(_has_run, cluster.replicas())):
+        raise ConfigurationError(
+            f"{cluster.path} holds a cluster that has run: what it holds would be gone. Back it up first; then "
+            "--replace it, or choose another folder"
+        )
+    if service != cluster.configuration.service:
+        raise ConfigurationError(
+            f"{cluster.path} replicates {cluster.configuration.service}; the backup is of the service {service}"
+        )
+    _refuse_memory(cluster.configuration.settings, cluster.client() / CLUSTER_FILE)
+
+
+def _refuse_memory(settings: Settings, where: FilePath) -> None:
     if settings.durability == "memory":
         raise ConfigurationError(
-            f'{folder / CLUSTER_FILE} says durability = "memory", which keeps nothing that it could begin with: '
-            'choose "sync" or "async"'
-        )
-    if sequence_number % settings.checkpoint_interval:
-        raise ConfigurationError(
-            f"{folder / CLUSTER_FILE} says checkpoint_interval = {settings.checkpoint_interval}, and the backup's "
-            f"checkpoint {sequence_number} is no multiple of that: set the interval that the backed up cluster had"
+            f'{where}: durability = "memory" keeps nothing that it could begin with: choose "sync" or "async"'
         )
 
 
@@ -267,9 +333,9 @@ def _read_back(replica: ReplicaFolder, number: int, digest: bytes) -> None:
             found.keeper.close()
 
 
-def _list_clients(cluster: ClusterFolder, tables: TablesSnapshot) -> list[str]:
-    """Write the clients that may use the cluster into every member's `cluster.toml`, so that an old client needs this
-    file alone; the names of those that cannot be written."""
+def _list_clients(tables: TablesSnapshot) -> tuple[tuple[ClientEntry, ...], list[str]]:
+    """The clients that may use the cluster, for `cluster.toml`, so that an old client needs this file alone; and the
+    names of those that cannot be written there."""
     entries: list[ClientEntry] = []
     left_out: list[str] = []
     for row in decode_rows(tables.access):
@@ -281,21 +347,47 @@ def _list_clients(cluster: ClusterFolder, tables: TablesSnapshot) -> list[str]:
         except UnicodeDecodeError:
             left_out.append(grant.name)
             continue
+        if any(len(prefix) > KEY_PREFIX_MAX for prefix in prefixes):
+            left_out.append(grant.name)
+            continue
         entries.append(
             ClientEntry(grant.name, grant.public_key.hex(), grant.is_administrator, grant.is_read_only, prefixes)
         )
-    text = render_configuration(replace(cluster.configuration, clients=tuple(entries)))
+    return tuple(entries), left_out
+
+
+def _write_configuration(cluster: ClusterFolder) -> None:
+    text = render_configuration(cluster.configuration)
     for folder, _, _ in cluster.members():
         replace_file(folder / CLUSTER_FILE, text, 0o644)
-    return left_out
 
 
-def _change_over(cluster: ClusterFolder, incarnation: str) -> None:
+def _write_clients(cluster: ClusterFolder) -> None:
+    """Let every member's `cluster.toml` list the clients of *cluster*. A file that does so already stays as it is."""
+    for folder, _, _ in cluster.members():
+        own = load_configuration(folder)
+        if own.clients != cluster.configuration.clients:
+            listed = replace(own, clients=cluster.configuration.clients)
+            replace_file(folder / CLUSTER_FILE, render_configuration(listed), 0o644)
+
+
+def _mend_unfinished(directory: FilePath) -> None:
+    """A restore that was cut off may have left members that list different clients."""
+    if (directory / UNFINISHED_FILE).exists():
+        try:
+            _write_clients(ClusterFolder(directory, load_configuration(directory / CLIENT_FOLDER)))
+        except OSError as error:
+            raise ConfigurationError(f"{directory} cannot be written: {error.strerror or error}") from error
+
+
+def _change_over(cluster: ClusterFolder, configuration: ClusterConfiguration) -> None:
     """The restored state becomes the cluster's. Until that is done a marker says so: who finds it restores again."""
+    incarnation = configuration.incarnation
     marker = cluster.path / UNFINISHED_FILE
     try:
         replace_file(marker, "A restore was not ended. Do it again: quorate restore FILE DIR --replace\n", 0o644)
         sync_folder(cluster.path)
+        _write_clients(cluster._replace(configuration=configuration))
         renew_incarnation(cluster, incarnation)
         for folder in cluster.replicas():
             forget_start(folder)

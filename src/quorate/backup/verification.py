@@ -1,4 +1,4 @@
-"""Whether a backup is what a cluster's quorum vouches for: every digest anew, with keys that the operator gives."""
+"""Who vouches for each part of a backup: every digest anew, with keys that the operator gives."""
 
 from __future__ import annotations
 
@@ -9,16 +9,21 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from quorate.backup.certificate import Epochs, Voucher, fingerprint
+from quorate.backup import classes
+from quorate.backup.certificate import Epochs, Voucher, fingerprint, is_signed
 from quorate.backup.file import BackupReader
+from quorate.backup.tail import witnesses_needed
 from quorate.config import ClusterConfiguration
 from quorate.core.access import AccessTable
-from quorate.core.tables import ReplicatedTables
+from quorate.core.log import open_batch
+from quorate.core.quorum import quorums_of
+from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
 from quorate.folder import CLUSTER_FILE, client_folder_of, load_configuration
 from quorate.messages.access import AccessRow, decode_rows
 from quorate.messages.tree import Path
 from quorate.services.redis.operation import DATABASES
+from quorate.services.versions import version_of
 
 
 class Anchor(NamedTuple):
@@ -27,6 +32,21 @@ class Anchor(NamedTuple):
     configuration: ClusterConfiguration
     source: str
     """Whose keys they are, in words."""
+    folder: FilePath | None = None
+    """The member's folder in which they were found."""
+
+
+class Uncertified(NamedTuple):
+    """The batches after the checkpoint, in a backup that was made from folders."""
+
+    batches: int
+    operations: int
+    read_from: list[int]
+    """The replicas whose folders were read. Each has signed the backup."""
+    witnesses: list[int]
+    """Those of them whose votes were whole."""
+    highest: int
+    """The highest sequence number of which a folder knew."""
 
 
 class Summary(NamedTuple):
@@ -47,15 +67,48 @@ class Summary(NamedTuple):
     keys: int | None
     """None: only the service can tell."""
     file_bytes: int
+    tail: Uncertified | None
+    """None: the backup was fetched from a running cluster."""
+    version: str | None
+    """The version of the replicated classes that is in force at the checkpoint."""
+    versions: list[str]
+    """Those whose source is in the backup."""
+
+    @property
+    def is_certified(self) -> bool:
+        """Whether a quorum signed the checkpoint."""
+        return len(self.signers) >= quorums_of(self.configuration.replica_count).quorum
+
+    @property
+    def last(self) -> int:
+        """The sequence number of the last batch."""
+        return self.sequence_number + (0 if self.tail is None else self.tail.batches)
+
+    @property
+    def may_be_missing(self) -> str | None:
+        """What a backup from too few folders may lack, in words."""
+        needed = witnesses_needed(self.configuration.replica_count)
+        if self.tail is None or len(self.tail.witnesses) >= needed:
+            return None
+        known = f", and the cluster had come to {self.tail.highest:,}" if self.tail.highest > self.last else ""
+        return (
+            f"acknowledged operations may be missing: to be sure of all takes the whole folders of {needed} replicas, "
+            f"and this backup has {len(self.tail.witnesses)}. It ends at sequence number {self.last:,}{known}"
+        )
 
 
 def configuration_at(path: FilePath) -> ClusterConfiguration:
     """The public configuration at *path*: a `cluster.toml`, or a folder of a member or of a cluster, with one in it."""
+    return load_configuration(member_folder_of(path))
+
+
+def member_folder_of(path: FilePath) -> FilePath:
+    """The folder with that `cluster.toml`."""
     if not path.is_dir() and path.name != CLUSTER_FILE:
         raise ConfigurationError(
             f"{path} is no folder and no {CLUSTER_FILE}: name one of these, of the backup's cluster"
         )
-    return load_configuration(client_folder_of(path) if path.is_dir() else path.parent)
+    return client_folder_of(path) if path.is_dir() else path.parent
 
 
 def anchor_of(reader: BackupReader, keys: FilePath | None, wanted_fingerprint: str | None) -> Anchor:
@@ -64,7 +117,7 @@ def anchor_of(reader: BackupReader, keys: FilePath | None, wanted_fingerprint: s
     if keys is not None:
         configuration = configuration_at(keys)
         _compare(reader, configuration, keys)
-        return Anchor(configuration, f"the public keys in {keys}")
+        return Anchor(configuration, f"the public keys in {keys}", member_folder_of(keys))
     if wanted_fingerprint is None:
         raise ConfigurationError(
             f"{reader.name}: nothing proves whose backup it is: give the cluster's own --keys DIR, or, where they are "
@@ -100,20 +153,25 @@ def open_backup(path: FilePath) -> Iterator[BackupReader]:
 def verify(
     reader: BackupReader, anchor: Anchor, take: Callable[[Path, bytes], None], tell: Callable[[int], None]
 ) -> Summary:
-    """Check the certificate, then every byte. *take* gets each leaf; none of it is to be used before this returns.
+    """Check the signatures, then every byte. *take* gets each leaf; none of it is to be used before this returns.
 
     Raises BackupRefused."""
     theirs = reader.configuration
     believed = replace(anchor.configuration, incarnation=theirs.incarnation)  # which the signatures cover
     clients, sessions, epochs = _tables_of(reader)
+    voucher, description = Voucher(believed), reader.description
     try:
-        signers = Voucher(believed).require_quorum(reader.description.target, epochs, reader.description.certificate)
+        tail = _check_supplement(reader, believed)
+        check = voucher.require_quorum if tail is None else voucher.signers
+        signers = check(description.target, epochs, description.certificate)
     except BackupRefused as error:
         raise reader.refused(f"{error}, by {anchor.source}") from None
     leaves = size = keys = 0
+    version, has_versions = reader.supplement.first_version, classes.has_versions(theirs.service)
     for path, data in reader.leaves():
         take(path, data)
         leaves, size, keys = leaves + 1, size + len(data), keys + _keys_of(path, data)
+        version = (classes.version_in(path, data) or version) if has_versions else None
         tell(reader.position)
     return Summary(
         configuration=theirs,
@@ -128,7 +186,40 @@ def verify(
         state_bytes=size,
         keys=keys if theirs.service == "redis" else None,
         file_bytes=reader.size,
+        tail=tail,
+        version=version,
+        versions=sorted(map(version_of, reader.supplement.sources)),
     )
+
+
+def administrators_of(tables: TablesSnapshot) -> set[bytes]:
+    """The public keys of those who may make a backup."""
+    rows = decode_rows(tables.access)
+    return {row.grant.public_key for row in rows if row.grant.is_administrator and not row.revoked_at}
+
+
+def _check_supplement(reader: BackupReader, believed: ClusterConfiguration) -> Uncertified | None:
+    """A supplement with batches has to be signed by the replicas whose folders were read, any other by an administrator
+    of the certified checkpoint."""
+    if reader.statement is None:
+        return None
+    tail = reader.supplement.tail
+    replicas = {bytes.fromhex(member.public_key): number for number, member in enumerate(believed.replicas)}
+    entitled = administrators_of(reader.tables) if tail is None else replicas.keys()
+    signatures = dict(reader.signatures)
+    if not signatures or not all(
+        key in entitled and is_signed(key, reader.statement, signature) for key, signature in signatures.items()
+    ):
+        raise BackupRefused("what it holds besides the checkpoint is not what its makers signed")
+    if tail is None:
+        return None
+    read_from = {replicas[key] for key in signatures}
+    try:
+        operations = sum(len(request.operations) for one in tail.batches for request in open_batch(one.batch).requests)
+    except MalformedMessage as error:
+        raise BackupRefused(f"one of its batches is none: {error}") from None
+    witnesses = sorted(read_from.intersection(tail.witnesses))
+    return Uncertified(len(tail.batches), operations, sorted(read_from), witnesses, tail.highest)
 
 
 def _tables_of(reader: BackupReader) -> tuple[list[AccessRow], int, Epochs]:

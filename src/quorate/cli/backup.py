@@ -16,12 +16,15 @@ from rich.progress import BarColumn, Progress, TextColumn
 
 from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
+from quorate.backup.classes import sources_of
 from quorate.backup.file import BackupReader
 from quorate.backup.live import LiveBackup, Result, Tell
 from quorate.backup.live import Progress as Step
-from quorate.backup.offline import back_up_folder, is_replicas_folder
+from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.place import put_in_place, refuse_existing
-from quorate.backup.restore import Restored, Restorer, Wanted
+from quorate.backup.restore import Choices, Restored, Restorer, Wanted
+from quorate.backup.supplement import Supplement
+from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
 from quorate.cli.init import addresses_of, describe_group
 from quorate.cli.options import Seconds
@@ -29,12 +32,16 @@ from quorate.cli.output import counted, print_json, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
-from quorate.errors import ConfigurationError
-from quorate.folder import load_client
+from quorate.errors import BackupRefused, ConfigurationError
+from quorate.folder import AUTHORITY_FOLDER, client_folder_of, load_client
 from quorate.messages.protocol import REPLICAS_MAX
 
 _SECOND: Final = 1_000_000
 _KILOBYTE: Final = 1000
+_ONLY_STABLE: Final = (
+    "what was acknowledged after this checkpoint is missing; to have it too, stop the replicas and back up their "
+    "folders: quorate backup DIR/replica-* FILE"
+)
 
 _json = click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
 _keys = click.option(
@@ -48,7 +55,7 @@ _fingerprint = click.option(
 
 
 @click.command()
-@click.argument("directory", type=click.Path(path_type=Path))
+@click.argument("directories", metavar="DIRECTORY...", nargs=-1, required=True, type=click.Path(path_type=Path))
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option(
     "--stable",
@@ -64,40 +71,51 @@ _fingerprint = click.option(
 )
 @_json
 @passphrase_option
-def backup(directory: Path, file: Path, stable: bool, may_replace: bool, timeout: float, as_json: bool) -> None:
-    """Write a checkpoint of the running cluster, with the signatures that vouch for it, to FILE.
+def backup(
+    directories: tuple[Path, ...], file: Path, stable: bool, may_replace: bool, timeout: float, as_json: bool
+) -> None:
+    """Write all data of a cluster, with the signatures that vouch for it, to FILE.
 
-    DIRECTORY is the folder of a client that is an administrator, or a whole cluster's folder, whose client is one. All
-    that was acknowledged before is in it. No replica is believed: what is fetched is verified against what a quorum
-    signed. Or DIRECTORY is the folder of one stopped replica, and what it kept is backed up.
+    Of a running cluster: DIRECTORY is the folder of a client that is an administrator, or a whole cluster's folder,
+    whose client is one. All that was acknowledged before is in the backup. No replica is believed: what is fetched is
+    verified against what a quorum signed.
 
-    FILE holds all data, and is readable by you alone. No private key is in it.
+    Of a stopped cluster: name the folders of its replicas, as many as you have. If f + 1 of them are whole, all that
+    was acknowledged is in the backup; otherwise it says what may be missing.
+
+    For replicated classes, run it where their file is: its versions go into the backup. FILE is readable by you alone.
+    No private key is in it.
 
     \b
     Example:  quorate backup quorate-data shop.backup
-              quorate verify shop.backup --keys quorate-data
+              quorate backup quorate-data/replica-* shop.backup
 
     Exit codes: 0 made; 1 it was refused, or nothing came in time; 2 DIRECTORY or FILE is wrong.
     """
     refuse_existing(file, may_replace)
-    is_offline = is_replicas_folder(directory)
+    directory = directories[0]
+    is_offline = len(directories) > 1 or is_replicas_folder(directory)
     configuration = configuration_at(directory) if is_offline else load_client(directory, ask_passphrase)[1]
     with put_in_place(file, may_replace) as out, _steps(not as_json) as tell:
         if is_offline:
-            result = back_up_folder(directory, out, tell, ask_passphrase)
+            result = back_up_folders(directories, out, tell, ask_passphrase)
         else:
             result = asyncio.run(_back_up(directory, out, tell, timeout, stable))
         out.seek(0)
         anchor = Anchor(configuration, f"the public keys in {directory}")
         summary = verify(BackupReader(out, str(file)), anchor, _nothing, lambda position: None)
+    remarks = [*result.remarks, *([_ONLY_STABLE] if stable and not is_offline else [])]
     if as_json:
-        print_json({**_summary_as_object(file, summary), "liars": result.liars})
+        print_json({**_summary_as_object(file, summary), "liars": result.liars, "remarks": remarks})
         return
-    say(f"{file}: {_size(summary.file_bytes)}, read back and verified; signed by {_replicas(summary.signers)}")
+    say(f"{file}: {_size(summary.file_bytes)}, read back and verified; {_vouchers(summary)}")
     _print_summary(summary, anchor)
     say("Note the fingerprint down: it is whom to believe should all folders of the cluster be lost.")
     if result.liars:
         say(f"  {_replicas(result.liars)} sent something else than what was signed: see `quorate status`")
+    for remark in remarks:
+        say(f"note: {remark}")
+    _warn(summary, lacks_classes=True)
 
 
 def _nothing(path: object, data: bytes) -> None:
@@ -105,17 +123,27 @@ def _nothing(path: object, data: bytes) -> None:
 
 
 async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable: bool) -> Result:
+    key_pair, configuration = load_client(directory, ask_passphrase)
+    supplement = Supplement(
+        sources=sources_of(configuration.service),
+        authorities=authorities_in(client_folder_of(directory), configuration),
+    )
+    beside = None if supplement == Supplement() else (supplement, key_pair)
     async with connect(directory) as client:
-        return await LiveBackup(client, tell, timeout).run(out, stable)
+        return await LiveBackup(client, tell, timeout, beside).run(out, stable)
 
 
 @click.command("verify")
 @click.argument("file", type=click.Path(path_type=Path))
 @_keys
 @_fingerprint
+@click.option("--certified", is_flag=True, help="Refuse a backup unless a quorum has signed all of its data.")
 @_json
-def verify_backup(file: Path, keys: Path | None, wanted: str | None, as_json: bool) -> None:
-    """Check, without a cluster, that a quorum's signatures vouch for all data of the backup in FILE.
+def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: bool, as_json: bool) -> None:
+    """Check, without a cluster, that the backup in FILE is whole, and say who vouches for which part of it.
+
+    A quorum certifies the checkpoint. A backup from folders also has the batches after it, for which only the replicas
+    of those folders vouch.
 
     Whose signatures is for you to say: --keys or --fingerprint. The keys in the file alone prove nothing. With --keys
     the addresses and settings in the file are not checked, and `quorate restore` takes them from that folder.
@@ -128,11 +156,14 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, as_json: bo
     with open_backup(file) as reader, _bar("verifying", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)
         summary = verify(reader, anchor, _nothing, tell)
+    if certified and not _is_all_certified(summary):
+        raise BackupRefused(f"{file}: not all of it is certified: {_vouchers(summary)}")
     if as_json:
         print_json(_summary_as_object(file, summary))
         return
-    say(f"{file}: whole, and signed by {_replicas(summary.signers)}")
+    say(f"{file}: whole; {_vouchers(summary)}")
     _print_summary(summary, anchor)
+    _warn(summary, lacks_classes=True)
 
 
 @click.command("restore")
@@ -148,6 +179,14 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, as_json: bo
 @click.option("--port-base", type=int, help="Replica i listens on this port plus i, in a new folder.")
 @click.option("--durability", type=click.Choice(["sync", "async"]), help="In a new folder.  [as before]")
 @click.option("--encrypt-keys", is_flag=True, help="Encrypt the private keys of a new folder with a passphrase.")
+@click.option(
+    "--authority",
+    type=click.Path(path_type=Path),
+    help="With TLS, the old cluster's folder `authority`, for a new folder.  [that of --keys, if it is there]",
+)
+@click.option("--certified", is_flag=True, help="Only what a quorum signed: no batches after the checkpoint.")
+@click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
+@click.option("--adopt", is_flag=True, help="Put the present file of the replicated classes into force.")
 @_json
 @passphrase_option
 def restore(
@@ -156,6 +195,9 @@ def restore(
     keys: Path | None,
     wanted: str | None,
     may_replace: bool,
+    certified: bool,
+    skip: tuple[int, ...],
+    adopt: bool,
     as_json: bool,
     **new: Any,
 ) -> None:
@@ -167,6 +209,8 @@ def restore(
 
     Whoever could use the cluster that was backed up can use the restored one, with the key that they have and the new
     cluster.toml; so can the client in DIRECTORY, as an administrator. What was executed after the backup is gone.
+
+    For replicated classes, run it where their file is, or is to be: the backup's versions of it are put there.
 
     \b
     Example:  quorate restore shop.backup shop --replace
@@ -185,7 +229,8 @@ def restore(
         keys = directory
     with open_backup(file) as reader, _bar("restoring", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)
-        restorer = Restorer(reader, anchor, tell, ask_passphrase)
+        restorer = Restorer(reader, anchor, tell, ask_passphrase, Choices(certified, skip, adopt))
+        restorer.on_batch = lambda number: tell(reader.size, f"executing batch {number:,}")
         if exists:
             restored = restorer.into_cluster(directory, may_replace)
         else:
@@ -204,6 +249,7 @@ class _Wishes(NamedTuple):
     port_base: int | None
     durability: Literal["sync", "async"] | None
     encrypt_keys: bool
+    authority: Path | None
 
 
 def _wanted(reader: BackupReader, anchor: Anchor, wishes: _Wishes) -> Wanted:
@@ -219,10 +265,44 @@ def _wanted(reader: BackupReader, anchor: Anchor, wishes: _Wishes) -> Wanted:
         raise ConfigurationError(
             "the cluster kept its state in memory; the restored one needs --durability sync or async"
         )
-    return Wanted(addresses, settings, choose_passphrase() if wishes.encrypt_keys else None)
+    authority = _old_authority(anchor, wishes.authority)
+    return Wanted(addresses, settings, choose_passphrase() if wishes.encrypt_keys else None, authority)
+
+
+def _old_authority(anchor: Anchor, named: Path | None) -> Path | None:
+    if anchor.configuration.settings.transport != "tls":
+        if named is not None:
+            raise ConfigurationError("the cluster has no TLS: leave out --authority")
+        return None
+    if named is not None or anchor.folder is None:
+        return named
+    beside = anchor.folder.absolute().parent / AUTHORITY_FOLDER
+    return beside if is_believed(beside, anchor.folder, anchor.configuration) else None
 
 
 # ------------------------------------------------------------------------------------------------- for people
+
+
+def _is_all_certified(summary: Summary) -> bool:
+    return summary.is_certified and summary.last == summary.sequence_number
+
+
+def _vouchers(summary: Summary) -> str:
+    """Who vouches for which part."""
+    if summary.tail is None or _is_all_certified(summary):
+        return f"signed by {_replicas(summary.signers)}"
+    folders = f"only the folders of {_replicas(summary.tail.read_from)}"
+    if not summary.is_certified:
+        return f"no quorum certifies it, {folders} vouch for it"
+    return f"its checkpoint is signed by {_replicas(summary.signers)}; {folders} vouch for what follows it"
+
+
+def _warn(summary: Summary, lacks_classes: bool) -> None:
+    if summary.may_be_missing is not None:
+        say(f"WARNING: {summary.may_be_missing}")
+    if lacks_classes and summary.version not in (None, *summary.versions):
+        service = summary.configuration.service
+        say(f"WARNING: it lacks version {summary.version} of {service}.py: keep the folder {service}.versions with it")
 
 
 def _print_summary(summary: Summary, anchor: Anchor) -> None:
@@ -238,23 +318,38 @@ def _print_summary(summary: Summary, anchor: Anchor) -> None:
     live = sum(not row.revoked_at for row in summary.clients)
     say(f"  clients          {counted(live, 'client')}, {counted(summary.sessions, 'open session')}")
     say(f"  digest           {summary.digest.hex()}")
+    if summary.tail is not None:
+        batches = "1 batch" if summary.tail.batches == 1 else f"{summary.tail.batches:,} batches"
+        operations = counted(summary.tail.operations, "operation")
+        say(f"  after all that   {batches} with {operations}, up to sequence number {summary.last:,}; not certified")
+        if summary.may_be_missing is None:
+            say(f"  complete         by the folders of {_replicas(summary.tail.witnesses)}: all that was acknowledged")
+    if summary.version is not None:
+        say(f"  classes          version {summary.version}; the source of {counted(len(summary.versions), 'version')}")
     say(f"  fingerprint      {fingerprint(configuration)}")
 
 
 def _print_restored(file: Path, restored: Restored, anchor: Anchor, is_new: bool) -> None:
     cluster = restored.cluster
-    say(f"{cluster.path}: begins with {file}, which is whole and signed by {_replicas(restored.summary.signers)}")
+    say(f"{cluster.path}: begins with {file}, which is whole; {_vouchers(restored.summary)}")
     _print_summary(restored.summary, anchor)
     say(f"  begins with      digest {restored.digest.hex()[:16]}…, equal at all replicas")
     if restored.administrator is not None:
         say(f"{cluster.client()} was let in as the administrator {restored.administrator}")
     for name in restored.left_out:
-        say(f"client {name} may use the cluster, but cannot be written into cluster.toml: its prefixes are no text")
+        say(f"client {name} may use the cluster, but cannot be written into cluster.toml: its prefixes do not fit")
+    if restored.module is not None:
+        say(f"{restored.module} was made from the backup")
+    if restored.summary.version is not None:
+        service = cluster.configuration.service
+        say(f"Each replica needs {service}.py and the folder {service}.versions where it is started.")
     what = "folder" if is_new else "folder, with `storage` and the new `cluster.toml`,"
     say(f"Nothing of the old cluster may run. On other machines, put each {what} in the place of the old one:")
     for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):
         say(f"  {folder}  replica {replica_id} at {member.host}:{member.port}; start it: quorate replica {folder}")
-    say("Clients and gateways keep their private.key, and take the new cluster.toml.")
+    taken = "cluster.toml and authority.pem" if restored.has_new_authority else "cluster.toml"
+    say(f"Clients and gateways keep their other files, and take the new {taken} from {cluster.client()}.")
+    _warn(restored.summary, lacks_classes=False)
 
 
 def _replicas(ids: list[int]) -> str:
@@ -293,14 +388,14 @@ def _steps(visible: bool) -> Iterator[Tell]:
 
 
 @contextmanager
-def _bar(what: str, total: int, visible: bool) -> Iterator[Callable[[int], None]]:
+def _bar(what: str, total: int, visible: bool) -> Iterator[Callable[..., None]]:
     """Shows how much of a file was read."""
     console = Console(stderr=True)
     hidden = not (visible and console.is_terminal)
     columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.percentage:>3.0f} %"))
     with Progress(*columns, console=console, disable=hidden, transient=True) as progress:
         task = progress.add_task(what, total=total)
-        yield lambda position: progress.update(task, completed=position)
+        yield lambda position, step=what: progress.update(task, completed=position, description=step)
 
 
 # ----------------------------------------------------------------------------------------------- for programs
@@ -329,6 +424,12 @@ def _summary_as_object(file: Path, summary: Summary) -> dict[str, object]:
         "sessions": summary.sessions,
         "file_bytes": summary.file_bytes,
         "fingerprint": fingerprint(configuration),
+        "is_checkpoint_certified": summary.is_certified,
+        "uncertified": None if summary.tail is None else summary.tail._asdict(),
+        "last_sequence_number": summary.last,
+        "may_be_missing": summary.may_be_missing,
+        "class_version": summary.version,
+        "class_sources": summary.versions,
     }
 
 
@@ -340,5 +441,6 @@ def _restored_as_object(file: Path, restored: Restored) -> dict[str, object]:
         "digest": restored.digest.hex(),
         "administrator": restored.administrator,
         "left_out": restored.left_out,
+        "has_new_authority": restored.has_new_authority,
         "backup": _summary_as_object(file, restored.summary),
     }

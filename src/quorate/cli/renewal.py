@@ -16,8 +16,10 @@ from quorate.runtime.durability import forget_storage
 from quorate.runtime.lifetime import forget_start, hold_folder
 
 REMEDY: Final = (
-    "if the whole cluster was stopped, what it held is gone; start it anew, empty: stop all replicas, run "
-    "`quorate init DIR --renew` and copy the files as it says (`quorate up` does that by itself)"
+    "keep every replica's folder as it is: the others may hold all data. Stop all replicas, run "
+    "`quorate backup DIR/replica-* FILE` and `quorate restore FILE DIR --replace` (docs/operations/trouble.md). "
+    'Only if no folder holds anything, as with durability = "memory", start it anew, empty: '
+    "run `quorate init DIR --renew` and copy the files as it says (`quorate up` does that by itself)"
 )
 
 

@@ -1,0 +1,101 @@
+"""The source files of replicated classes in a backup: a state is of no use without the version that it names."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from importlib import invalidate_caches
+from pathlib import Path as FilePath
+
+from quorate.errors import ConfigurationError
+from quorate.messages.tree import Path
+from quorate.service_import import search_current_folder
+from quorate.services.loading import BUILT_IN, source_of
+from quorate.services.objects import VERSION_KEY, ObjectsService
+from quorate.services.versions import folder_of, staged, version_of
+
+
+def has_versions(service: str) -> bool:
+    """Whether a service is a module of the user's with replicated classes."""
+    return service not in BUILT_IN and ":" not in service
+
+
+def module_of(service: str) -> FilePath | None:
+    """The file of such a service; None: it is none, or the file is not on this machine."""
+    search_current_folder()
+    return source_of(service)
+
+
+def present_version(service: str) -> str | None:
+    """The version of that file."""
+    module = module_of(service)
+    return None if module is None else version_of(module.read_bytes())
+
+
+def sources_of(service: str) -> tuple[bytes, ...]:
+    """Every version of the service's module that this machine has."""
+    module = module_of(service)
+    if module is None:
+        return ()
+    try:
+        return tuple(sorted({path.read_bytes() for path in (module, *folder_of(module).glob("*.py"))}))
+    except OSError as error:
+        raise ConfigurationError(f"{error.filename} cannot be read: {error.strerror}") from error
+
+
+def version_in(path: Path, leaf: bytes) -> str | None:
+    """The version that is in force, if this leaf of the state says so."""
+    if VERSION_KEY not in leaf:
+        return None
+    service = ObjectsService({})
+    service.install(0, {path: leaf})
+    return service.version_in_force
+
+
+def unpack(service: str, sources: Sequence[bytes], version: str | None) -> FilePath | None:
+    """Put the versions of a backup beside the service's module. If this machine has no such module, *version* becomes
+    it, in the current folder, and its path is returned."""
+    module, made = module_of(service), None
+    by_version = {version_of(source): source for source in sources}
+    if module is None and service.isidentifier() and version in by_version:
+        module = made = FilePath(f"{service}.py").absolute()
+        _write(module, by_version[version])
+        invalidate_caches()
+    if module is not None:
+        for name, source in by_version.items():
+            _write(folder_of(module) / f"{name}.py", source)
+    return made
+
+
+def begin_with(service: ObjectsService, name: str, version: str | None, adopts: bool) -> None:
+    """Put the version into force that was so at the checkpoint. If this machine lacks it, and the operator *adopts* the
+    present file, that takes its place."""
+    module = module_of(name)
+    if module is None or version is None:
+        return
+    if version not in staged(module) and not adopts:
+        raise ConfigurationError(
+            f"the backup needs version {version} of {module.name}, which is neither in it nor in {folder_of(module)}: "
+            f"put that file there as {version}.py, or give --adopt to go on with the present {module.name}"
+        )
+    service.adopt(version if version in staged(module) else version_of(module.read_bytes()))
+
+
+def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | None) -> None:
+    """The batches are executed. If the module was *made* from the backup, it becomes the version that is in force now.
+    Otherwise the operator may have chosen that it is put into force."""
+    version, present = service.version_in_force, present_version(name)
+    if made is not None and version != present:
+        _write(made, (folder_of(made) / f"{version}.py").read_bytes())
+    elif adopts and present is not None:
+        service.adopt(present)
+
+
+def _write(path: FilePath, source: bytes) -> None:
+    try:
+        if not path.is_file() or path.read_bytes() != source:
+            path.parent.mkdir(exist_ok=True)
+            path.write_bytes(source)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{path} cannot be written: {error.strerror}; the backup's classes have to be there"
+        ) from error

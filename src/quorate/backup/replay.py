@@ -1,0 +1,88 @@
+"""The state that a restored cluster begins with: the backup's checkpoint, with its batches executed on it.
+
+They are executed by the replicas' own rules, under the configuration of the cluster that answered them. The restored
+cluster gets the result as a checkpoint, so it may have any other settings.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import NamedTuple
+
+from quorate.auth.authenticator import ReplicaAuthenticator
+from quorate.auth.keys import SEED_BYTES, KeyPair
+from quorate.backup.gathering import digest_of, nodes_of
+from quorate.backup.supplement import Tail
+from quorate.config import ClusterConfiguration
+from quorate.core.access import AccessTable
+from quorate.core.context import Core
+from quorate.core.execution import run_batch
+from quorate.core.guard import NoAttempts, OwnTrouble
+from quorate.core.log import open_batch
+from quorate.core.ports import Service
+from quorate.core.tables import ReplicatedTables, TablesSnapshot
+from quorate.errors import ConfigurationError
+from quorate.messages.tree import NodeKind, Path
+
+
+class State(NamedTuple):
+    """The whole replicated state after a sequence number."""
+
+    sequence_number: int
+    tables: TablesSnapshot
+    service_digest: bytes
+    leaves: dict[Path, bytes]
+
+
+class _Skipping(NoAttempts):
+    def __init__(self, numbers: Collection[int]) -> None:
+        self._numbers = numbers
+
+    def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
+        return sequence_number in self._numbers
+
+
+def first_tables(configuration: ClusterConfiguration) -> TablesSnapshot:
+    """The tables with which a cluster begins that was not restored."""
+    access = AccessTable(configuration.grants())
+    sessions = configuration.settings.sessions_per_client
+    return ReplicatedTables(access, sessions, state_format=configuration.state_format).snapshot()
+
+
+class Replay:
+    """Takes a state into a service, so that it can be changed."""
+
+    def __init__(self, configuration: ClusterConfiguration, service: Service, state: State) -> None:
+        silent = ReplicaAuthenticator(0, KeyPair(bytes(SEED_BYTES)), configuration)  # nothing is sent
+        self._core = Core(0, configuration, service, silent, tracing=False)
+        self._core.tables.restore(state.tables)
+        self._number = state.sequence_number
+        service.install(self._number, state.leaves)
+        state.leaves.clear()  # the service needs the memory now
+
+    @property
+    def time(self) -> int:
+        """The agreed time."""
+        return self._core.tables.time
+
+    def execute(self, tail: Tail, skipped: Collection[int], tell: Callable[[int], None]) -> None:
+        """Execute the batches, but for the numbers *skipped*. *tell* is given each number before its turn."""
+        numbered = list(enumerate(tail.batches, self._number + 1))
+        self._core.guard.attempts = _Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
+        for number, one in numbered:
+            tell(number)
+            try:
+                run_batch(self._core, number, open_batch(one.batch))
+            except OwnTrouble as error:
+                raise ConfigurationError(
+                    f"batch {number} of the backup cannot be executed here: {error}; mend that, or --skip {number}"
+                ) from error
+            self._core.outbox.clear()
+            self._number = number
+
+    def state(self) -> State:
+        """The state as it is now."""
+        service, frozen = self._core.service, self._number + 1  # the service may hold this very number already
+        digest = digest_of(service, frozen)
+        leaves = {node.path: node.data for node in nodes_of(service, frozen, digest) if node.kind is NodeKind.LEAF}
+        return State(self._number, self._core.tables.snapshot(), digest, leaves)

@@ -1,0 +1,64 @@
+"""What a backup holds besides its checkpoint. No quorum certifies it, so whoever made the backup signs it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from hashlib import sha256
+
+import msgspec
+from msgspec import Struct
+
+from quorate.auth.keys import KeyPair
+from quorate.messages.protocol import ClientId, Natural, ReplicaId
+
+
+class Ordered(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """The batch of one sequence number."""
+
+    batch: bytes
+    is_skipped: bool = False
+    """Whether an operator had it skipped (GUARD-4)."""
+
+
+class Tail(Struct, frozen=True, forbid_unknown_fields=True):
+    """What the folders of stopped replicas hold beyond the checkpoint."""
+
+    batches: tuple[Ordered, ...]
+    """Those of the sequence numbers that follow the checkpoint, without a gap."""
+    witnesses: tuple[ReplicaId, ...]
+    """The replicas of which every vote above the checkpoint was read."""
+    highest: Natural
+    """The highest sequence number of which a folder knew. It may lie behind a gap."""
+
+
+class Supplement(Struct, frozen=True, forbid_unknown_fields=True):
+    """All of it."""
+
+    tail: Tail | None = None
+    """None: the backup was fetched from a running cluster."""
+    sources: tuple[bytes, ...] = ()
+    """The versions of the module with the replicated classes."""
+    first_version: str | None = None
+    """The version that is in force as long as the state names none."""
+    authorities: str = ""
+    """The text of `authority.pem`: whose certificates the members believed."""
+
+
+class Signed(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """An encoded supplement, and public keys with their signatures."""
+
+    supplement: bytes
+    signatures: tuple[tuple[ClientId, bytes], ...]
+
+
+def statement(description: bytes, supplement: bytes) -> bytes:
+    """What is signed. The description names the cluster, its settings and the checkpoint, so a supplement fits no other
+    backup."""
+    return b"quorate backup" + sha256(description).digest() + sha256(supplement).digest()
+
+
+def sign(description: bytes, supplement: Supplement, key_pairs: Iterable[KeyPair]) -> Signed:
+    """The supplement of the backup with this encoded description, signed by each of the keys."""
+    encoded = msgspec.msgpack.encode(supplement)
+    said = statement(description, encoded)
+    return Signed(encoded, tuple((key_pair.public_key, key_pair.sign(said)) for key_pair in key_pairs))

@@ -1,0 +1,276 @@
+"""Whenever a cluster stops, any f + 1 of its folders bring back all that its clients were told."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import combinations
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from core.group import Group, total_of
+from quorate.auth.keyfile import render_key
+from quorate.backup.gathering import digest_of, nodes_of
+from quorate.backup.offline import back_up_folders
+from quorate.backup.replay import State
+from quorate.backup.restore import Choices, Restorer
+from quorate.backup.tail import witnesses_needed
+from quorate.backup.verification import Summary, anchor_of, open_backup
+from quorate.config import Settings
+from quorate.core.access import AccessTable
+from quorate.core.ports import Context
+from quorate.core.quorum import quorums_of
+from quorate.core.tables import ReplicatedTables
+from quorate.errors import BackupRefused, ConfigurationError
+from quorate.folder import load_replica, render_configuration
+from quorate.messages.protocol import SEPARATE_BYTES, Commit, Outcome, Prepare, PrePrepare, Request
+from quorate.messages.records import DecidedRecord, RecoveryRecord, StableRecord
+from quorate.messages.tree import NodeKind
+from quorate.runtime.durability import make_place, owner_of, storage_of
+from quorate.runtime.skipped import Batch, write_skipped
+from quorate.services.counter import CounterService
+from quorate.storage.state import StateLog
+from quorate.storage.votes import FileJournal
+
+SETTINGS = Settings(durability="sync", checkpoint_interval=4, view_change_timeout_ms=200)
+SEEDS = range(int(os.environ.get("QUORATE_STORMS", "25")))
+ADDITIONS_MAX = 60
+"""Each addition has a bit of its own, so a total says which of them were executed."""
+
+
+def write_folders(group: Group, place: Path) -> list[Path]:
+    """The folders that the replicas would leave if all died now."""
+    folders = []
+    for number, records in enumerate(group.records):
+        folder = place / f"replica-{number}"
+        folder.mkdir(parents=True)
+        (folder / "cluster.toml").write_text(render_configuration(group.configuration))
+        (folder / "replica.toml").write_text(f"replica_id = {number}\n")
+        (folder / "private.key").write_text(render_key(bytes([number + 1]) * 32, None, b""))
+        (folder / "private.key").chmod(0o600)
+        replica = load_replica(folder)
+        make_place(storage_of(replica))
+        journal = FileJournal(storage_of(replica), owner_of(replica), room=4096)
+        journal.append(records)
+        journal.close()
+        for stable in [record.sequence_number for record in journal.records() if isinstance(record, StableRecord)]:
+            counter = CounterService()
+            if total := group.kept[number][stable]:
+                counter.execute(b"add %d" % total, Context(b"", 0, b"", 0))
+            nodes = nodes_of(counter, stable, digest_of(counter, stable))
+            states = StateLog(storage_of(replica), owner_of(replica), room=4096)
+            states.write(stable, {node.path: node.data for node in nodes if node.kind is NodeKind.LEAF})
+            states.close()
+        folders.append(folder)
+    return folders
+
+
+def restored_from(folders: Sequence[Path], choices: Choices | None = None) -> tuple[Summary, State]:
+    file = folders[0].parent / "backup"
+    with file.open("w+b") as out:
+        back_up_folders(folders, out, lambda step: None, str)
+    with open_backup(file) as reader:
+        return Restorer(reader, anchor_of(reader, folders[0], None), lambda position: None, str, choices).state()
+
+
+def total_in(state: State) -> int:
+    counter = CounterService()
+    counter.install(0, state.leaves)
+    return total_of(counter)
+
+
+class Storm:
+    """Clients that add, on a network that loses and reorders, while replicas restart."""
+
+    def __init__(self, seed: int) -> None:
+        self.random = Random(seed)
+        self.group = Group(self.random.choice((4, 4, 4, 5)), SETTINGS)
+        self.sessions = [self.group.open_session(0, timestamp) for timestamp in (1, 2, 3)]
+        self.pending: dict[int, tuple[int, bytes]] = {}
+        self.additions = 0
+
+    def told(self) -> dict[tuple[int, int], bytes]:
+        """By session and timestamp the result that a client may believe: with a quorum of replies of one view, or f + 1
+        that are not tentative."""
+        quorums = quorums_of(len(self.group.replicas))
+        senders: dict[tuple[int, int, bytes, int | None], set[int]] = {}
+        for sender, reply in self.group.replies:
+            if reply.session and reply.outcome == Outcome.EXECUTED:
+                for view in (reply.view,) if reply.is_tentative else (reply.view, None):
+                    senders.setdefault((reply.session, reply.timestamp, reply.results[0], view), set()).add(sender)
+        return {
+            (session, timestamp): result
+            for (session, timestamp, result, view), who in senders.items()
+            if len(who) >= (quorums.weak if view is None else quorums.quorum)
+        }
+
+    def blow(self) -> None:
+        group, random = self.group, self.random
+        for _ in range(random.randrange(1, 14)):
+            self.change_the_weather()
+            for _ in range(random.randrange(1, 5)):
+                self.send()
+                self.deliver(random.randrange(150))
+            if random.random() < 0.5:
+                group.advance(random.choice((50, 300)))
+            if random.random() < 0.2:
+                group.restart(random.randrange(len(group.replicas)))
+        self.send()
+        self.deliver(random.randrange(60))
+
+    def change_the_weather(self) -> None:
+        random, count = self.random, len(self.group.replicas)
+        away = random.randrange(count + 1)
+        lost = random.choice((None, None, Commit, Prepare, PrePrepare))
+        deaf = set(random.sample(range(count), random.randrange(count)))
+        self.group.reaches = lambda sender, receiver, message: (
+            away not in (sender, receiver) and not (type(message) is lost and receiver in deaf)
+        )
+
+    def send(self) -> None:
+        """Each session sends its request again, or its next one. Some are large, and travel apart from their batch."""
+        told = self.told()
+        for session in self.sessions:
+            timestamp, frame = self.pending.get(session, (0, b""))
+            if (not frame or (session, timestamp) in told) and self.additions < ADDITIONS_MAX:
+                padding = (b"x" * SEPARATE_BYTES,) if self.random.random() < 0.3 else ()
+                timestamp += 1
+                frame = self.group.request((b"add %d" % (1 << self.additions), *padding), session, timestamp)
+                self.pending[session] = (timestamp, frame)
+                self.additions += 1
+            self.group.wire.extend((-1, receiver, frame) for receiver in range(len(self.group.replicas)))
+
+    def deliver(self, count: int) -> None:
+        wire = self.group.wire
+        for _ in range(count):
+            if wire:
+                wire.rotate(-self.random.randrange(min(len(wire), 4)))
+                _, receiver, frame = wire.popleft()
+                self.group.receive(receiver, frame)
+
+
+def check(storm: Storm, folders: Sequence[Path]) -> Iterator[str]:
+    """Compare what these folders bring back with what was told. Yields what was special about them."""
+    summary, state = restored_from(folders)
+    assert summary.may_be_missing is None
+    total = total_in(state)
+    tables = ReplicatedTables(AccessTable(()), 64)
+    tables.restore(state.tables)
+    assert 0 <= total < 1 << storm.additions
+    for (session, timestamp), result in storm.told().items():
+        assert int(result) & total == int(result), "all that a client saw is there"
+        verdict = tables.judge(Request(storm.group.clients[0].client_id, session, timestamp, ()))
+        assert not verdict.is_new
+        assert verdict.outcome == Outcome.STALE or verdict.results[0] == result, "and it came in the same order"
+    cores = [storm.group.core(int(folder.name[-1])) for folder in folders]
+    special = {
+        "no checkpoint": not summary.sequence_number,
+        "different checkpoints": len({core.log.low_watermark for core in cores}) > 1,
+        "view change": any(core.view for core in cores),
+        "not committed": summary.last > max(core.last_executed for core in cores),
+        "gap": summary.tail is not None and summary.tail.highest > summary.last,
+    }
+    yield from (name for name, holds in special.items() if holds)
+
+
+def test_any_sufficient_folders_bring_back_what_was_told(tmp_path: Path) -> None:
+    seen: Counter[str] = Counter()
+    for seed in SEEDS:
+        storm = Storm(seed)
+        storm.blow()
+        folders = write_folders(storm.group, tmp_path / str(seed))
+        for some in (*combinations(folders, witnesses_needed(len(folders))), folders):
+            try:
+                seen.update(check(storm, some))
+            except AssertionError as error:
+                error.add_note(f"seed {seed}, {[folder.name for folder in some]}")
+                raise
+    assert seen.keys() == {"no checkpoint", "different checkpoints", "view change", "not committed", "gap"}
+
+
+# ------------------------------------------------------------------------------------------------- single cases
+
+
+def add(group: Group, session: int, timestamp: int, amount: int, *receivers: int) -> None:
+    group.submit(group.request((b"add %d" % amount,), session, timestamp), *receivers)
+
+
+@pytest.fixture
+def without_replica_3(tmp_path: Path) -> tuple[Group, list[Path]]:
+    """1 is added at all replicas. 2 is answered tentatively by the replicas 0 to 2, and never commits."""
+    group = Group(4, SETTINGS)
+    session = group.open_session()
+    add(group, session, 1, 1)
+    group.reaches = lambda sender, receiver, message: receiver != 3 and not isinstance(message, Commit)
+    add(group, session, 2, 2)
+    return group, write_folders(group, tmp_path)
+
+
+def test_one_claim_is_enough_and_one_folder_is_not(without_replica_3: tuple[Group, list[Path]]) -> None:
+    _, folders = without_replica_3
+    summary, state = restored_from(folders[2:])
+    assert (total_in(state), summary.may_be_missing, summary.is_certified) == (3, None, False)
+    summary, state = restored_from(folders[3:])
+    assert total_in(state) == 1
+    assert "takes the whole folders of 2 replicas, and this backup has 1" in (summary.may_be_missing or "")
+
+
+@pytest.mark.parametrize("trouble", ["gone", "rotten", "recovering"])
+def test_a_folder_without_its_votes_does_not_count(without_replica_3: tuple[Group, list[Path]], trouble: str) -> None:
+    _, folders = without_replica_3
+    replica = load_replica(folders[2])
+    journal = FileJournal(storage_of(replica), owner_of(replica))
+    if trouble == "gone":
+        journal.path.unlink()
+    elif trouble == "rotten":
+        journal.path.write_bytes(journal.path.read_bytes().replace(b"add 1", b"add 7"))
+    else:
+        journal.append([RecoveryRecord(False)])
+        journal.close()
+    assert restored_from(folders[2:])[0].may_be_missing is not None
+    summary, state = restored_from(folders[1:])
+    assert (total_in(state), summary.may_be_missing) == (3, None)
+
+
+def test_what_a_new_view_left_behind_does_not_come_back(tmp_path: Path) -> None:
+    """4 and 8 prepared at replica 0 alone. The others went on without them, and answered 16 in the place of 4."""
+    group = Group(4, SETTINGS)
+    sessions = [group.open_session(0, timestamp) for timestamp in (1, 2, 3)]
+    add(group, sessions[2], 1, 1)
+    group.reaches = lambda sender, receiver, message: type(message) is PrePrepare or receiver == 0
+    for session, amount in zip(sessions, (4, 8), strict=False):
+        add(group, session, 1, amount, 0)
+    assert len(group.core(0).log.prepared_claims) == 2
+    group.stopped.add(0)
+    for number in (1, 2, 3):
+        group.restart(number)  # they forget the requests that wait
+    group.reaches = lambda sender, receiver, message: not (type(message) is Prepare and message.view == 0)
+    add(group, sessions[2], 2, 16)
+    group.advance(1000)
+    assert total_of(group.services[1]) == 17
+    assert total_in(restored_from(write_folders(group, tmp_path)[:2])[1]) == 17
+
+
+def test_a_skipped_batch_stays_skipped(without_replica_3: tuple[Group, list[Path]]) -> None:
+    group, folders = without_replica_3
+    assert total_in(restored_from(folders, Choices(skipped=(3,)))[1]) == 1
+    with pytest.raises(ConfigurationError, match="no batch of that number"):
+        restored_from(folders, Choices(skipped=(4,)))
+    batch = Batch(2, group.core(0).log.slots[2].decided)
+    for folder in folders:
+        write_skipped(folder, group.configuration.incarnation, frozenset({batch}))
+    assert total_in(restored_from(folders)[1]) == 2
+
+
+def test_folders_that_contradict_each_other_are_refused(tmp_path: Path) -> None:
+    group = Group(4, SETTINGS)
+    group.open_session()
+    group.records[1].append(DecidedRecord(1, b"x" * 32))
+    folders = write_folders(group, tmp_path)
+    with pytest.raises(BackupRefused, match="disagree on what was committed at sequence number 1"):
+        restored_from(folders)
+    with pytest.raises(ConfigurationError, match="are both of replica 0"):
+        restored_from([folders[0], folders[0]])
