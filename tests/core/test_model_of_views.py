@@ -1,152 +1,268 @@
-"""A model of one sequence number over many views, with the project's own rules for a new view.
+"""An exhaustive model of one sequence number over several views, with four replicas of which one lies.
 
-Correct replicas live through views on a bad network, and f liars who know everything say whatever helps them. In the
-end the network heals and the liars fall silent: then the correct replicas have to get on (liveness), with what may have
-committed (safety).
+The correct replicas are the real rules: what one does with a NEW-VIEW, and what it says in a VIEW-CHANGE, is asked of a
+real core and remembered. The model has every course of events up to its last view. It is harsher than reality in three
+ways, so that few views are enough:
+
+- Q keeps only its newest digests, fewer than a real replica does. It forgets after one view, not after four.
+- The liar leads every view, and signs any number of NEW-VIEWs for it. It gives them to whom it likes, at once or in any
+  later view. They may choose anything at all, unless something has committed.
+- The liar votes for everything.
+
+In every state two things are checked. Safety: with any VIEW-CHANGE that the liar can sign, any quorum chooses what has
+committed. That is why the NEW-VIEWs above are all that a liar can make. Liveness: once the liar is silent and the network
+works, the next two view changes determine a choice.
 """
 
 from __future__ import annotations
 
-from random import Random
+from collections.abc import Iterable, Iterator
+from functools import cache
+from itertools import combinations, permutations, product
+from typing import NamedTuple
 
 import pytest
 
-from quorate.core.log import MessageLog
-from quorate.core.new_view import Choice, Undecided, compute_new_view, is_refuted
+from core.group import Group
+from quorate.core import admission, past_views, view_change
+from quorate.core.context import Core
+from quorate.core.effects import Send
+from quorate.core.log import OpenBatch
+from quorate.core.new_view import Choice, compute_new_view
 from quorate.core.quorum import quorums_of
-from quorate.messages.protocol import CheckpointClaim, PreparedClaim, PrePreparedClaim, ViewChange
+from quorate.core.state import Mode
+from quorate.messages.protocol import (
+    CheckpointClaim,
+    Chosen,
+    NewView,
+    PreparedClaim,
+    PrePreparedClaim,
+    ViewChange,
+)
 
-ZERO = CheckpointClaim(0, b"0" * 32)
+QUORUMS = quorums_of(4)
 NUMBER = 1
 """The sequence number that the model is about."""
-WINDOW = 2
+ZERO = CheckpointClaim(0, b"0" * 32)
+LIAR = 3
+LATER = 100
+"""A view above all of the model."""
+
+Claim = tuple[bytes, int]
+"""A digest and a view."""
+Begun = tuple[bytes, int]
+"""What a NEW-VIEW chose, which is empty if it chose nothing, and its view."""
 
 
-class Replica:
-    """A correct one: its P and Q for the number, and the newest NEW-VIEW that it knows."""
+class Local(NamedTuple):
+    """What a correct replica knows of the number. An empty tuple: nothing."""
 
-    def __init__(self, number: int, replica_count: int) -> None:
-        self.number = number
-        self.log = MessageLog(WINDOW, quorums_of(replica_count))
-        self.begun, self.choice = 0, Choice(ZERO, ())
-
-    def learn(self, view: int, choice: Choice) -> None:
-        if view > self.begun:
-            self.begun, self.choice = view, choice
-
-    def says(self, view: int) -> ViewChange:
-        """Its VIEW-CHANGE, after what `past_views.revise` does."""
-        claims = self.log.prepared_claims
-        if NUMBER in claims and is_refuted(claims[NUMBER], self.begun, self.choice):
-            del claims[NUMBER]
-        for entry in self.choice.chosen:
-            if self.log.pre_prepared_claims.get(NUMBER, {}).get(entry.digest, -1) < self.begun:
-                self.log.note_pre_prepared(NUMBER, entry.digest, self.begun)
-        named = self.log.pre_prepared_claims.get(NUMBER, {})
-        return view_change(view, self.number, claims.get(NUMBER), named)
+    prepared: Claim | tuple[()] = ()
+    pre_prepared: tuple[Claim, ...] = ()
+    entered: Begun = (b"", 0)
+    on_disk: Claim | tuple[()] = ()
+    """P as a restart finds it: with a claim that was struck."""
 
 
-def view_change(view: int, sender: int, claim: PreparedClaim | None, named: dict[bytes, int]) -> ViewChange:
-    prepared = () if claim is None else (claim,)
-    return ViewChange(
-        view, 0, (ZERO,), prepared, tuple(PrePreparedClaim(NUMBER, d, v) for d, v in named.items()), sender, 0
-    )
+State = tuple[tuple[Local, ...], Claim | tuple[()]]
+"""The three correct replicas, and what has committed."""
+
+
+class Rules:
+    """Asks a real core, and remembers its answers."""
+
+    def __init__(self, digests: list[bytes], remembered: int) -> None:
+        self.group, self.digests, self.remembered = Group(4), digests, remembered
+        self.says, self.learns, self.answers = cache(self._says), cache(self._learns), cache(self._answers)
+
+    def core(self, local: Local) -> Core:
+        """A core that changes its view, and knows this."""
+        core = self.group.restart(0, []).core
+        core.mode, core.views.view = Mode.VIEW_CHANGE, LATER
+        if local.entered[1]:
+            core.views.new_view_frame = self.group.authenticators[local.entered[1] % 4].seal(new_view(local.entered))
+        if local.prepared:
+            core.log.prepared_claims[NUMBER] = PreparedClaim(NUMBER, *local.prepared)
+        core.log.pre_prepared_claims[NUMBER] = dict(local.pre_prepared)
+        for digest in self.digests:
+            core.log.hold(OpenBatch(digest, 0, (), (), (), b""), NUMBER)
+        return core
+
+    def local(self, core: Core, before: Local) -> Local:
+        claim = core.log.prepared_claims.get(NUMBER)
+        named = tuple(core.log.pre_prepared_claims[NUMBER].items())[-self.remembered :]
+        return before._replace(prepared=(claim.digest, claim.view) if claim else (), pre_prepared=named)
+
+    def _says(self, local: Local) -> Local:
+        """The replica after it has sent a VIEW-CHANGE."""
+        core = self.core(local)
+        view_change.start(core, LATER + 1, "the model wants it")
+        return self.local(core, local)
+
+    def _learns(self, local: Local, begun: Begun) -> Local:
+        """The replica after it got a valid NEW-VIEW of a past view."""
+        core = self.core(local)
+        if admission.accept_new_view(core, new_view(begun)) is None:
+            past_views.learn(core, new_view(begun))
+        return self.local(core, local)
+
+    def _answers(self, local: Local, peer: Local) -> bool:
+        """Whether the replica answers a peer's VIEW-CHANGE with a NEW-VIEW."""
+        core = self.core(local)
+        past_views.answer(core, said(1, peer.prepared, peer.pre_prepared))
+        return any(isinstance(effect, Send) for effect in core.outbox)
+
+
+@cache
+def new_view(begun: Begun) -> NewView:
+    digest, view = begun
+    sealers = Group(4).authenticators
+    frames = tuple(sealers[sender].seal(said(sender, (), ())) for sender in range(3))
+    return NewView(view, frames, ZERO, (Chosen(NUMBER, digest),) if digest else (), view % 4, 0)
+
+
+def said(sender: int, prepared: Claim | tuple[()], pre_prepared: Iterable[Claim]) -> ViewChange:
+    claims = (PreparedClaim(NUMBER, *prepared),) if prepared else ()
+    return ViewChange(LATER, 0, (ZERO,), claims, tuple(PrePreparedClaim(NUMBER, *q) for q in pre_prepared), sender, 0)
+
+
+def choice_of(view_changes: list[ViewChange]) -> bytes | None:
+    """What is chosen for the number. Empty: nothing. None: it is not determined."""
+    choice = compute_new_view(view_changes, QUORUMS, 2)
+    return b"".join(entry.digest for entry in choice.chosen) if isinstance(choice, Choice) else None
 
 
 class Model:
-    """The whole group. `is_told` says whether correct replicas send each other their newest NEW-VIEWs (STAT-2)."""
+    """All states, view after view."""
 
-    def __init__(self, seed: int, replica_count: int, is_told: bool = True) -> None:
-        self.random = Random(seed)
-        self.quorums = quorums_of(replica_count)
-        faults = self.quorums.faults
-        self.correct = [Replica(number, replica_count) for number in range(replica_count - faults)]
-        self.liars = range(replica_count - faults, replica_count)
-        self.digests: list[bytes] = []
-        self.committed: bytes | None = None
-        self.is_told = is_told
-        self.votes = self.random.random()
-        """How many replicas a certificate reaches; a low number makes many that only one replica knows of."""
-        first = {one.number: self.random.randint(1, 6) for one in self.random.sample(self.correct, faults)}
-        self.away = {number: range(begin, begin + self.random.randint(2, 14)) for number, begin in first.items()}
+    def __init__(self, digests: int, remembered: int) -> None:
+        self.digests = [bytes([65 + one]) * 32 for one in range(digests)]
+        self.rules = Rules(self.digests, remembered)
+        self.is_safe, self.renamed, self.between = cache(self._is_safe), cache(self._renamed), cache(self._between)
 
-    def lie(self, sender: int, view: int) -> ViewChange:
-        """Nothing at all, or claims of true digests in views of the liar's choice."""
-        if self.random.random() < 0.5 or not self.digests:
-            return view_change(view, sender, None, {})
-        claim = PreparedClaim(NUMBER, self.random.choice(self.digests), self.random.randrange(view), ())
-        names = self.random.sample(self.digests, min(4, len(self.digests)))
-        return view_change(view, sender, claim, {digest: self.random.randrange(view) for digest in names})
+    def run(self, views: int) -> int:
+        """Check all states after each view. Returns how many there were after the last one."""
+        states: set[State] = {((Local(),) * 3, ())}
+        for view in range(views):
+            states = self.distinct(after for state in states for after in self.live(state, view))
+            for replica in range(3):
+                states = {
+                    ((*replicas[:replica], local, *replicas[replica + 1 :]), committed)
+                    for replicas, committed in states
+                    for local in self.between(replicas[replica], committed, view)
+                }
+            states = self.distinct(states)
+            for state in states:
+                self.check(state, view)
+        return len(states)
 
-    def begin(self, view: int) -> tuple[Choice, list[Replica]] | None:
-        """A NEW-VIEW that some set of VIEW-CHANGEs allows, and who enters by it. None: the view never begins."""
-        present = [one for one in self.correct if view not in self.away.get(one.number, ())]
-        least = min(self.quorums.quorum - self.quorums.faults, len(present))
-        heard = self.random.sample(present, self.random.randint(least, len(present)))
-        said = [one.says(view) for one in heard] + [self.lie(liar, view) for liar in self.liars]
-        choice = compute_new_view(said, self.quorums, WINDOW)
-        if len(said) < self.quorums.quorum or isinstance(choice, Undecided):
-            return None
-        self.check(choice)
-        few = self.random.random() < 0.5  # a liar may send it to one replica alone
-        return choice, [one for one in present if self.random.random() < (0.3 if few else 0.9)]
+    def choices(self, committed: Claim | tuple[()], view: int) -> list[bytes]:
+        """What a valid NEW-VIEW for this view may choose."""
+        if view == 0:
+            return [b""]
+        return [committed[0]] if committed and committed[1] < view else [b"", *self.digests]
 
-    def live(self, view: int) -> None:
-        """One view: enter it, propose, prepare and commit, each at whom chance likes."""
-        begun = (Choice(ZERO, ()), self.correct) if view == 0 else self.begin(view)
-        if begun is None:
-            return
-        choice, entered = begun
-        fresh = [b"%016d%016d" % (view, which) for which in range(2)]  # the primary may propose two things
-        proposals = [entry.digest for entry in choice.chosen] or fresh
-        self.digests += fresh if not choice.chosen else []
-        accepted: dict[bytes, list[Replica]] = {}
-        for one in entered:
-            one.learn(view, choice)
-            if self.random.random() < 0.8:
-                digest = self.random.choice(proposals[: self.random.randint(1, 2)])
-                accepted.setdefault(digest, []).append(one)
-                one.log.note_pre_prepared(NUMBER, digest, view)
-        for digest, voters in accepted.items():
-            if len(voters) + self.quorums.faults < self.quorums.quorum:
-                continue
-            most = len(voters) if self.random.random() < self.votes else 1
-            prepared = self.random.sample(voters, self.random.randint(0, most))
-            for one in prepared:
-                one.log.prepared_claims[NUMBER] = PreparedClaim(NUMBER, digest, view, ())
-            if len(prepared) + self.quorums.faults >= self.quorums.quorum:
-                self.committed = digest
+    def live(self, state: State, view: int) -> Iterator[State]:
+        """One view: each replica enters it or not, pre-prepares or not, and prepares or not."""
+        replicas, committed = state
+        for outcome in product(*(self.enter(local, committed, view) for local in replicas)):
+            voted = [local.pre_prepared[-1] for local in outcome if local.pre_prepared[-1:] != ()]
+            claim = next((one for one in voted if one[1] == view and voted.count(one) >= QUORUMS.weak), None)
+            yield outcome, committed
+            voters = [at for at, local in enumerate(outcome) if local.pre_prepared[-1:] == (claim,)]
+            for count in range(1, len(voters) + 1):
+                for some in combinations(voters, count):
+                    after = [
+                        one._replace(prepared=claim, on_disk=claim) if at in some else one
+                        for at, one in enumerate(outcome)
+                    ]
+                    yield tuple(after), committed or (claim if count >= QUORUMS.weak else ())
 
-    def heal(self, view: int) -> None:
-        """All correct replicas hear each other, and the liars are silent: now a choice has to follow."""
-        newest = max(self.correct, key=lambda one: one.begun)
-        for one in self.correct if self.is_told else ():
-            one.learn(newest.begun, newest.choice)
-        choice = compute_new_view([one.says(view) for one in self.correct], self.quorums, WINDOW)
-        assert isinstance(choice, Choice), f"halted in view {view}"
-        self.check(choice)
+    def enter(self, local: Local, committed: Claim | tuple[()], view: int) -> list[Local]:
+        outcomes = [local]
+        for chosen in self.choices(committed, view):
+            entered = local._replace(entered=(chosen, view))
+            outcomes.append(entered)
+            for digest in [chosen] if chosen else self.digests:
+                named = (*(one for one in local.pre_prepared if one[0] != digest), (digest, view))
+                outcomes.append(entered._replace(pre_prepared=named[-self.rules.remembered :]))
+        return outcomes
 
-    def check(self, choice: Choice) -> None:
-        """What committed is chosen."""
-        assert self.committed in (None, *(entry.digest for entry in choice.chosen)), "what committed is lost"
+    def _between(self, local: Local, committed: Claim | tuple[()], view: int) -> set[Local]:
+        """What a replica may say in its next VIEW-CHANGE: after a restart or not, and any NEW-VIEW of the past."""
+        begun = [(chosen, past) for past in range(1, view + 1) for chosen in self.choices(committed, past)]
+        lives = {local, local._replace(prepared=local.on_disk)}
+        return {self.rules.says(one) for life in lives for one in (life, *(self.rules.learns(life, b) for b in begun))}
+
+    def distinct(self, states: Iterable[State]) -> set[State]:
+        """The states that differ in more than the order of the replicas and the names of the digests."""
+        return {
+            min(
+                (tuple(sorted(self.renamed(local, names) for local in replicas)), self.claim(committed, names))
+                for names in permutations(self.digests)
+            )
+            for replicas, committed in {(tuple(sorted(replicas)), committed) for replicas, committed in states}
+        }
+
+    def claim(self, claim: Claim | tuple[()], names: tuple[bytes, ...]) -> Claim | tuple[()]:
+        return (names[self.digests.index(claim[0])], claim[1]) if claim and claim[0] else claim
+
+    def _renamed(self, local: Local, names: tuple[bytes, ...]) -> Local:
+        prepared, entered, on_disk = (self.claim(one, names) for one in (local.prepared, local.entered, local.on_disk))
+        return Local(prepared, tuple(self.claim(one, names) for one in local.pre_prepared), entered, on_disk)
+
+    def check(self, state: State, view: int) -> None:
+        replicas, committed = state
+        told = tuple((local.prepared, local.pre_prepared) for local in replicas)
+        assert not committed or self.is_safe(told, committed[0], view), f"what committed is lost: {state}"
+        healed = []
+        for local in replicas:
+            for peer in replicas:
+                if self.rules.answers(peer, local):
+                    local = self.rules.learns(local, peer.entered)
+            healed.append(said(len(healed), local.prepared, local.pre_prepared))
+        assert choice_of(healed) is not None, f"halted: {state}"
+
+    def _is_safe(self, told: tuple, digest: bytes, view: int) -> bool:
+        correct = [said(sender, *claims) for sender, claims in enumerate(told)]
+        quorums = [correct]
+        for lie in self.lies(view):
+            quorums += [[*some, lie] for count in (2, 3) for some in combinations(correct, count)]
+        return all(choice_of(quorum) in (None, digest) for quorum in quorums)
+
+    def lies(self, view: int) -> Iterator[ViewChange]:
+        """Every VIEW-CHANGE that the liar can sign, as far as rules A and B tell them apart. Its Q matters only as a
+        witness for the digest that is chosen, so it names one digest in the latest view, or none."""
+        claims = [(), *product(self.digests, range(view + 1))]
+        for prepared, named in product(claims, [(), *([(digest, view)] for digest in self.digests)]):
+            yield said(LIAR, prepared, named)
+        yield ViewChange(LATER, 128, (CheckpointClaim(128, ZERO.digest),), (), (), LIAR, 0)  # it remembers nothing
 
 
-def run(seed: int, replica_count: int, is_told: bool = True) -> None:
-    model = Model(seed, replica_count, is_told)
-    last = model.random.randint(3, 24)
-    for view in range(last):
-        model.live(view)
-    model.heal(last)
+def test_nv_8_whatever_a_liar_signs_nothing_is_lost_and_the_group_gets_on() -> None:
+    assert Model(digests=2, remembered=1).run(views=3) > 1000
 
 
-def test_nv_8_without_the_newest_new_view_a_group_can_halt() -> None:
-    """The model finds what it is there for: here one replica forgot a digest and another one still has it in P."""
+def test_nv_9_without_answers_the_group_can_halt(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The model finds what it is there for: one replica forgot a digest, and another one still has it in P."""
+    monkeypatch.setattr(past_views, "answer", lambda core, message: None)
     with pytest.raises(AssertionError, match="halted"):
-        run(2859, 4, is_told=False)
-    run(2859, 4)
+        Model(digests=2, remembered=1).run(views=3)
 
 
-@pytest.mark.parametrize(("replica_count", "runs"), [(4, 2000), (5, 500), (7, 1000), (10, 300)])
-def test_nv_8_the_group_gets_on_whatever_was_forgotten(replica_count: int, runs: int) -> None:
-    for seed in range(runs):
-        run(seed, replica_count)
+def test_nv_9_with_one_new_view_for_each_view_the_group_can_halt(monkeypatch: pytest.MonkeyPatch) -> None:
+    accept = admission.accept_new_view
+
+    def accept_newer(core: Core, message: NewView) -> admission.Reason:
+        known = past_views.last_entered(core)
+        return admission.LEFT if known is not None and message.view <= known.view else accept(core, message)
+
+    monkeypatch.setattr(admission, "accept_new_view", accept_newer)
+    with pytest.raises(AssertionError, match="halted"):
+        Model(digests=2, remembered=1).run(views=3)
+
+
+def test_nv_8_a_rule_that_strikes_too_much_loses_what_committed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(past_views, "refuted", lambda claims, message: [claim.sequence_number for claim in claims])
+    with pytest.raises(AssertionError, match="is lost"):
+        Model(digests=2, remembered=1).run(views=3)

@@ -290,9 +290,9 @@ MUTANTS = [
     ),
     mutant(
         "what a NEW-VIEW refutes stays in P",
-        "core.past_views:revise",
-        "if not is_refuted(claim, message.view, choice)",
-        "",
+        "core.new_view:is_refuted",
+        "if claim.view >= view or above <= 0:",
+        "if True:",
         "exile",
         rule="NV-8",
     ),

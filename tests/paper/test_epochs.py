@@ -12,14 +12,13 @@ from quorate.core import checkpoints, past_views
 from quorate.core.recoveries import Recoveries, recovery_point
 from quorate.core.state import Mode
 from quorate.errors import AuthenticationFailed
-from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.protocol import (
     Checkpoint,
     CheckpointClaim,
-    Chosen,
     Commit,
     Message,
     NewView,
+    PreparedClaim,
     Request,
     StatePieces,
     ViewChange,
@@ -263,15 +262,20 @@ def test_epoch_3_a_new_view_that_waited_is_judged_again() -> None:
     assert (core.view, core.mode) == (2, Mode.VIEW_CHANGE)
 
 
-@pytest.mark.parametrize("has_recovered", [False, True])
-def test_nv_8_nothing_goes_into_q_by_a_view_change_from_before_a_recovery(has_recovered: bool) -> None:
-    """Replica 3 knows a NEW-VIEW that it did not enter, and replica 2 recovers after that."""
+@pytest.mark.parametrize(
+    ("has_recovered", "executed", "struck"),
+    [(False, 0, {12, 13}), (True, 0, {12}), (True, 12, set())],
+    ids=["present", "outdated", "outdated, and its sender is correct again"],
+)
+def test_epoch_6_an_outdated_new_view_proves_nothing_beyond_the_recovery_point(has_recovered, executed, struck) -> None:
+    """Replica 2 recovers at number 1, so its recovery point is 12."""
     group = Group(4, SMALL, has_entropy=True)
     frames = tuple(group.authenticators[number].seal(view_change(group, 1, number, 0)) for number in (0, 1, 2))
-    message = NewView(1, frames, view_change(group, 1, 1, 0).checkpoints[0], (Chosen(2, NULL_DIGEST),), 1, 0)
-    core = group.core(3)
-    past_views.keep(core, message, group.authenticators[1].seal(message))
+    message = NewView(1, frames, view_change(group, 1, 1, 0).checkpoints[0], (), 1, 0)
     if has_recovered:
         recover(group, 2, 77)
-    past_views.revise(core)
-    assert core.log.pre_prepared_claims.get(2, {}) == ({} if has_recovered else {NULL_DIGEST: 1})
+    core = group.core(3)
+    core.log.low_watermark, core.last_executed = 8, max(8, executed)
+    core.log.prepared_claims = {number: PreparedClaim(number, WRONG, 0) for number in (12, 13)}
+    past_views.learn(core, message)
+    assert {12, 13} - set(core.log.prepared_claims) == struck

@@ -10,6 +10,7 @@ from typing import Final
 
 from quorate.core.context import Core
 from quorate.core.log import OpenBatch, Slim
+from quorate.core.new_view import refuted
 from quorate.core.ports import Opened
 from quorate.core.quorum import primary_of
 from quorate.core.recoveries import AHEAD, OUTDATED, RECOVERED, recovery_point
@@ -270,9 +271,6 @@ def possible_view_change(core: Core, message: ViewChange) -> Reason:
         return "C lacks its low watermark, or names a checkpoint twice"
     if any(number % core.settings.checkpoint_interval or not low <= number <= low + window for number in numbers):
         return "a checkpoint of C is outside its window"
-    reason = accept_epoch(core, message.replica, message.epoch, low)
-    if reason is not None:
-        return reason
     claims: list[PreparedClaim | PrePreparedClaim] = [*message.prepared, *message.pre_prepared]
     if any(not low < claim.sequence_number <= low + window or claim.view >= message.view for claim in claims):
         return "a claim of P or Q is outside its window or its views"
@@ -286,7 +284,7 @@ def possible_view_change(core: Core, message: ViewChange) -> Reason:
         return "a prepared certificate of P does not hold"
     if not core.signs_everything and any(claim.certificate for claim in message.prepared):
         return "a claim of P carries a certificate that nobody checks"
-    return None
+    return accept_epoch(core, message.replica, message.epoch, low)
 
 
 def has_certificate(core: Core, claim: PreparedClaim) -> bool:
@@ -319,18 +317,23 @@ def has_certificate(core: Core, claim: PreparedClaim) -> bool:
 def accept_new_view(core: Core, message: NewView) -> Reason:
     """NV-2: a NEW-VIEW is examined if
 
-    - its view's primary sent it, and that is not this replica;
-    - this replica moves to that view, or is in an earlier one; or it changes view, and knows none as new (NV-8);
-    - it carries as many VIEW-CHANGEs as replicas at most. What they say is checked by `new_view.open_new_view`.
+    - its view's primary sent it;
+    - this replica can enter by it: it is of another replica, in that one's recovery epoch, for the view that this
+      replica moves to or a later one;
+    - or this replica changes view, and it is of a past view and would refute a claim of P (NV-8);
+    - it carries as many VIEW-CHANGEs as replicas at most. What they say is checked by `view_change.examine`.
     """
-    if message.replica == core.replica_id:
-        return OWN
     if message.replica != primary_of(message.view, core.replica_count):
         return "not from the primary of its view"
-    is_news = core.mode is Mode.VIEW_CHANGE and message.view > core.views.begun
-    if not is_news and message.view <= core.view:
-        return LEFT
-    reason = accept_epoch(core, message.replica, message.epoch)
+    is_changing = core.mode is Mode.VIEW_CHANGE
+    if is_changing and message.view < core.view:
+        reason = None if refuted(core.log.prepared_claims.values(), message) else LEFT
+    elif message.replica == core.replica_id:
+        reason = OWN
+    elif not is_changing and message.view <= core.view:
+        reason = LEFT
+    else:
+        reason = accept_epoch(core, message.replica, message.epoch)
     if reason is not None:
         return reason
     if not core.quorums.quorum <= len(message.view_changes) <= core.replica_count:

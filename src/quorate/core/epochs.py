@@ -48,6 +48,20 @@ def are_present(core: Core, message: NewView) -> bool:
     return all(epoch == epoch_of(replica) for replica, epoch in epochs_of(message).items())
 
 
+def highest_proved(core: Core, message: NewView) -> int:
+    """EPOCH-6: the highest sequence number about which a valid NEW-VIEW of a past view proves something (NV-8).
+
+    A VIEW-CHANGE in it may be from before its sender's recovery. That sender is one of the f until its recovery point
+    is executed, so up to that point the NEW-VIEW proves as much as any other. Above it the sender may vote again in
+    the views that it had left. Without this rule a liar could void the proof against a claim by asking to recover."""
+    epoch_of = core.tables.recoveries.epoch_of
+    outdated = [replica for replica, epoch in epochs_of(message).items() if epoch < epoch_of(replica)]
+    points = [recovery_point(epoch_of(replica), core.settings) for replica in outdated]
+    if any(point <= core.last_executed for point in points):
+        return 0
+    return min(points, default=core.log.high_watermark)
+
+
 def who_is_kept_out(core: Core) -> int | None:
     """EPOCH-5: a replica that has recovered and cannot enter this view. The NEW-VIEW of the view has a VIEW-CHANGE
     from before its recovery, so nobody can enter by it any more.

@@ -9,12 +9,12 @@ remembers the number* (h < n) has nothing prepared there. Every count is of dist
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from quorate.core.quorum import Quorums
 from quorate.messages.digests import NULL_DIGEST
-from quorate.messages.protocol import CheckpointClaim, Chosen, PreparedClaim, ViewChange
+from quorate.messages.protocol import CheckpointClaim, Chosen, NewView, PreparedClaim, ViewChange
 
 
 class Choice(NamedTuple):
@@ -132,6 +132,12 @@ def is_refuted(claim: PreparedClaim, view: int, choice: Choice) -> bool:
     if claim.view >= view or above <= 0:
         return False
     return above > len(choice.chosen) or choice.chosen[above - 1].digest != claim.digest
+
+
+def refuted(claims: Iterable[PreparedClaim], message: NewView) -> list[int]:
+    """The sequence numbers of the claims that a NEW-VIEW refutes, if it is valid."""
+    choice = Choice(message.checkpoint, message.chosen)
+    return [claim.sequence_number for claim in claims if is_refuted(claim, message.view, choice)]
 
 
 def _witnesses(sequence_number: int, digest: bytes, view: int, known: _Known) -> int:

@@ -1,4 +1,4 @@
-"""What the newest NEW-VIEW tells a replica that has left its view, or was never in it (NV-8, STAT-2).
+"""What NEW-VIEWs of past views prove (NV-8, NV-9). With them Q can be bounded, and the group still goes on.
 
 Why it is needed. Suppose that replica 3 of four is cut off right after batch d has prepared there for number 2, in
 view 0. The others go on through many views, and each proposes another batch for number 2, of which none prepares. Q is
@@ -7,17 +7,20 @@ cannot choose d, as only replica 3 still remembers it. Rule B cannot choose null
 prepared. No later view changes that: without this module the group would stand still for ever.
 
 The NEW-VIEW of view 5, say, ends it. It proves that d did not commit (`new_view.is_refuted`), so replica 3 may strike d
-from P. For this, replicas whose VIEW-CHANGEs determine no choice send each other the newest NEW-VIEW that they know.
+from P. Whoever sees such a claim in a VIEW-CHANGE sends the NEW-VIEW by which it last entered a view.
 
-Why a choice is determined then. Let u be the newest view that any correct replica has entered, let all correct replicas
-know its NEW-VIEW, and let all of them send a VIEW-CHANGE. Look at one sequence number above the checkpoint.
+Why a choice is determined then. Take a claim "d prepared in view v" of a correct replica. f + 1 correct replicas have
+pre-prepared d in view v. Look at one of them, and at the view w that it entered last.
 
-- Something prepared there in view u at a correct replica. Then f + 1 correct replicas have pre-prepared it in view u.
-  They have not forgotten it, as they have entered no later view. Rule A chooses it.
-- Otherwise P of correct replicas has at most what the NEW-VIEW chose for the number: all else is refuted. If P of one
-  has that, all have it in Q for view u (`revise` puts it there), so rule A chooses it. If not, rule B chooses null.
+- w = v: d is the newest digest in its Q.
+- The NEW-VIEW of w chose d: then d is in its Q for view w (`revise`).
+- The NEW-VIEW of w has a checkpoint at or above the number: then a digest has committed there. No later view has
+  pre-prepared another one, so that digest is not forgotten, and no claim has a later view.
+- Otherwise this NEW-VIEW refutes the claim, and its owner strikes it (`answer`, `learn`).
 
-Up to f liars change nothing: A1, A2 and B each count what the correct replicas say, and these are a quorum.
+So the claim with the highest view that remains has f + 1 witnesses, and rule A chooses it. If none remains, rule B
+chooses null. Liars change nothing: A1, A2 and B each count what the correct replicas say, and these are a quorum. Nor
+does it matter how many NEW-VIEWs a primary signs for its view, as each one is a proof by itself.
 """
 
 from __future__ import annotations
@@ -26,81 +29,58 @@ from collections.abc import Sequence
 
 from quorate.core import allowance, epochs
 from quorate.core.context import Core
-from quorate.core.new_view import Choice, Undecided, compute_new_view, is_refuted
+from quorate.core.new_view import Choice, Undecided, compute_new_view, refuted
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import NewView, ViewChange
 from quorate.messages.records import PrePreparedRecord
 
 
 def revise(core: Core) -> None:
-    """NV-8: bring P and Q up to the newest NEW-VIEW before telling others what is known here. Claims that it refutes
-    leave P. What it chose enters Q, if the batch is here. If not, the batch is fetched for the next VIEW-CHANGE.
-
-    Exception: a NEW-VIEW with a VIEW-CHANGE from before a recovery that is executed here by now adds nothing to Q.
-    The sender of that VIEW-CHANGE has forgotten that it left its view, and votes there again for the numbers above
-    its recovery point (EPOCH-3)."""
-    message = newest(core)
+    """NV-8: bring P and Q up to the NEW-VIEW by which this replica last entered a view, before telling others what is
+    known here. Claims that it refutes leave P. What it chose enters Q, if the batch is here. The batch of a digest
+    that Q has forgotten always is."""
+    message = last_entered(core)
     if message is None:
         return
-    log, choice = core.log, Choice(message.checkpoint, message.chosen)
-    log.prepared_claims = {
-        number: claim for number, claim in log.prepared_claims.items() if not is_refuted(claim, message.view, choice)
-    }
-    for entry in message.chosen if epochs.are_present(core, message) else ():
+    log = core.log
+    for number in refuted(log.prepared_claims.values(), message):
+        del log.prepared_claims[number]
+    for entry in message.chosen:
         number, digest = entry.sequence_number, entry.digest
-        if not log.in_window(number) or log.pre_prepared_claims.get(number, {}).get(digest, -1) >= message.view:
-            continue
+        is_known = log.pre_prepared_claims.get(number, {}).get(digest, -1) >= message.view
         batch = log.batch(digest)
-        if batch is None:
-            core.missing.setdefault(digest, 0)
-            continue
-        core.keep_batch(batch, number)
-        log.note_pre_prepared(number, digest, message.view)
-        core.persist(PrePreparedRecord(number, digest, message.view, b""))
+        if log.in_window(number) and not is_known and batch is not None:
+            core.keep_batch(batch, number)
+            log.note_pre_prepared(number, digest, message.view)
+            core.persist(PrePreparedRecord(number, digest, message.view, b""))
 
 
-def newest(core: Core) -> NewView | None:
-    """The newest NEW-VIEW that is known here; None: there was none since view 0."""
+def answer(core: Core, view_change: ViewChange) -> None:
+    """NV-9: if the NEW-VIEW by which this replica last entered a view refutes a claim of a VIEW-CHANGE, its sender
+    gets that NEW-VIEW, within its allowance (B21). If it is lost, the next VIEW-CHANGE has the claim again."""
+    peer, message = view_change.replica, last_entered(core)
+    if message is not None and refuted(view_change.prepared, message) and allowance.may_answer(core, peer):
+        allowance.charge(core, peer, 1, len(core.views.new_view_frame))
+        core.forward(peer, message, core.views.new_view_frame)
+
+
+def learn(core: Core, message: NewView) -> None:
+    """NV-8: strike from P what a valid NEW-VIEW of a past view refutes. It is not kept: after a restart the claims
+    are back, and others answer them again."""
+    highest = epochs.highest_proved(core, message)
+    for number in refuted(core.log.prepared_claims.values(), message):
+        if number <= highest:
+            del core.log.prepared_claims[number]
+    core.note("new-view-learnt", view=message.view)
+
+
+def last_entered(core: Core) -> NewView | None:
+    """The NEW-VIEW by which this replica last entered a view; None: that was view 0."""
     if not core.views.new_view_frame:
         return None
     message = decode(decode_envelope(core.views.new_view_frame).payload)
     assert isinstance(message, NewView)
     return message
-
-
-def chosen_digests(core: Core) -> set[bytes]:
-    """What the newest NEW-VIEW chose. `revise` needs these batches."""
-    message = newest(core)
-    return set() if message is None else {entry.digest for entry in message.chosen}
-
-
-def keep(core: Core, message: NewView, frame: bytes) -> None:
-    """Keep a valid NEW-VIEW of a view that this replica has left or passed already. It does not enter that view any
-    more."""
-    core.views.new_view_frame = frame
-    core.views.begun = message.view
-    core.note("new-view-learnt", view=message.view)
-
-
-def tell(core: Core, peer: int) -> None:
-    """STAT-2: send a peer the newest NEW-VIEW if the VIEW-CHANGEs for the present view determine no choice. Each
-    peer gets it once in a view change, within its allowance (B21).
-    """
-    message = newest(core)
-    if message is None or message.replica == peer or peer in core.views.told or not is_undetermined(core):
-        return
-    if allowance.may_answer(core, peer):
-        allowance.charge(core, peer, 1, len(core.views.new_view_frame))
-        core.views.told.add(peer)
-        core.forward(peer, message, core.views.new_view_frame)
-
-
-def is_undetermined(core: Core) -> bool:
-    """Whether a quorum has sent VIEW-CHANGEs for this view, and no choice follows from them."""
-    present = view_changes_of(core)
-    if len(present) < core.quorums.quorum:
-        return False
-    return isinstance(choice_of(core, [message for message, _ in present]), Undecided)
 
 
 def choice_of(core: Core, view_changes: Sequence[ViewChange]) -> Choice | Undecided:

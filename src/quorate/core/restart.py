@@ -130,7 +130,7 @@ def restore_view(core: Core, kept: dict[type, list[Record]]) -> None:
     records = {one.is_changing_view: one for one in kept.get(ViewRecord, ()) if isinstance(one, ViewRecord)}
     entered, left = records.get(False), records.get(True)
     if entered is not None:
-        core.views.view = core.views.begun = entered.view
+        core.views.view = entered.view
         core.views.new_view_frame = entered.frame
     if entered is not None and (left is None or left.view <= entered.view):
         envelope = decode_envelope(entered.frame)

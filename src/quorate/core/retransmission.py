@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from quorate.core import admission, allowance, large_requests, past_views, session_keys, state_transfer
+from quorate.core import admission, allowance, large_requests, session_keys, state_transfer
 from quorate.core.context import Core
 from quorate.core.log import Phase, Slot, open_batch
 from quorate.core.normal_case import decide
@@ -162,8 +162,6 @@ def help_with_views(core: Core, message: Status) -> None:
     for replica, (view_change, frame) in sorted(core.views.view_changes.items()):
         if view_change.view >= core.view and replica != message.replica and not held >> replica & 1:
             core.forward(message.replica, view_change, frame)
-    if message.view == core.view:
-        past_views.tell(core, message.replica)
 
 
 def help_with_checkpoints(core: Core, message: Status) -> None:
@@ -331,6 +329,4 @@ def forget_needless(core: Core) -> None:
     needed |= {slot.parked.digest for slot in core.log.slots.values() if slot.parked is not None}
     for view_change, _ in core.views.view_changes.values():
         needed.update(claim.digest for claim in view_change.prepared)
-    if core.mode is Mode.VIEW_CHANGE:
-        needed.update(past_views.chosen_digests(core))
     core.missing = {digest: asked for digest, asked in core.missing.items() if digest in needed}

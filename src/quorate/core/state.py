@@ -85,12 +85,7 @@ class Views:
         self.view_changes: dict[int, tuple[ViewChange, bytes]] = {}
         """The newest VIEW-CHANGE of each replica, this one included (B5)."""
         self.new_view_frame = b""
-        """The newest NEW-VIEW that is known here. In a view it is the one by which this replica entered. During a
-        view change it is of an earlier view. Empty: there was none since view 0."""
-        self.begun = 0
-        """The view of that NEW-VIEW."""
-        self.told: set[int] = set()
-        """The peers that were sent that NEW-VIEW during this view change (STAT-2)."""
+        """The NEW-VIEW by which this replica last entered a view. Empty: that was view 0."""
         self.epochs: dict[int, int] = {}
         """By sender of the VIEW-CHANGEs in that NEW-VIEW, its recovery epoch."""
         self.pending_new_view: tuple[NewView, Choice, bytes, tuple[bytes, ...]] | None = None

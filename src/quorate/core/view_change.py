@@ -52,7 +52,6 @@ def leave(core: Core, view: int) -> None:
     core.views.view = view
     core.views.changes += 1
     core.views.pending_new_view = None
-    core.views.told.clear()
     core.parked.clear()
 
 
@@ -87,6 +86,7 @@ def on_view_change(core: Core, opened: Opened) -> None:
         admission.refuse(core, message, reason)
         return
     core.views.view_changes[message.replica] = (message, opened.frame)
+    past_views.answer(core, message)
     if message.view > core.view:
         core.pace.note_left(message.replica)
 
@@ -178,7 +178,7 @@ def on_new_view(core: Core, opened: Opened) -> None:
             start(core, core.view + 1, f"the new primary's NEW-VIEW was wrong: {examined}")
         return
     if message.view < core.view:
-        past_views.keep(core, message, opened.frame)
+        past_views.learn(core, message)
         return
     if message.view > core.view:
         leave(core, message.view)
@@ -201,7 +201,7 @@ def examine(core: Core, message: NewView) -> Choice | str:
 
 def open_view_changes(core: Core, message: NewView) -> list[ViewChange] | str:
     """The VIEW-CHANGEs inside a NEW-VIEW. They have to be authentic, for its view, of distinct senders, and
-    possible."""
+    possible. Those of a past view may be of other recovery epochs (EPOCH-6)."""
     view_changes: dict[int, ViewChange] = {}
     for frame in message.view_changes:
         try:
@@ -213,8 +213,9 @@ def open_view_changes(core: Core, message: NewView) -> list[ViewChange] | str:
             return "its VIEW-CHANGEs are not of distinct senders for its view"
         reason = admission.accept_frame(opened) or admission.possible_view_change(core, inner)
         if reason in (AHEAD, OUTDATED):
-            return reason  # this replica lags, or the new primary does
-        if reason is not None:
+            if message.view >= core.view:
+                return reason  # this replica lags, or the new primary does
+        elif reason is not None:
             return f"a VIEW-CHANGE in it is impossible: {reason}"
         view_changes[inner.replica] = inner
     return list(view_changes.values())
@@ -267,7 +268,6 @@ def enter(core: Core, message: NewView, choice: Choice, frame: bytes, proposals:
     covered = choice.covered
     core.mode = Mode.NORMAL
     core.views.new_view_frame = frame
-    core.views.begun = core.view
     core.views.epochs = epochs.epochs_of(message)
     core.views.pending_new_view = None
     core.views.view_changes = {
