@@ -10,8 +10,8 @@ ways, so that few views are enough:
 - The liar votes for everything.
 
 In every state two things are checked. Safety: with any VIEW-CHANGE that the liar can sign, any quorum chooses what has
-committed. That is why the NEW-VIEWs above are all that a liar can make. Liveness: once the liar is silent and the network
-works, the next two view changes determine a choice.
+committed. That is why the NEW-VIEWs above are all that a liar can make. Liveness: once the liar is silent and the
+network works, the second view change determines a choice at the latest.
 """
 
 from __future__ import annotations

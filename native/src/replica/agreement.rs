@@ -70,11 +70,14 @@ impl Replica {
     /// `normal_case.reconsider`: whether a parked PRE-PREPARE is accepted (PP-4).
     fn reconsider(&mut self, py: Python<'_>, number: u64) -> Turn<()> {
         let Some(batch) = self.complete(py, number)? else { return Ok(()) };
+        if self.state.timers.wrong_since.is_some() {
+            return self.leave(py); // the primary's clock is suspected
+        }
         let is_vouched = self.is_vouched(number, &batch.digest);
         if !is_vouched {
             let (time, agreed) = (batch.time as i64, self.state.time.now);
             if agreed - time > AHEAD_MAX || time - self.state.wall > self.python.settings.clock_skew {
-                return self.leave(py); // its time is strange, or it has none
+                return self.leave(py); // its time is strange
             }
             let parked = self.known_slot(number).parked.as_ref().expect("the proposal is parked");
             let begin = parked.authentic;

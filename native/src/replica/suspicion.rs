@@ -111,17 +111,13 @@ impl Replica {
         executed.count() + claims.len() >= self.python.settings.weak
     }
 
-    /// `timers.watch_clock` (TIMER-4).
+    /// `timers.watch_clock` (TIMER-4), while the primary's clock is not suspected. From then on Python watches it.
     fn watch_clock(&mut self, batch: &Batch, since: i64, is_vouched: bool) {
         let (now, wall, skew) = (self.state.now, self.state.wall, self.python.settings.clock_skew);
         let time = batch.time as i64;
         let is_wrong = wall - time > skew || !is_vouched && time - (wall - (now - since)) > skew;
-        let timers = &mut self.state.timers;
-        if !is_wrong || time == 0 {
-            timers.wrong_since = None;
-        } else {
-            timers.wrong_since.get_or_insert(now);
-            timers.wrong_until = now;
+        if is_wrong {
+            (self.state.timers.wrong_since, self.state.timers.wrong_until) = (Some(now), now);
         }
     }
 

@@ -47,5 +47,5 @@ class AgreedTime(NamedTuple):
 
 def is_doubtful(agreed: int, proposed: int, wall: int, skew: int) -> bool:
     """Whether a proposal says that the clocks were set back, while this replica's own clock says that they were not.
-    The null request has no time, and says nothing about it."""
-    return proposed > 0 and agreed - proposed > AHEAD_MAX and wall - proposed > skew
+    Time 0 is no exception: only a NEW-VIEW orders the null request, and a primary never proposes it."""
+    return agreed - proposed > AHEAD_MAX and wall - proposed > skew

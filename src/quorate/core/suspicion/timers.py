@@ -24,7 +24,7 @@ from typing import Final
 
 from quorate.core import guard
 from quorate.core.context import MILLISECOND, Core
-from quorate.core.log import OpenBatch
+from quorate.core.log import OpenBatch, Phase
 from quorate.core.state import Mode
 
 TIME_FOR_A_MEBIBYTE: Final = 250_000
@@ -94,23 +94,31 @@ def on_work(core: Core, took: int) -> None:
     core.pace.worked_until = core.now + took
 
 
-def watch_clock(core: Core, batch: OpenBatch, since: int, is_vouched: bool) -> None:
+def watch_clock(core: Core, sequence_number: int, batch: OpenBatch, since: int, is_vouched: bool) -> None:
     """Note for how long the primary's clock has been wrong, as this replica sees it (TIMER-4). Batches that a NEW-VIEW
     chose do not get here: their times are an earlier primary's.
 
     The proposal came at *since*. If its time was ahead by more than the skew, it had to wait for this replica's clock.
     That says nothing if others vouched for it meanwhile: then this replica's own clock is behind.
 
-    Example: the primary's clock is 3 seconds ahead. Each batch waits for 3 seconds at all backups."""
+    Example: the primary's clock is 3 seconds ahead. Each batch waits for 3 seconds at all backups.
+
+    A right time ends the suspicion only if its batch is on the way to be executed. Else a primary could show the right
+    time at numbers far ahead, and have old times executed below them."""
     timers, skew = core.timers, core.settings.clock_skew_ms * MILLISECOND
     is_behind = core.wall - batch.time > skew
     is_ahead = not is_vouched and batch.time - (core.wall - (core.now - since)) > skew
-    if not (is_behind or is_ahead) or not batch.time:
-        timers.wrong_since = None
-    elif timers.wrong_since is None:
-        timers.wrong_since = timers.wrong_until = core.now
-    else:
+    if is_behind or is_ahead:
+        timers.wrong_since = core.now if timers.wrong_since is None else timers.wrong_since
         timers.wrong_until = core.now
+    elif timers.wrong_since is not None and not has_gap_below(core, sequence_number):
+        timers.wrong_since = None
+
+
+def has_gap_below(core: Core, sequence_number: int) -> bool:
+    """Whether a lower number is neither executed nor pre-prepared here."""
+    slots = (core.log.slots.get(number) for number in range(core.last_executed + 1, sequence_number))
+    return any(slot is None or slot.phase is Phase.EMPTY for slot in slots)
 
 
 def restate(core: Core) -> None:

@@ -30,7 +30,7 @@ def accepted(core: Core, slot: Slot, batch: OpenBatch, since: int, is_vouched: b
     heard = unequal_primary.accepted(core, slot.sequence_number, excused)
     slow_primary.proposed(core, slot.sequence_number, batch, excused, heard)
     if not unequal_primary.is_past(core, slot):
-        timers.watch_clock(core, batch, since, is_vouched)
+        timers.watch_clock(core, slot.sequence_number, batch, since, is_vouched)
 
 
 def executed(core: Core, sequence_number: int, batch: OpenBatch, is_progress: bool) -> None:
