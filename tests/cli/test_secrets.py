@@ -7,11 +7,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority
-from quorate.auth.keyfile import PASSPHRASE_FILE_VARIABLE, PASSPHRASE_VARIABLE
+from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, open_authority, write_certificate
+from quorate.auth.keyfile import PASSPHRASE_FILE_VARIABLE, PASSPHRASE_VARIABLE, read_seed
+from quorate.cli import added_clients
 from quorate.cli.main import cli
-from quorate.config import Settings
-from quorate.folder import ClusterFolder, create_cluster
+from quorate.config import ClientEntry, Settings
+from quorate.folder import ClusterFolder, create_client, create_cluster, load_client
+from quorate.net.tls import credentials_of
 
 
 @pytest.fixture(autouse=True)
@@ -66,6 +68,29 @@ def test_renewal_makes_new_certificates_and_keeps_whom_members_believe(secured: 
     assert not set(certificates) & set(member_files(secured, CERTIFICATE_FILE))
     assert member_files(secured, AUTHORITY_FILE) == authorities
     assert f"Copy {CERTIFICATE_FILE} of each folder over the old one" in result.stdout
+
+
+def test_renewal_includes_added_clients(secured: ClusterFolder, tmp_path: Path) -> None:
+    """One whose folder is where it was made, one that was moved away, and one that the authority does not remember."""
+    authority = open_authority(secured.authority(), read_seed(secured.authority() / "private.key", None))
+    for name in ("here", "moved", "unknown"):
+        entry = ClientEntry(name, "0" * 64)
+        create_client(tmp_path / name, secured.configuration, entry)
+        write_certificate(tmp_path / name, authority, name, None, load_client(tmp_path / name)[0])
+    for name in ("here", "moved"):
+        added_clients.note(secured.authority(), name, tmp_path / name)
+    (tmp_path / "moved").rename(tmp_path / "away")
+    before = {name: (tmp_path / name / CERTIFICATE_FILE).read_text() for name in ("here", "away", "unknown")}
+
+    result = quorate("init", str(secured.path), "--renew-certificates", "--client", str(tmp_path / "unknown"))
+
+    assert result.exit_code == 0, result.stderr
+    issued = secured.authority() / "clients" / "moved.pem"
+    assert f"{issued}  client moved" in result.stdout
+    issued.replace(tmp_path / "away" / CERTIFICATE_FILE)
+    for name, old in before.items():
+        assert (tmp_path / name / CERTIFICATE_FILE).read_text() != old
+        assert credentials_of(tmp_path / name, *load_client(tmp_path / name)) is not None
 
 
 def test_renewal_makes_nothing_that_a_member_would_not_believe(secured: ClusterFolder) -> None:

@@ -56,8 +56,9 @@ class Authority:
         """Its own certificate, which the others have in `authority.pem`."""
         return _pem(self._certificate)
 
-    def issue(self, name: str, host: str | None, key_pair: KeyPair, days: int = MEMBER_DAYS) -> str:
-        """The text of a member's `tls.pem`: a new key, encrypted for the member, and its certificate."""
+    def issue(self, name: str, host: str | None, key_pair: KeyPair | None, days: int = MEMBER_DAYS) -> str:
+        """The text of a member's `tls.pem`: a new key and its certificate. The key is encrypted for the member if its
+        *key_pair* is at hand."""
         from cryptography import x509
         from cryptography.hazmat.primitives import serialization
         from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -74,7 +75,9 @@ class Authority:
         private = key.private_bytes(
             serialization.Encoding.PEM,
             serialization.PrivateFormat.PKCS8,
-            serialization.BestAvailableEncryption(tls_password(key_pair)),
+            serialization.NoEncryption()
+            if key_pair is None
+            else serialization.BestAvailableEncryption(tls_password(key_pair)),
         )
         return _pem(builder.sign(self._key, None)) + private.decode()
 

@@ -6,6 +6,7 @@ import asyncio
 import re
 import shutil
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -16,6 +17,7 @@ from quorate.auth.certificates import AUTHORITY_FILE, open_authority, renew_cert
 from quorate.auth.files import write_new
 from quorate.auth.keyfile import read_seed
 from quorate.auth.keys import KeyPair
+from quorate.cli import added_clients
 from quorate.cli.options import Seconds
 from quorate.cli.output import own_name, print_json, print_table, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
@@ -118,13 +120,20 @@ def add(
     except RequestTimeout as error:
         raise RequestTimeout(f"{error}; {out} is kept: the same command again submits its key") from error
     say(f"{name} may use the cluster since sequence number {number}: it may {describe(AccessRow(entry.grant()))}")
+    if configuration.settings.transport == "tls":
+        with suppress(OSError):  # the authority may be on a read-only medium; renewing has --client for that
+            added_clients.note(_authority_of(directory, authority), name, out)
     say(f"  {out}  its folder; for example: {own_name()} status {out}")
+
+
+def _authority_of(directory: Path, named: Path | None) -> Path:
+    return named or client_folder_of(directory).parent / AUTHORITY_FOLDER
 
 
 def _certifier(directory: Path, authority: Path | None, name: str) -> Callable[[Path, KeyPair], None]:
     """Makes the certificate of the new client, and says which authorities the administrator believes."""
     administrator = client_folder_of(directory)
-    place = authority or administrator.parent / AUTHORITY_FOLDER
+    place = _authority_of(directory, authority)
     if not (place / KEY_FILE).exists():
         raise ConfigurationError(
             f"{place / KEY_FILE} does not exist: this cluster uses TLS; name with --authority the folder `authority` "

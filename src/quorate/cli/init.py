@@ -71,6 +71,13 @@ from quorate.services.loading import load_service
 @passphrase_option
 @click.option("--renew", is_flag=True, help="DIRECTORY is a stopped cluster's: start it anew, empty.")
 @click.option("--renew-certificates", is_flag=True, help="DIRECTORY is a cluster's with --tls: make new certificates.")
+@click.option(
+    "--client",
+    "clients",
+    multiple=True,
+    type=click.Path(path_type=Path),
+    help="With --renew-certificates: the folder of a client that the authority does not remember.",
+)
 @click.pass_context
 def init(
     context: click.Context,
@@ -86,6 +93,7 @@ def init(
     encrypt_keys: bool,
     renew: bool,
     renew_certificates: bool,
+    clients: tuple[Path, ...],
 ) -> None:
     """Make DIRECTORY with a folder for each replica and one for a client.
 
@@ -97,7 +105,8 @@ def init(
     replicas had kept on disk, leaves all else as it is, and says what to copy.
 
     --tls makes an authority in DIRECTORY/authority, and a certificate for each member that it signs.
-    --renew-certificates has it sign new ones, while the cluster runs or not. Keep that folder somewhere safe.
+    --renew-certificates has it sign new ones, also for added clients, while the cluster runs or not. Keep that folder
+    somewhere safe.
 
     \b
     Example:  quorate init shop --replicas 4 --host 10.0.0.1 --host 10.0.0.2 --host 10.0.0.3 --host 10.0.0.4
@@ -110,9 +119,11 @@ def init(
         renew_cluster(directory)
         return
     if renew_certificates:
-        _refuse_options(context, "--renew-certificates", "the certificates")
-        renew_cluster_certificates(directory)
+        _refuse_options(context, "--renew-certificates", "the certificates", "clients")
+        renew_cluster_certificates(directory, clients)
         return
+    if clients:
+        raise ConfigurationError("--client is for --renew-certificates; `quorate client add` lets a client in")
     if not encrypt_keys and context.get_parameter_source("passphrase_file") is ParameterSource.COMMANDLINE:
         raise ConfigurationError("--passphrase-file encrypts nothing by itself: add --encrypt-keys, or leave it out")
     load_service(service)
@@ -129,9 +140,9 @@ def init(
     _explain(cluster)
 
 
-def _refuse_options(context: click.Context, flag: str, renewed: str) -> None:
+def _refuse_options(context: click.Context, flag: str, renewed: str, *own: str) -> None:
     """Refuse options that --renew does not use, since whoever gives them expects something to change."""
-    allowed = ("directory", "passphrase_file", flag.removeprefix("--").replace("-", "_"))
+    allowed = ("directory", "passphrase_file", flag.removeprefix("--").replace("-", "_"), *own)
     for option in context.command.params:
         is_given = context.get_parameter_source(option.name or "") is not ParameterSource.DEFAULT
         if is_given and option.name not in allowed:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, open_authority, renew_certificate
 from quorate.auth.keyfile import read_seed
+from quorate.cli import added_clients
 from quorate.cli.output import say
 from quorate.cli.passphrase import ask_passphrase
 from quorate.errors import ConfigurationError
@@ -51,17 +53,20 @@ def _explain(cluster: ClusterFolder) -> None:
     say("and start them. Who still has the old file is refused by the others.")
 
 
-def renew_certificates(directory: Path) -> None:
-    """Let the authority of the cluster in *directory* sign new certificates, and say what to copy where."""
+def renew_certificates(directory: Path, clients: Sequence[Path] = ()) -> None:
+    """Let the authority of the cluster in *directory* sign new certificates, also for the folders *clients*, and say
+    what to copy where."""
     cluster = load_cluster(directory, ask_passphrase)
     if cluster.configuration.settings.transport != "tls":
         raise ConfigurationError(f"{directory} holds a cluster without TLS, which needs no certificates")
     authority = open_authority(cluster.authority(), read_seed(cluster.authority() / KEY_FILE, ask_passphrase))
     for folder, _, _ in cluster.members():
         authority.refuse_unless_believed(folder / AUTHORITY_FILE)
+    named = [added_clients.open_client(folder, authority) for folder in clients]
     try:
         for folder, name, host in cluster.members():
             renew_certificate(folder, authority, name, host, load_key(folder / KEY_FILE, ask_passphrase))
+        added = added_clients.renew(cluster, authority, named)
     except OSError as error:
         raise ConfigurationError(
             f"{directory}: a certificate cannot be written: {error.strerror}; doing it again mends what is half done"
@@ -70,4 +75,10 @@ def renew_certificates(directory: Path) -> None:
     say(f"Copy {CERTIFICATE_FILE} of each folder over the old one, one member after the other:")
     for folder, name, host in cluster.members():
         say(f"  {folder}  {name}" + ("" if host is None else f" at {host}"))
+    for path, name in added:
+        say(
+            f"  {path}  client {name}"
+            + ("" if path.name == CERTIFICATE_FILE else f"; name it {CERTIFICATE_FILE} there")
+        )
+    say("If `quorate client list` shows other clients, give their folders with --client.")
     say("A member that runs takes it for its next connections; it need not be stopped.")

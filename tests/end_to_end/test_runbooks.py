@@ -1,0 +1,156 @@
+"""The runbooks of docs/operations, run as they are printed, on real processes."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import quorate
+from quorate.cli.operations import encode_words
+from quorate.config import Settings
+from quorate.folder import create_cluster
+from quorate.local.addresses import free_ports
+
+pytestmark = pytest.mark.processes
+
+PAGES = Path(__file__).parents[2] / "docs" / "operations"
+SETTINGS = Settings(durability="sync", transport="tls", checkpoint_interval=16, recovery_pause_ms=0)
+EACH = "each replica's machine"
+"""A command with this in its comment is given for replica 0, and meant for all."""
+
+
+def commands_of(page: str, heading: str) -> list[str]:
+    """The commands that are printed below a heading."""
+    text = (PAGES / page).read_text().partition(f"# {heading}\n")[2].partition("\n#")[0]
+    commands = re.findall(r"^\$ (.*)$", text, flags=re.MULTILINE)
+    assert commands, f"{page} has no commands below {heading!r}"
+    return commands
+
+
+class Operator:
+    """A shell in one folder, which stands for all machines."""
+
+    def __init__(self, place: Path, helpers: Any, replica_count: int = 4) -> None:
+        self.place, self.helpers, self.replica_count = place, helpers, replica_count
+        self.replicas: dict[str, subprocess.Popen[bytes]] = {}
+        self._environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+
+    def run(self, command: str, code: int = 0) -> str:
+        """What a command prints. A replica goes on in the background."""
+        shell: dict[str, Any] = {"cwd": self.place, "env": self._environment, "stdin": subprocess.DEVNULL}
+        if command.startswith("quorate replica "):
+            with (self.place / "replicas.log").open("ab") as log:
+                process = subprocess.Popen(["bash", "-c", f"exec {command}"], stdout=log, stderr=log, **shell)
+            self.replicas[command.split()[2]] = process
+            return ""
+        done = subprocess.run(["bash", "-c", command], capture_output=True, text=True, check=False, **shell)
+        assert done.returncode == code, f"{command}\n{done.stdout}{done.stderr}"
+        return done.stdout + done.stderr
+
+    def follow(self, page: str, heading: str) -> str:
+        printed = ""
+        for command in commands_of(page, heading):
+            for number in range(self.replica_count if EACH in command else 1):
+                printed += self.run(command.replace("replica-0", f"replica-{number}"))
+        return printed
+
+    def start(self, prefix: str) -> None:
+        for number in range(self.replica_count):
+            self.run(f"quorate replica {prefix}replica-{number}")
+
+    def kill(self, *folders: str) -> None:
+        """As a power cut does; all replicas by default."""
+        processes = [self.replicas.pop(folder) for folder in folders or list(self.replicas)]
+        for process in processes:
+            process.send_signal(signal.SIGKILL)
+        for process in processes:
+            process.wait()
+
+    def wait_for(self, client: str, modes: list[str] | None = None) -> None:
+        def have_them() -> bool:
+            rows = self.helpers.status(self.place / client)["replicas"]
+            return [row.get("status") for row in rows] == (modes or ["normal"] * self.replica_count)
+
+        self.helpers.eventually(have_them, f"replicas that are {modes or 'normal'}", 90)
+
+    def redis(self, client: str, *commands: str) -> list[bytes]:
+        with quorate.connect_sync(self.place / client) as cluster:
+            return [cluster.invoke(encode_words("redis", tuple(command.split())), 60) for command in commands]
+
+
+@pytest.fixture
+def operator(tmp_path: Path, helpers: Any) -> Iterator[Operator]:
+    operator = Operator(tmp_path, helpers)
+    yield operator
+    operator.kill()
+
+
+def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> None:
+    """With TLS, an added and a revoked client, and each time with writes since the last checkpoint."""
+    create_cluster(tmp_path / "shop", [("127.0.0.1", port) for port in free_ports(4)], "redis", SETTINGS)
+    total = 0
+
+    def count_on(times: int) -> None:
+        nonlocal total
+        assert operator.redis("app", *["INCR n"] * times) == [b":%d\r\n" % (total + n + 1) for n in range(times)]
+        total += times
+
+    operator.run("cp -a shop/replica-* .")
+    operator.start("")
+    operator.wait_for("shop")
+    operator.run("quorate client add shop app --out app && quorate client add shop gone --out gone")
+    count_on(20)
+    assert "whole; signed by replicas" in operator.follow("backup.md", "How do I make a backup?")
+    operator.run("mv shop.backup older.backup && quorate verify older.backup --keys shop --certified")
+
+    operator.kill("replica-2")
+    shutil.rmtree(tmp_path / "replica-2")
+    operator.follow("trouble.md", "A disk died")
+    operator.wait_for("shop")
+    operator.kill("replica-2")
+    operator.follow("trouble.md", "A replica was broken into")
+    operator.wait_for("shop")
+
+    operator.kill("replica-1")  # its folder will be whole, and behind
+    operator.run("quorate client revoke shop gone")
+    large = "x" * 100_000
+    operator.redis("app", f"SET large {large}")
+    count_on(5)
+    operator.kill()
+    for number in (0, 3):
+        shutil.rmtree(tmp_path / f"replica-{number}" / "storage")
+    operator.start("")
+    operator.wait_for("shop", ["recovering", "normal", "normal", "recovering"])
+    advice = operator.run("quorate status shop", code=1)
+    assert advice.index("quorate backup DIR/replica-*") < advice.index("--renew")
+    operator.kill()
+    assert "WARNING: acknowledged operations may be missing" in operator.run("quorate backup replica-[01] few.backup")
+
+    printed = operator.follow("trouble.md", "More than *f* replicas lost their files")
+    assert "by the folders of replicas 1, 2: all that was acknowledged" in printed
+    assert "WARNING" not in printed
+    operator.wait_for("app")
+    assert operator.redis("app", "STRLEN large") == [b":%d\r\n" % len(large)]
+    count_on(3)
+    rows = json.loads(operator.run("quorate client list shop --json"))
+    assert {row["name"]: bool(row["revoked_at"]) for row in rows} == {"client": False, "app": False, "gone": True}
+
+    operator.kill()
+    operator.run("quorate backup replica-[23] shop.backup --replace")
+    assert "not all of it is certified" in operator.run("quorate verify shop.backup --keys shop --certified", code=1)
+    assert "authority.pem" not in operator.follow("backup.md", "Restoring one")
+    operator.wait_for("app")
+    certificate = (tmp_path / "app" / "tls.pem").read_text()
+    operator.run("quorate init new-shop --renew-certificates")
+    assert (tmp_path / "app" / "tls.pem").read_text() != certificate
+    count_on(1)
