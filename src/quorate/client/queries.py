@@ -197,7 +197,6 @@ class Queries:
         else:
             nonce = self._reads.lend()
             self.ask(nonce, taken)
-            self._alarm.set(now + self._reads.patience)
         self._carried[nonce] = _Carried(taken, now, self.ask is not None)
 
     def _settle(self) -> None:
@@ -215,7 +214,9 @@ class Queries:
                     carried.ordered = len(places)
                     self._have_ordered([carried.waiting[place] for place in places], now)
         for nonce, carried in list(self._carried.items()):
-            if not carried.is_lent and not self._reads.is_under_way(nonce):
+            if carried.is_lent:
+                self._alarm.set(carried.sent + self._reads.patience)
+            elif not self._reads.is_under_way(nonce):
                 self._end(nonce, now)
         self._alarm.set(self._reads.next_deadline())
         self._alarm.set(self._expiry)

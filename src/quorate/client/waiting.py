@@ -21,6 +21,8 @@ class ClientLimits(NamedTuple):
 CLOSED: Final = "the client is closed: connect again"
 _SWEEP_MICROSECONDS: Final = 10_000
 """Time limits are checked at most this often."""
+_TIMEOUT_SECONDS_MAX: Final = 1e9
+"""A longer time limit counts as this one, 31 years. The native extension has 64 bits for a deadline."""
 
 Operation = bytes | bytearray | memoryview
 """What a caller may hand over."""
@@ -63,7 +65,9 @@ class Waiting(NamedTuple):
 
 def deadline_after(timeout: float | None) -> int | None:
     """When so many seconds from now are over, in monotonic microseconds."""
-    return None if timeout is None else microseconds_now() + int(timeout * MICROSECONDS)
+    if timeout is None:
+        return None
+    return microseconds_now() + int(min(max(timeout, 0), _TIMEOUT_SECONDS_MAX) * MICROSECONDS)
 
 
 def earliest(waiting: Iterable[Waiting]) -> int | None:
