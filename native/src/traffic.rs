@@ -26,7 +26,7 @@ struct Client {
     head: Vec<u8>,
     /// The operation in progress.
     sent: Option<Sent>,
-    /// Whether more came while it was in progress.
+    /// Whether the socket may have more to read, or its end. The poller does not say so a second time.
     has_more: bool,
     last_command: Option<usize>,
     active: Instant,
@@ -178,7 +178,7 @@ impl PlainTraffic {
     ) -> PyResult<()> {
         let py = slf.py();
         let this = &mut *slf.borrow_mut();
-        for Event { number, .. } in this.poller.events() {
+        for Event { number, is_last } in this.poller.events() {
             let Some(client) = this.clients.get_mut(&number) else { continue };
             if client.sent.is_some() {
                 client.has_more = true;
@@ -195,6 +195,7 @@ impl PlainTraffic {
                 left.push((number, PyBytes::new(py, data)));
                 continue;
             };
+            client.has_more = is_last || size == this.buffer.len();
             this.last_number += 1;
             client.active = Instant::now();
             client.last_command = run.commands.last().copied();

@@ -173,3 +173,14 @@ def test_it_takes_the_usual_commands() -> None:
     ]
     check: Callable[[bytes], bool | None] = plain_run
     assert [check(b"".join(map(encode_command, sent))) for sent, _ in usual] == [expected for _, expected in usual]
+
+
+def test_the_end_of_a_connection_is_noticed_if_it_comes_with_a_command(served: Any) -> None:
+    with socket.create_connection(("127.0.0.1", served.port), 10) as one:
+        while not aboard(served):
+            one.sendall(encode_command([b"GET", b"a"]))
+            assert one.recv(100) == b"$-1\r\n"
+        one.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, True)
+        one.sendall(encode_command([b"GET", b"a"]))
+        one.shutdown(socket.SHUT_WR)
+        assert [one.recv(100), one.recv(100)] == [b"$-1\r\n", b""]
