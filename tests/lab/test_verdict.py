@@ -116,3 +116,9 @@ def test_any_broken_promise_is_bad() -> None:
     assert Verdict(attack="mute", kind="replica", row="B1", available=False).is_bad
     assert Verdict(attack="mute", kind="replica", row="B1", failed="no cluster").is_bad
     assert not Verdict(attack="mute", kind="replica", row="B1", skipped="not allowed").is_bad
+
+
+def test_the_steps_of_a_replica_keep_their_order_though_its_clock_goes_back() -> None:
+    steps = told(0, executed(10, 1, ONE), executed(30, 2, ONE), executed(20, 3, ONE))
+
+    assert broken_rules({0}, {0: steps}, 1) == []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from heapq import merge
 from itertools import chain
 from typing import Final
 
@@ -83,10 +84,11 @@ class Look(Struct, frozen=True):
 
 
 def broken_rules(correct: Collection[int], told: Mapping[int, Told], faults: int) -> list[str]:
-    """The rules that the correct replicas have broken, as the simulator's judge sees it. Their steps are put in the
-    order of the machine's clock."""
+    """The rules that the correct replicas have broken, as the simulator's judge sees it. Their steps are merged by
+    their times. Those of one replica keep their order, whatever its clock did."""
     judge = Judge(set(correct), set(), faults)
-    for replica, event in sorted(_steps(correct, told), key=lambda step: step[1].time):
+    steps = (_steps((replica,), told) for replica in sorted(correct))
+    for replica, event in merge(*steps, key=lambda step: step[1].time):
         judge.hear(replica, event.name, event.details)
         if event.name == "state-diverged":
             judge.accuse("equal checkpoints", f"replica {replica} has another state than a quorum: {event.details}")
