@@ -15,6 +15,15 @@ from quorate.state.table import Table as Table
 
 INTERFACE: int
 
+def watch_for_failures() -> None:
+    """From now on failures are noted, and each panic in any thread is one. After the first no turn is taken."""
+
+def note_failure(reason: str) -> str:
+    """Note a failure. Returns the first one."""
+
+def raise_if_failed() -> None:
+    """Raise RuntimeError if a failure is noted."""
+
 # Messages and their MACs.
 
 def read_message(payload: bytes) -> tuple[object, ...] | None:
@@ -41,9 +50,7 @@ class NormalCase:
     """The compiled rules of one replica. They take over the state of its `quorate.core.context.Core` while its view is
     calm, and give it back before anybody else needs it."""
 
-    def __new__(
-        cls, core: object, nesting: int = 0, keyring: object = None, keeps_records: bool = True
-    ) -> NormalCase: ...
+    def __new__(cls, core: object, nesting: int = 0, keyring: object = None) -> NormalCase: ...
     def receive(self, frame: bytes, now: int, wall: int) -> bool:
         """Take in an authentic frame; False: nothing has happened, and Python has to take it."""
 
@@ -87,6 +94,9 @@ class Turns:
     def perform(self, records: list[bytes], effects: list[Any]) -> None:
         """Carry out the effects of a turn of Python, after its records are written and the effects of all earlier turns
         are carried out."""
+
+    def records(self) -> list[bytes]:
+        """The records that are kept in memory, as there is no *writer*."""
 
     @property
     def is_behind(self) -> bool:

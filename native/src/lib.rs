@@ -6,6 +6,7 @@ use pyo3::prelude::*;
 mod clocks;
 mod codec;
 mod execution;
+mod failure;
 mod framing;
 mod journal;
 mod links;
@@ -25,11 +26,14 @@ mod votes;
 mod wire;
 
 /// Changes whenever a function or a class of this module changes. `quorate.native.INTERFACE` has to be the same.
-const INTERFACE: u32 = 21;
+const INTERFACE: u32 = 22;
 
 #[pymodule]
 fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("INTERFACE", INTERFACE)?;
+    module.add_function(wrap_pyfunction!(failure::watch_for_failures, module)?)?;
+    module.add_function(wrap_pyfunction!(failure::note_failure, module)?)?;
+    module.add_function(wrap_pyfunction!(failure::raise_if_failed, module)?)?;
     // Messages and their MACs.
     module.add_function(wrap_pyfunction!(codec::read_message, module)?)?;
     module.add_function(wrap_pyfunction!(codec::read_envelope, module)?)?;

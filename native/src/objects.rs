@@ -13,7 +13,7 @@ use crate::python::{field, get, Object};
 use crate::state::leaf::Value;
 use crate::state::msgpack::{self, Plain, Reader};
 use crate::state::shape::Address;
-use crate::state::table::{guarded, Table};
+use crate::state::table::Table;
 use crate::state::values::{plain_in_python, write_plain};
 
 /// The place of a field of `core.ports.Context`.
@@ -155,7 +155,7 @@ impl DirectCalls {
     }
 
     fn execute<'py>(&self, operation: Object<'py>, context: Object<'py>) -> PyResult<Object<'py>> {
-        match guarded(|| self.call_directly(&operation, &context))? {
+        match self.call_directly(&operation, &context)? {
             Some(answer) => Ok(answer),
             None => self.go_on.bind(operation.py()).call1((operation, context)),
         }

@@ -7,6 +7,8 @@ from collections.abc import Callable
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from msgspec.structs import astuple
+
 from quorate import native
 from quorate.config import ClientEntry, ClusterConfiguration, Member
 from quorate.core import execution
@@ -21,6 +23,10 @@ from quorate.messages.protocol import Request
 
 if TYPE_CHECKING or native.is_used:
     from quorate_native import NormalCase
+
+SETTING_MAX: Final = 1 << 40
+"""A cluster with a larger setting runs Python's rules. Up to here, which is 35 years in milliseconds or a terabyte, no
+sum or product overflows in the native core."""
 
 
 class Keyring(Authenticator, Protocol):
@@ -70,9 +76,9 @@ class CompiledReplica(Replica):
     While the view is calm, the compiled rules have what the replica remembers. They give it back as soon as anybody
     asks for `core`, and whatever is unusual is done by the methods of `Replica`."""
 
-    def __init__(self, *arguments: Any, keyring: Keyring, keeps_records: bool = True, **named: Any) -> None:
+    def __init__(self, *arguments: Any, keyring: Keyring, **named: Any) -> None:
         super().__init__(*arguments, **named)
-        self.rules: Final = NormalCase(self._core, nesting(), keyring, keeps_records)
+        self.rules: Final = NormalCase(self._core, nesting(), keyring)
         log = self._core.log
         log.__class__ = LentLog
         log.rules = self.rules  # type: ignore[attr-defined]
@@ -132,16 +138,15 @@ class CompiledReplica(Replica):
 
 def can_be_compiled(configuration: ClusterConfiguration) -> bool:
     """Whether replicas of this cluster can run the compiled rules here."""
-    return native.is_used and configuration.settings.replica_authentication == "mac"
+    settings = configuration.settings
+    fit = all(value <= SETTING_MAX for value in astuple(settings) if isinstance(value, int))
+    return native.is_used and settings.replica_authentication == "mac" and fit
 
 
-def replica_for(
-    configuration: ClusterConfiguration, authenticator: Keyring, keeps_records: bool = True, **named: Any
-) -> Replica:
-    """A replica with the quickest rules that there are for this cluster. *keeps_records* says whether somebody writes
-    down what it votes. The other arguments are those of `Replica`."""
+def replica_for(configuration: ClusterConfiguration, authenticator: Keyring, **named: Any) -> Replica:
+    """A replica with the quickest rules that there are for this cluster. The other arguments are those of `Replica`."""
     if can_be_compiled(configuration):
-        named["keyring"], named["keeps_records"] = authenticator, keeps_records
+        named["keyring"] = authenticator
         return CompiledReplica(configuration=configuration, authenticator=authenticator, **named)
     return Replica(configuration=configuration, authenticator=authenticator, **named)
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 import os
 from typing import Final
 
-INTERFACE: Final = 21
+INTERFACE: Final = 22
 """What this version of Quorate expects of the compiled parts. They have the same number if they were built for it."""
 
 

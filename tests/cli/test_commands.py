@@ -414,11 +414,12 @@ def test_a_defect_stops_a_replica_with_its_own_exit_code(
 ) -> None:
     module: ModuleType = pytest.importorskip("quorate.cli.replica")
 
-    async def fail(folder: object) -> None:
+    async def fail(folder: object, fittings: object) -> None:
         raise InvariantViolation("two and two are four")
 
     monkeypatch.setattr(module, "run_replica", fail)
     monkeypatch.setattr(module, "configure_logging", lambda log_format, level: None)
+    monkeypatch.setattr(module.native, "is_used", False)  # else it would go on in Python first
 
     result = quorate("replica", str(cluster_folder.replica(0)))
 

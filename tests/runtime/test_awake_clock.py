@@ -58,3 +58,25 @@ def test_it_never_goes_back() -> None:
         clock.woke(deadline)
         seen.append(clock.now())
     assert seen == sorted(seen)
+
+
+def test_it_does_not_go_back_behind_what_was_read_in_a_turn_that_is_left_out() -> None:
+    hands = Hands()
+    clock = AwakeClock(hands)
+    clock.woke(None)
+    hands.time += 30_000
+    told = clock.now()
+    assert clock.worked() == 30_000
+    hands.time += 100
+    clock.woke(None)
+    assert clock.now() == told + 100
+
+
+def test_a_standstill_does_not_take_it_behind_what_the_native_core_was_told() -> None:
+    """That core began a turn a little late, and Python's part of it had to wait for the disk."""
+    hands = Hands()
+    clock = AwakeClock(hands)
+    clock.told(400_000)
+    hands.time = 5_000_000
+    clock.woke(100_000)
+    assert clock.now() == 400_000

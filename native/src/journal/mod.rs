@@ -10,6 +10,7 @@ mod sectors;
 mod votes;
 mod writer;
 
+pub use kept::Kept;
 pub use python::VotesWriter;
 pub use record::Record;
 pub use writer::Journal;

@@ -1,6 +1,5 @@
 //! `quorate.services.redis.service.RedisService`, for operations of nothing but hot commands.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use pyo3::gc::{PyTraverseError, PyVisit};
@@ -12,11 +11,12 @@ use super::clock::Clock;
 use super::commands::{name, Classes, Run, Stop};
 use super::database::{Database, Moment};
 use super::parsing::Pipeline;
+use crate::failure::unless_defect;
 use crate::python::{field, Object};
 use crate::state::leaf::Value;
 use crate::state::msgpack::Reader;
 use crate::state::shape::Address;
-use crate::state::table::{guarded, Table};
+use crate::state::table::Table;
 
 /// No reply to a command that changes something is longer.
 const LONGEST_ANSWER: usize = 64;
@@ -49,7 +49,6 @@ pub struct HotCommands {
     go_on: Py<PyAny>,
     /// What `execute_all` has begun of the operation that `execute` gets next.
     begun: Mutex<Option<Begun>>,
-    is_defective: AtomicBool,
 }
 
 /// The replies to the first commands of an operation, and how many these are. None: all of them.
@@ -93,7 +92,6 @@ impl HotCommands {
             pieces: keyspace.getattr("pieces")?.getattr("table")?.cast_into()?.unbind(),
             go_on,
             begun: Mutex::new(None),
-            is_defective: AtomicBool::new(false),
         })
     }
 
@@ -173,12 +171,10 @@ impl HotCommands {
 
     /// The same as `query`.
     pub fn answer(&self, py: Python<'_>, operation: &[u8]) -> PyResult<Option<Vec<u8>>> {
-        guarded(|| {
-            let Some(pipeline) = Pipeline::read(operation) else { return Ok(None) };
-            let (replies, done) =
-                self.run(py, &pipeline, Moment { milliseconds: None, version: 0, state_format: 0 })?;
-            Ok((done == pipeline.len()).then_some(replies))
-        })
+        let Some(pipeline) = Pipeline::read(operation) else { return Ok(None) };
+        let moment = Moment { milliseconds: None, version: 0, state_format: 0 };
+        let (replies, done) = unless_defect(py, self.run(py, &pipeline, moment))?;
+        Ok((done == pipeline.len()).then_some(replies))
     }
 
     /// Whether something may happen to the state as time goes by: `RedisService.next_deadline` knows when.
@@ -195,16 +191,7 @@ impl HotCommands {
         milliseconds: u64,
         state_format: u64,
     ) -> PyResult<Option<Begun>> {
-        if self.is_defective.load(Ordering::Relaxed) {
-            return Ok(None);
-        }
-        let begun = guarded(|| self.begin_plain(py, operation, milliseconds, state_format));
-        if let Err(error) = &begun {
-            // The replica goes back to the state before, and Python tries again.
-            let is_defect = error.is_instance(py, &py.import("quorate.errors")?.getattr("NotReady")?);
-            self.is_defective.store(is_defect, Ordering::Relaxed);
-        }
-        begun
+        unless_defect(py, self.begin_plain(py, operation, milliseconds, state_format))
     }
 
     fn begin_plain(

@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::batch::{Batch, Request};
 use super::effects::{Effect, Trace};
-use super::state::{AgreedTime, Answered, Execution, Phase, Results, Tentative};
+use super::state::{AgreedTime, Answered, Execution, Phase, Results, Tentative, TIME_MAX};
 use super::{Grant, Replica, Turn};
 use crate::python::{get, set, Object};
 use crate::redis::HotCommands;
@@ -131,6 +131,9 @@ impl Replica {
     /// Whether all requests of a batch are new ones of open sessions, of clients that may change what they like. Python
     /// executes the others.
     fn is_ordinary(&mut self, py: Python<'_>, batch: &Batch) -> PyResult<bool> {
+        if batch.time > TIME_MAX as u64 {
+            return Ok(false);
+        }
         let mut sessions = HashSet::with_capacity(batch.requests.len());
         for request in &batch.requests {
             let is_new = request.session != 0

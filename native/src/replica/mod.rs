@@ -37,13 +37,14 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
 use allowance::Allowance;
-use batch::{Batch, Request, Session};
+use batch::{Batch, Session};
 use effects::{Effect, Record, Trace};
 use known::{ClientKeys, Keyring, Keys, Known, PythonCore};
 use lent::LentLog;
 use state::{LogEvent, Slot, State};
 pub use turns::Turns;
 
+use crate::failure::{has_failed, note_failure, raise_if_failed};
 use crate::links::{Peer, Role, Switchboard};
 use crate::python::{dict, field, get, Object};
 use crate::signatures::Signatures;
@@ -81,8 +82,6 @@ pub struct Replica {
     nesting: i64,
     /// How deep calls may be nested when no service is called, while one is.
     recursion_limit: Cell<Option<i64>>,
-    /// Whether somebody writes down what this replica votes.
-    keeps_records: bool,
     /// Whether the state is here, and not in the objects of Python.
     is_here: bool,
     allowance: Allowance,
@@ -115,8 +114,8 @@ pub struct NormalCase {
 #[pymethods]
 impl NormalCase {
     #[new]
-    #[pyo3(signature = (core, nesting = 0, keyring = None, keeps_records = true))]
-    fn new(core: Object<'_>, nesting: i64, keyring: Option<Object<'_>>, keeps_records: bool) -> PyResult<Self> {
+    #[pyo3(signature = (core, nesting = 0, keyring = None))]
+    fn new(core: Object<'_>, nesting: i64, keyring: Option<Object<'_>>) -> PyResult<Self> {
         let python = Arc::new(PythonCore::of(&core)?);
         let lent = Arc::new(LentLog { python: python.clone(), log: Mutex::default() });
         let replica = Replica {
@@ -129,7 +128,6 @@ impl NormalCase {
             keyring: keyring.map(|keyring| Keyring::of(&keyring)).transpose()?,
             nesting,
             recursion_limit: Cell::new(None),
-            keeps_records,
             is_here: false,
             allowance: Allowance::default(),
             state: State::default(),
@@ -176,18 +174,21 @@ impl NormalCase {
     }
 
     /// Gives the state back to the objects of Python, if it is here, but for the contents of the log. While a turn is
-    /// taken, somebody who only wants to look sees the state as it was before.
+    /// taken, and after a failure, somebody who only wants to look sees the state as it was before.
     fn give_back(&self, py: Python<'_>) -> PyResult<()> {
         match self.replica.try_lock() {
-            Ok(mut replica) => replica.give_back(py),
-            Err(_) => Ok(()),
+            Ok(mut replica) if !has_failed() => replica.give_back(py).inspect_err(note),
+            _ => Ok(()),
         }
     }
 
     /// Gives the contents of the log back too.
     fn give_back_log(&self, py: Python<'_>) -> PyResult<()> {
         self.give_back(py)?;
-        self.lent.give_back(py)
+        if has_failed() {
+            return Ok(());
+        }
+        self.lent.give_back(py).inspect_err(note)
     }
 
     /// `MessageLog.move_low_watermark`; false: Python has the contents of the log.
@@ -242,10 +243,16 @@ impl NormalCase {
     }
 
     fn replica(&self) -> PyResult<MutexGuard<'_, Replica>> {
+        raise_if_failed()?;
         self.replica.try_lock().map_err(|_| {
             pyo3::exceptions::PyRuntimeError::new_err("a replica's rules were called while they draw their conclusions")
         })
     }
+}
+
+/// The state was given back in part, and the rest is lost. Whoever wanted it may not be in a turn.
+fn note(error: &PyErr) {
+    note_failure(error.to_string());
 }
 
 /// What all parts of the rules use.
@@ -306,9 +313,7 @@ impl Replica {
     }
 
     fn persist(&mut self, record: Record) {
-        if self.keeps_records {
-            self.effects.push(Effect::Persist(record));
-        }
+        self.effects.push(Effect::Persist(record));
     }
 
     fn trace(&mut self, event: &'static str, number: u64, digest: Digest) {

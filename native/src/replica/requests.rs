@@ -11,7 +11,8 @@ use super::batch::{batch_digest, Batch, Request};
 use super::effects::Effect;
 use super::waiting::SEPARATE_BYTES;
 use super::{Replica, Turn};
-use crate::wire::{self, PRE_PREPARE};
+use crate::python::{dict, get};
+use crate::wire::{self, Digest, PRE_PREPARE};
 
 impl Replica {
     /// `normal_case.on_request`, for a request of an open session; false: Python has to look at it.
@@ -19,7 +20,7 @@ impl Replica {
         if request.session == 0
             || request.operations.is_empty()
             || frame.len() > self.python.settings.request_bytes_max
-            || self.state.has_doubted
+            || self.is_doubted(py, request.client)?
             || self.grant(py, request.client)?.is_none()
         {
             return Ok(false);
@@ -39,6 +40,25 @@ impl Replica {
             self.receive_large(&request, is_new);
         }
         Ok(true)
+    }
+
+    /// Whether a client has to sign its requests (REQ-3).
+    fn is_doubted(&self, py: Python<'_>, client: &Digest) -> PyResult<bool> {
+        let core = self.python.objects.core.bind(py);
+        Ok(self.state.has_doubted && dict!(core, doubted).contains(PyBytes::new(py, client))?)
+    }
+
+    /// Whether a large request waits that has to travel with its PRE-PREPARE (SEP-1).
+    fn is_unreached_waiting(&self, py: Python<'_>) -> PyResult<bool> {
+        if self.state.has_unreached {
+            let unreached = dict!(self.python.objects.core.bind(py), unreached);
+            for (_, request) in self.state.waiting.large.by_digest.iter() {
+                if unreached.contains(PyBytes::new(py, &request.client))? {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// `large_requests.receive`: a request came to this backup (SEP-4).
@@ -118,7 +138,8 @@ impl Replica {
     pub fn propose(&mut self, py: Python<'_>) -> Turn<()> {
         while self.is_primary() && !self.state.waiting.ready.is_empty() && self.has_room() {
             let number = self.state.next_sequence_number;
-            if self.state.has_unreached || self.find_slot(py, number)? && self.known_slot(number).digest.is_some() {
+            if self.is_unreached_waiting(py)? || self.find_slot(py, number)? && self.known_slot(number).digest.is_some()
+            {
                 return self.ask(py, |known| &known.propose).map(|_| ());
             }
             let (count, size) = (self.python.settings.batch_requests_max, self.python.settings.batch_bytes_max);
@@ -163,7 +184,8 @@ impl Replica {
 
     /// `admission.may_wait`, and whether the request is not executed yet.
     fn may_wait(&mut self, py: Python<'_>, request: &Request) -> PyResult<bool> {
-        if request.session != 0 && !self.state.has_doubted && self.grant(py, &request.client)?.is_some() {
+        if request.session != 0 && !self.is_doubted(py, &request.client)? && self.grant(py, &request.client)?.is_some()
+        {
             let last = self.last_timestamp(py, &request.key())?;
             return Ok(last.is_none_or(|last| request.timestamp > last));
         }

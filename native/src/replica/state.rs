@@ -16,6 +16,9 @@ use super::reads::WaitingRead;
 use super::waiting::WaitingRequests;
 use crate::wire::Digest;
 
+/// A later agreed time is left to Python, so that no sum or product of times overflows here. It is in the year 20,000.
+pub const TIME_MAX: i64 = 1 << 59;
+
 /// `log.Phase`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Phase {

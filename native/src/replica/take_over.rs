@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyList, PySet, PyTuple};
 
@@ -14,7 +15,7 @@ use super::ordered::Ordered;
 use super::places::{Places, Turn};
 use super::state::{
     AgreedTime, Execution, Log, Pace, Parked, Phase, Reach, Results, Sample, Slot, State, Tentative, Timed, Timers,
-    Votes,
+    Votes, TIME_MAX,
 };
 use super::waiting::{LargeRequests, WaitingRequests};
 use super::Replica;
@@ -47,7 +48,11 @@ impl Replica {
             self.client_keys.clear();
             self.grants.clear();
             self.timestamps.clear();
-            let Some(state) = self.read_state(py)? else { return Ok(false) };
+            let state = match self.read_state(py) {
+                Ok(Some(state)) if state.time.now <= TIME_MAX => state,
+                Err(error) if !error.is_instance_of::<PyOverflowError>(py) => return Err(error),
+                _ => return Ok(false), // only Python can hold it
+            };
             self.state = state;
             self.state.log = std::mem::take(&mut *self.lent.log.lock().expect("nobody panics with the log"));
             self.state.log.borrow_contents(&self.python, py)?;

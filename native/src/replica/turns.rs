@@ -2,17 +2,19 @@
 //! sent. `runtime.node` takes all turns for which Python is needed, and `runtime.compiled_driver` joins both.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use pyo3::exceptions::PyValueError;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::intern;
 use pyo3::prelude::*;
+use pyo3::types::PyBytes;
 
 use super::effects::Effect;
 use super::{LeftOver, NormalCase};
 use crate::clocks;
-use crate::journal::{Journal, Record, VotesWriter};
+use crate::failure::raise_if_failed;
+use crate::journal::{Journal, Kept, Record, VotesWriter};
 use crate::links::Switchboard;
 use crate::python::{get, Object};
 
@@ -28,8 +30,10 @@ const FRAMES_MAX: usize = 256;
 pub struct Turns {
     rules: Py<NormalCase>,
     sockets: Py<Switchboard>,
-    /// None: nothing is written down.
+    /// None: nothing is written to a disk.
     journal: Option<Journal>,
+    /// Then the records are kept here, for the process that goes on after a failure.
+    in_memory: Mutex<Kept>,
     /// The `runtime.compiled_driver.CompiledDriver`.
     driver: Py<PyAny>,
     desk: Mutex<Desk>,
@@ -76,7 +80,7 @@ impl Turns {
         driver: Py<PyAny>,
     ) -> Self {
         let journal = writer.map(|writer| writer.get().journal.clone());
-        Turns { rules, sockets, journal, driver, desk: Mutex::default() }
+        Turns { rules, sockets, journal, in_memory: Mutex::default(), driver, desk: Mutex::default() }
     }
 
     /// Takes a turn, if something has come. The event loop calls it whenever a link can be read.
@@ -136,6 +140,11 @@ impl Turns {
         self.carry_out(py, records, effects.into_iter().map(Effect::Python).collect())
     }
 
+    /// The records that are kept in memory.
+    fn records<'py>(&self, py: Python<'py>) -> Vec<Bound<'py, PyBytes>> {
+        self.in_memory().in_order().into_iter().map(|record| PyBytes::new(py, record)).collect()
+    }
+
     /// Whether the next turn has to wait, as too many wait for the disk.
     #[getter]
     fn is_behind(&self) -> bool {
@@ -160,6 +169,10 @@ impl Turns {
 impl Turns {
     fn desk(&self) -> MutexGuard<'_, Desk> {
         self.desk.lock().expect("nobody panics with the desk")
+    }
+
+    fn in_memory(&self) -> MutexGuard<'_, Kept> {
+        self.in_memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn call(&self, py: Python<'_>, method: &str) -> PyResult<()> {
@@ -230,13 +243,18 @@ impl Turns {
 
     /// `Outlet.perform`.
     fn carry_out(&self, py: Python<'_>, mut records: Vec<Record>, effects: Vec<Effect>) -> PyResult<()> {
+        raise_if_failed()?;
         if records.is_empty() && effects.is_empty() {
             return Ok(());
         }
         let (number, is_finished) = match &self.journal {
             Some(journal) if effects.is_empty() && journal.keep_back(&mut records) => return Ok(()),
             Some(journal) => py.detach(|| journal.commit(records)),
-            None => (0, true),
+            None => {
+                let mut kept = self.in_memory();
+                records.into_iter().for_each(|record| kept.apply(record));
+                (0, true)
+            }
         };
         if is_finished {
             self.release_finished(py, number)?;

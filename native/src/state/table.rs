@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::HashSet;
-use std::panic::{catch_unwind, AssertUnwindSafe};
 
 use pyo3::exceptions::{PyRuntimeError, PyTypeError};
 use pyo3::prelude::*;
@@ -27,6 +26,9 @@ const BYTES_A_KEY: usize = 128;
 const CHILDREN_A_KEY: i64 = 8;
 /// So many nodes are read before they are hashed.
 const HASHED_TOGETHER: usize = 8;
+
+/// The cursor for the next call, and keys.
+type Scanned<'py> = (u32, Vec<Bound<'py, PyBytes>>);
 
 #[pyclass(subclass, module = "quorate_native")]
 pub struct Table {
@@ -105,42 +107,34 @@ impl Table {
     }
 
     fn put(&mut self, key: &Bound<'_, PyAny>, value: &Bound<'_, PyAny>) -> PyResult<()> {
-        guarded(|| {
-            self.refuse_if_asked(key)?;
-            self.values.check(key, value)?;
-            let key = key.cast::<PyBytes>().map_err(|_| PyTypeError::new_err("a table's keys are bytes"))?;
-            let item = self.values.item(key.as_bytes(), value, self.interval)?;
-            self.set(&item);
-            Ok(())
-        })
+        self.refuse_if_asked(key)?;
+        self.values.check(key, value)?;
+        let key = key.cast::<PyBytes>().map_err(|_| PyTypeError::new_err("a table's keys are bytes"))?;
+        let item = self.values.item(key.as_bytes(), value, self.interval)?;
+        self.set(&item);
+        Ok(())
     }
 
     fn modify(&mut self, key: &Bound<'_, PyAny>) -> PyResult<Option<Py<PyAny>>> {
-        guarded(|| {
-            self.refuse_if_asked(key)?;
-            let Ok(key) = key.cast::<PyBytes>() else { return Ok(None) };
-            self.own(key.py(), key.as_bytes())
-        })
+        self.refuse_if_asked(key)?;
+        let Ok(key) = key.cast::<PyBytes>() else { return Ok(None) };
+        self.own(key.py(), key.as_bytes())
     }
 
     fn delete(&mut self, key: &Bound<'_, PyAny>) -> PyResult<bool> {
-        guarded(|| {
-            self.refuse_if_asked(key)?;
-            let Ok(key) = key.cast::<PyBytes>() else { return Ok(false) };
-            let is_none = self.find(key.as_bytes()).is_some_and(|item| is_none(key.py(), item));
-            Ok(self.remove(key.as_bytes()) && !is_none)
-        })
+        self.refuse_if_asked(key)?;
+        let Ok(key) = key.cast::<PyBytes>() else { return Ok(false) };
+        let is_none = self.find(key.as_bytes()).is_some_and(|item| is_none(key.py(), item));
+        Ok(self.remove(key.as_bytes()) && !is_none)
     }
 
     fn clear(&mut self, py: Python<'_>) -> PyResult<()> {
-        guarded(|| {
-            self.refuse_if_asked(PyBytes::new(py, b"").as_any())?;
-            for (number, leaf) in std::mem::replace(&mut self.leaves, Sparse::new(self.shape.leaves())).take_all() {
-                self.changed.keep_leaf(number, leaf);
-            }
-            self.keys = 0;
-            Ok(())
-        })
+        self.refuse_if_asked(PyBytes::new(py, b"").as_any())?;
+        for (number, leaf) in std::mem::replace(&mut self.leaves, Sparse::new(self.shape.leaves())).take_all() {
+            self.changed.keep_leaf(number, leaf);
+        }
+        self.keys = 0;
+        Ok(())
     }
 
     // Order
@@ -161,15 +155,12 @@ impl Table {
         Ok(wanted)
     }
 
-    fn scan<'py>(&self, cursor: &Bound<'py, PyAny>, count: usize) -> (u32, Vec<Bound<'py, PyBytes>>) {
-        match cursor.extract::<u32>() {
-            Ok(first) => self.scan_from(cursor.py(), first, count),
-            Err(_) => (0, Vec::new()), // beyond the end
-        }
+    fn scan<'py>(&self, cursor: &Bound<'py, PyAny>, count: &Bound<'py, PyAny>) -> PyResult<Scanned<'py>> {
+        Ok(self.scan_from(cursor.py(), clamped(cursor)?, clamped(count)? as usize))
     }
 
-    fn sample<'py>(&self, place: &Bound<'py, PyAny>, count: usize) -> PyResult<Vec<Bound<'py, PyBytes>>> {
-        let py = place.py();
+    fn sample<'py>(&self, place: &Bound<'py, PyAny>, count: &Bound<'py, PyAny>) -> PyResult<Vec<Bound<'py, PyBytes>>> {
+        let (py, count) = (place.py(), clamped(count)? as usize);
         let (cursor, mut keys) = self.scan_from(py, place.rem(self.shape.leaves())?.extract()?, count);
         if cursor == 0 && keys.len() < count {
             keys.extend(self.scan_from(py, 0, count - keys.len()).1);
@@ -182,15 +173,13 @@ impl Table {
     // Checkpoints
 
     fn freeze(&mut self, py: Python<'_>, sequence_number: u64) -> PyResult<()> {
-        guarded(|| {
-            self.hash_rest(py)?;
-            let changed = std::mem::take(&mut self.changed);
-            self.unhashed = Unhashed::new(&self.shape, changed.leaves().collect());
-            self.held.push(sequence_number, changed);
-            self.keys_before = self.keys;
-            self.interval += 1;
-            Ok(())
-        })
+        self.hash_rest(py)?;
+        let changed = std::mem::take(&mut self.changed);
+        self.unhashed = Unhashed::new(&self.shape, changed.leaves().collect());
+        self.held.push(sequence_number, changed);
+        self.keys_before = self.keys;
+        self.interval = self.interval.wrapping_add(1);
+        Ok(())
     }
 
     #[getter]
@@ -204,24 +193,22 @@ impl Table {
     }
 
     fn hash_some(&mut self, py: Python<'_>, effort: i64) -> PyResult<bool> {
-        guarded(|| {
-            if self.is_hashed() {
-                return Ok(true);
-            }
-            let mut left = self.held.free_some(effort);
-            while left > 0 {
-                match self.hash_next(py, left)? {
-                    0 => {
-                        if let Some(newest) = self.held.newest_mut() {
-                            newest.digest = Some(self.tree.digest);
-                        }
-                        return Ok(true);
+        if self.is_hashed() {
+            return Ok(true);
+        }
+        let mut left = self.held.free_some(effort);
+        while left > 0 {
+            match self.hash_next(py, left)? {
+                0 => {
+                    if let Some(newest) = self.held.newest_mut() {
+                        newest.digest = Some(self.tree.digest);
                     }
-                    done => left -= done,
+                    return Ok(true);
                 }
+                done => left -= done,
             }
-            Ok(false)
-        })
+        }
+        Ok(false)
     }
 
     fn record_changes(&mut self, into: Py<PyDict>) {
@@ -246,18 +233,16 @@ impl Table {
 
     /// Unlike the Python table, this one returns no keys that came and went before `clear`.
     fn revert<'py>(&mut self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyBytes>>> {
-        guarded(|| {
-            let mut keys = Vec::new();
-            for (number, before) in std::mem::take(&mut self.changed) {
-                let place = self.leaves.place(number);
-                let mut leaf = place.take().unwrap_or_default();
-                keys.extend(before.changed_keys(&leaf).map(|key| PyBytes::new(py, key)));
-                before.bring_back(&mut leaf);
-                *place = Some(leaf).filter(|leaf| !leaf.is_empty());
-            }
-            self.keys = self.keys_before;
-            Ok(keys)
-        })
+        let mut keys = Vec::new();
+        for (number, before) in std::mem::take(&mut self.changed) {
+            let place = self.leaves.place(number);
+            let mut leaf = place.take().unwrap_or_default();
+            keys.extend(before.changed_keys(&leaf).map(|key| PyBytes::new(py, key)));
+            before.bring_back(&mut leaf);
+            *place = Some(leaf).filter(|leaf| !leaf.is_empty());
+        }
+        self.keys = self.keys_before;
+        Ok(keys)
     }
 
     fn release(&mut self, keep: &Bound<'_, PyAny>) -> PyResult<()> {
@@ -272,48 +257,44 @@ impl Table {
         sequence_number: u64,
         path: Vec<i64>,
     ) -> PyResult<Option<Bound<'py, PyBytes>>> {
-        guarded(|| {
-            let Some(number) = self.shape.number_of(&path) else { return Ok(None) };
-            if self.held.newest().is_some_and(|newest| newest.sequence_number == sequence_number) {
-                self.hash_rest(py)?;
-            }
-            let Some(held) = self.held.since(sequence_number) else { return Ok(None) };
-            let level = path.len() as u32;
-            if level < self.shape.levels {
-                let replaced = held.iter().find_map(|checkpoint| checkpoint.nodes.get((level, number)));
-                let node = replaced.map_or_else(|| self.tree.node(level, number), Option::as_ref);
-                return Ok(Some(PyBytes::new(py, node.map_or(&[], |node| node))));
-            }
-            let mut leaf = self.frozen_leaf(number);
-            for changes in held.iter().rev().filter_map(|checkpoint| checkpoint.leaves.get(number)) {
-                changes.bring_back(leaf.to_mut());
-            }
-            let mut contents = Vec::new();
-            self.values.write_leaf(py, &leaf, &mut contents)?;
-            Ok(Some(PyBytes::new(py, &contents)))
-        })
+        let Some(number) = self.shape.number_of(&path) else { return Ok(None) };
+        if self.held.newest().is_some_and(|newest| newest.sequence_number == sequence_number) {
+            self.hash_rest(py)?;
+        }
+        let Some(held) = self.held.since(sequence_number) else { return Ok(None) };
+        let level = path.len() as u32;
+        if level < self.shape.levels {
+            let replaced = held.iter().find_map(|checkpoint| checkpoint.nodes.get((level, number)));
+            let node = replaced.map_or_else(|| self.tree.node(level, number), Option::as_ref);
+            return Ok(Some(PyBytes::new(py, node.map_or(&[], |node| node))));
+        }
+        let mut leaf = self.frozen_leaf(number);
+        for changes in held.iter().rev().filter_map(|checkpoint| checkpoint.leaves.get(number)) {
+            changes.bring_back(leaf.to_mut());
+        }
+        let mut contents = Vec::new();
+        self.values.write_leaf(py, &leaf, &mut contents)?;
+        Ok(Some(PyBytes::new(py, &contents)))
     }
 
     fn install(&mut self, py: Python<'_>, sequence_number: u64, leaves: &Bound<'_, PyAny>) -> PyResult<()> {
-        guarded(|| {
-            self.hash_rest(py)?;
-            let mut contents = Vec::new();
-            for pair in leaves.call_method0("items")?.try_iter()? {
-                let (path, data) = pair?.extract::<(Bound<'_, PyTuple>, Bound<'_, PyBytes>)>()?;
-                contents.push(self.read_leaf(&path, data.as_bytes())?);
-            }
-            for (level, number, _) in &contents {
-                self.empty_below(*level, *number);
-            }
-            for item in contents.into_iter().flat_map(|(_, _, items)| items) {
-                self.set(&item);
-            }
-            // Counted anew, since a damaged table is repaired so.
-            self.keys = self.leaves.from(0).map(|(_, leaf)| leaf.len()).sum();
-            self.held.clear();
-            self.freeze(py, sequence_number)?;
-            self.hash_rest(py)
-        })
+        self.hash_rest(py)?;
+        let mut contents = Vec::new();
+        for pair in leaves.call_method0("items")?.try_iter()? {
+            let (path, data) = pair?.extract::<(Bound<'_, PyTuple>, Bound<'_, PyBytes>)>()?;
+            contents.push(self.read_leaf(&path, data.as_bytes())?);
+        }
+        for (level, number, _) in &contents {
+            self.empty_below(*level, *number);
+        }
+        for item in contents.into_iter().flat_map(|(_, _, items)| items) {
+            self.set(&item);
+        }
+        // Counted anew, since a damaged table is repaired so.
+        self.keys = self.leaves.from(0).map(|(_, leaf)| leaf.len()).sum();
+        self.held.clear();
+        self.freeze(py, sequence_number)?;
+        self.hash_rest(py)
     }
 
     // For tests of what finds damage
@@ -490,7 +471,7 @@ impl Table {
         Ok(())
     }
 
-    fn scan_from<'py>(&self, py: Python<'py>, first: u32, count: usize) -> (u32, Vec<Bound<'py, PyBytes>>) {
+    fn scan_from<'py>(&self, py: Python<'py>, first: u32, count: usize) -> Scanned<'py> {
         let mut keys = Vec::new();
         for (number, leaf) in self.leaves.from(first) {
             if keys.len() >= count {
@@ -540,19 +521,19 @@ impl Table {
     }
 }
 
-fn is_none(py: Python<'_>, item: Item<'_>) -> bool {
-    matches!(item.value(), Value::Object(object) if object.value.is_none(py))
+/// A cursor or a count that a service names. It may be any number, and no table has so many leaves or keys.
+fn clamped(number: &Bound<'_, PyAny>) -> PyResult<u32> {
+    if number.le(0)? {
+        Ok(0)
+    } else if number.ge(u32::MAX)? {
+        Ok(u32::MAX)
+    } else {
+        number.extract()
+    }
 }
 
-/// Runs a part of the compiled code. If it has a defect and panics, that is trouble of this replica alone: the replica
-/// goes back to the state before the batch, and the process goes on.
-pub fn guarded<T>(work: impl FnOnce() -> PyResult<T>) -> PyResult<T> {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| {
-        Python::attach(|py| {
-            let message = "the compiled parts of Quorate have a defect; restart this replica with QUORATE_NATIVE=0";
-            Err(error(py, "quorate.errors", "NotReady", message.into()))
-        })
-    })
+fn is_none(py: Python<'_>, item: Item<'_>) -> bool {
+    matches!(item.value(), Value::Object(object) if object.value.is_none(py))
 }
 
 fn broken_invariant(py: Python<'_>, message: String) -> PyErr {

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import logging
 import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import NoReturn
 
 import click
 import uvloop
@@ -13,8 +16,17 @@ from quorate import native
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError, UnknownStateFormat
 from quorate.folder import load_replica
-from quorate.runtime.bootstrap import run_replica
-from quorate.runtime.crashes import go_on_in_python, is_panic, take_crash, watch_for_crashes
+from quorate.messages.records import RecoveryRecord
+from quorate.runtime.bootstrap import Assembly, Fittings, run_replica
+from quorate.runtime.crashes import (
+    first_failure,
+    go_on_in_python,
+    is_panic,
+    take_crash,
+    watch_for_crashes,
+    watch_for_failures,
+)
+from quorate.runtime.hand_over import hand_over
 from quorate.runtime.lifetime import begin_anew
 from quorate.runtime.telemetry import LogFormat, configure_logging
 
@@ -53,27 +65,61 @@ def replica(folder: Path, log_format: LogFormat, log_level: str) -> None:
     configure_logging(log_format, log_level)
     loaded = load_replica(folder, ask_passphrase)
     if native.is_used:
-        _leave_compiled_parts(loaded.replica_id, take_crash(loaded.path))
+        crash = take_crash(loaded.path)
+        if crash is not None:
+            _leave_compiled_parts(loaded.replica_id, crash)
         watch_for_crashes(loaded.path)
+    fittings = _Watched()
     try:
-        if uvloop.run(run_replica(loaded)):
+        if uvloop.run(run_replica(loaded, fittings)):
             begin_anew()
     except ConfigurationError:
         raise
     except UnknownStateFormat as error:  # nothing is broken: this program is older than its cluster
         raise ConfigurationError(f"replica {loaded.replica_id} cannot take part: {error}") from error
-    except Exception as error:  # a defect of any part ends here, and the process with it
+    except BaseException as error:  # a defect of any part ends here
+        if not (isinstance(error, Exception) or is_panic(error)):
+            raise
+        if native.is_used:
+            crash = first_failure(error)
+            fittings.hand_over()
+            _leave_compiled_parts(loaded.replica_id, crash, error)
         fields = {"replica": loaded.replica_id, "error": f"{type(error).__name__}: {error}"}
         logging.getLogger("quorate").critical("replica-stopped-by-defect", exc_info=error, extra={"fields": fields})
         sys.exit(DEFECT)
-    except BaseException as error:
-        _leave_compiled_parts(loaded.replica_id, str(error) if is_panic(error) else None)
-        raise
 
 
-def _leave_compiled_parts(replica_id: int, crash: str | None) -> None:
-    """If there was a crash, start again without the compiled parts."""
-    if crash is not None:
-        fields = {"replica": replica_id, "crash": crash, "remedy": "it goes on in Python, slower; please report this"}
-        logging.getLogger("quorate").error("compiled-parts-crashed", extra={"fields": fields})
-        go_on_in_python(crash)
+class _Watched(Fittings):
+    """The ordinary parts, in a process that goes on in Python if the native extension fails."""
+
+    _assembly: Assembly | None = None
+
+    @property
+    def are_ordinary(self) -> bool:
+        return True
+
+    @asynccontextmanager
+    async def around(self, assembly: Assembly) -> AsyncIterator[None]:
+        self._assembly = assembly
+        watch_for_failures()
+        yield
+
+    def hand_over(self) -> None:
+        """Leave the votes and the state to the next process, if they are known and on no disk. If that fails, the next
+        process has lost its votes, and recovers."""
+        assembly = self._assembly
+        if assembly is None or assembly.found.keeper is not None:
+            return
+        try:
+            records = assembly.driver.records()
+            if assembly.found.votes_lost is None or RecoveryRecord(True) in records:
+                hand_over(assembly.replica, assembly.service, records)
+        except Exception as error:
+            logging.getLogger("quorate").error("votes-not-handed-over", exc_info=error)
+
+
+def _leave_compiled_parts(replica_id: int, crash: str, error: BaseException | None = None) -> NoReturn:
+    """Start again without the compiled parts."""
+    fields = {"replica": replica_id, "crash": crash, "remedy": "it goes on in Python, slower; please report this"}
+    logging.getLogger("quorate").error("compiled-parts-crashed", exc_info=error, extra={"fields": fields})
+    go_on_in_python(crash)

@@ -127,7 +127,7 @@ def vouch(core: Core, service_digest: bytes) -> None:
     """CP-1: the digest of the frozen state is known. Keep the checkpoint, and tell the others with CHECKPOINT."""
     assert core.checkpoints.hashing is not None
     sequence_number, frozen = core.checkpoints.hashing
-    core.checkpoints.hashing = None
+    core.checkpoints.hashing = core.guard.checkpoint = None
     checkpoint = keep(core, sequence_number, frozen, service_digest)
     tables = encode_snapshot(checkpoint.tables)
     core.persist(CheckpointRecord(sequence_number, checkpoint.digest, checkpoint.service_digest, tables))
@@ -235,6 +235,16 @@ def stabilise(core: Core, sequence_number: int, certificate: tuple[bytes, ...]) 
     core.persist(StableRecord(sequence_number, digest, certificate))
     core.persist(Forget(sequence_number))
     core.trace("stable", sequence_number=sequence_number, digest=digest)
+
+
+def stable_records(core: Core) -> tuple[CheckpointRecord, StableRecord] | None:
+    """The records from which a restart knows the stable checkpoint; None: there is none yet."""
+    number = core.log.low_watermark
+    if not number:
+        return None
+    held = core.checkpoints.held[number]
+    checkpoint = CheckpointRecord(number, held.digest, held.service_digest, encode_snapshot(held.tables))
+    return checkpoint, StableRecord(number, held.digest, core.checkpoints.stable_certificate)
 
 
 def release_old(core: Core) -> None:

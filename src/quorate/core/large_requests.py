@@ -51,10 +51,12 @@ def frame_or_digest(core: Core, waiting: Waiting) -> bytes:
     """The digest of a request, if all replicas probably have it from its client; else the request itself."""
     if not is_separate(core, waiting.frame):
         return waiting.frame
-    left = core.unreached.get(waiting.request.client, 0)
-    if not left:
+    client = waiting.request.client
+    if client not in core.unreached:
         return waiting.digest
-    core.unreached[waiting.request.client] = left - 1
+    core.unreached[client] -= 1
+    if not core.unreached[client]:
+        del core.unreached[client]
     return waiting.frame
 
 

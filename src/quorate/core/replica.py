@@ -33,7 +33,7 @@ from quorate.core.state import Mode, check_invariants
 from quorate.core.suspicion import timers, unequal_primary
 from quorate.messages import protocol
 from quorate.messages.reads import Await, Read
-from quorate.messages.records import Record
+from quorate.messages.records import CheckpointRecord, Record, StableRecord
 
 Handler = Callable[[Core, Opened], None]
 
@@ -181,6 +181,10 @@ class Replica:
     def check_invariants(self) -> None:
         """Raise InvariantViolation if something does not hold that must always hold."""
         check_invariants(self._core)
+
+    def stable_records(self) -> tuple[CheckpointRecord, StableRecord] | None:
+        """The records of the stable checkpoint; None: there is none yet."""
+        return checkpoints.stable_records(self._core)
 
     def report(self) -> ReplicaReport:
         """A snapshot for people and programs."""

@@ -386,7 +386,7 @@ def finish(core: Core, transfer: Transfer) -> None:
     core.last_executed = core.reads.changed_at = sequence_number
     core.reads.promised = max(core.reads.promised, sequence_number)
     keep_claims(core, sequence_number)
-    core.diverged_at = None
+    core.diverged_at = core.guard.checkpoint = None
     core.checkpoints.held[sequence_number] = HeldCheckpoint(transfer.digest, transfer.service_digest, transfer.tables)
     core.checkpoints.lost = None
     checkpoints.take_back(core)

@@ -36,13 +36,14 @@ class AwakeClock:
         """When the present turn began, by the machine's clock."""
         self._latest = 0
         """The time at the beginning of that turn. It never goes back."""
+        self._is_in_turn = False
         self._granted = 0
         """How much time was left out for work lately."""
         self._granted_at = 0
 
     def now(self) -> int:
-        """Monotonic time, for deadlines."""
-        return self._clock.now() - self._left_out
+        """Monotonic time, for deadlines. It stands still during a turn, as the whole turn may be left out later."""
+        return self._latest if self._is_in_turn else self._clock.now() - self._left_out
 
     def wall(self) -> int:
         """Time since 1970. Nothing is left out of it."""
@@ -57,6 +58,10 @@ class AwakeClock:
         """Until when the next turn is not late. The process wants it by *deadline* at the latest."""
         return max(deadline, self._latest)
 
+    def told(self, began: int) -> None:
+        """The native core was told this time of the machine's clock. No later turn has an earlier one."""
+        self._latest = max(self._latest, began - self._left_out)
+
     def woke(self, deadline: int | None, began: int | None = None) -> None:
         """A turn begins, or has begun at this time of the machine's clock. The process wanted it by *deadline* at the
         latest."""
@@ -66,10 +71,11 @@ class AwakeClock:
         if late > STANDSTILL:
             self._left_out += late
         self._latest = self._began - self._left_out
+        self._is_in_turn = True
 
     def worked(self) -> int:
         """The turn ends. Returns how many microseconds of it are left out: usually all of a long one."""
-        ended = self._clock.now()
+        ended, self._is_in_turn = self._clock.now(), False
         took = ended - self._began
         if took < LONG_TURN:
             return 0

@@ -113,7 +113,7 @@ class Assembly:
         roster = self.roster = Roster()
         refusals = Refusals(self.telemetry.refused)
         self.switchboard: Final = switchboard_if_compiled()
-        driver = self._driver(fittings)
+        driver = self.driver = self._driver(fittings)
         self.credentials: Credentials | None = None
         """Its TLS certificate, as soon as it listens."""
         sources = Sources(replica.report, lambda: driver.trouble, self._certificate_expires)
@@ -163,7 +163,6 @@ class Assembly:
             lost_votes=self.found.votes_lost is not None,
             tracing=tracing,
             entropy=secrets.token_bytes,
-            keeps_records=self.found.keeper is not None,
         )
         replica.core.guard.attempts = attempts
         return replica

@@ -17,6 +17,7 @@ import msgspec
 from quorate import native
 from quorate.compiled_replica import CompiledReplica
 from quorate.core.effects import Effect, Persist, Trace
+from quorate.messages.records import Record
 from quorate.net.switchboard import Switchboard
 from quorate.runtime.awake_clock import AwakeClock
 from quorate.runtime.compiled_writer import CompiledKeeper
@@ -28,6 +29,7 @@ if TYPE_CHECKING or native.is_used:
     from quorate_native import Turns
 
 _encode = msgspec.msgpack.Encoder().encode
+_decode = msgspec.msgpack.Decoder(Record).decode
 
 
 class TurnTaker(Protocol):
@@ -44,7 +46,7 @@ class TurnTaker(Protocol):
 
 
 class CompiledDriver(Outlet):
-    """Carries out effects. What the rules want to be kept is written before, if there is a *keeper*."""
+    """Carries out effects. What the rules want to be kept is written before; without a *keeper*, to memory."""
 
     node: TurnTaker
     """Takes the turns for which Python is needed."""
@@ -84,8 +86,12 @@ class CompiledDriver(Outlet):
 
     def perform(self, effects: Sequence[Effect]) -> None:
         """Carry out the effects of a turn, once its records are written."""
-        records = [] if self._keeper is None else [_encode(record) for record in records_of(effects)]
+        records = [_encode(record) for record in records_of(effects)]
         self.turns.perform(records, [effect for effect in effects if not isinstance(effect, Persist)])
+
+    def records(self) -> list[Record]:
+        """The records that are kept in memory in place of a disk."""
+        return [_decode(record) for record in self.turns.records()]
 
     @property
     def is_behind(self) -> bool:

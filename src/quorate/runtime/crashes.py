@@ -1,8 +1,14 @@
-"""When the compiled parts crash, the replica goes on without them.
+"""When the native extension fails, the replica goes on without it.
 
-A crash of compiled code may end the whole process. It may also have been caused by a message or an operation that comes
-again after the restart, and at all replicas. So Python writes down where the process crashed, and the next process runs
-Python's rules alone, until it is started once more. Nothing is written when a process is killed or the power fails.
+The cause may be a message or an operation that comes again after a restart, and at all replicas. So the next process
+runs in Python alone, until it is started once more. It starts from the records, as after any restart: nothing is known
+of a state in which something has failed.
+
+- After a panic or an exception the process replaces itself. Nobody can tell whether an exception is the fault of the
+  extension, so each one counts. If it comes in Python too, the replica stops. `runtime.hand_over` serves replicas
+  without a disk.
+- A signal such as SIGSEGV ends the process. Python writes down where, and the next start finds that. Nothing is written
+  when a process is killed or the power fails.
 """
 
 from __future__ import annotations
@@ -11,15 +17,20 @@ import faulthandler
 import os
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, NoReturn
+from typing import TYPE_CHECKING, Final, NoReturn
 
 from quorate import native
 from quorate.runtime.lifetime import begin_anew
+
+if TYPE_CHECKING or native.is_used:
+    import quorate_native
 
 FILE: Final = "crash"
 REPORTED_FILE: Final = "crash.reported"
 _PANIC: Final = "PanicException"
 """What compiled code raises when it finds a defect of its own."""
+_REASON_MAX: Final = 300
+"""So many characters of an error are passed on."""
 
 
 def watch_for_crashes(folder: Path) -> None:
@@ -47,6 +58,25 @@ def take_crash(folder: Path) -> str | None:
 def is_panic(error: BaseException) -> bool:
     """Whether compiled code has found a defect of its own."""
     return type(error).__name__ == _PANIC
+
+
+def watch_for_failures() -> None:
+    """Have the extension note its first failure, even if somebody catches the exception. It is for a whole process."""
+    if native.is_used:
+        quorate_native.watch_for_failures()
+
+
+def raise_if_failed() -> None:
+    """Raise if the extension has noted a failure. Nothing may be concluded or sent then."""
+    if native.is_used:
+        quorate_native.raise_if_failed()
+
+
+def first_failure(error: BaseException) -> str:
+    """In one line what has failed first: the extension, or else whatever raised *error*. It is used no further."""
+    described = f"{type(error).__name__}: {error}".encode(errors="replace").decode()
+    first = quorate_native.note_failure(described)
+    return " ".join(first.replace("\0", " ").split())[:_REASON_MAX]
 
 
 def go_on_in_python(crash: str) -> NoReturn:

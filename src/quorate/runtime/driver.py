@@ -11,6 +11,7 @@ from quorate.messages.records import Record
 from quorate.runtime.disk_writer import Keeper
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Journal, Link
+from quorate.storage.memory import MemoryJournal
 
 TURNS_AHEAD_MAX: Final = 16
 """So many turns may wait for the disk while others are taken."""
@@ -51,6 +52,10 @@ class Outlet:
     def damages(self) -> Mapping[str, int]:
         """What was found damaged on the disk, and how often."""
         return {}
+
+    def records(self) -> list[Record]:
+        """The records that are kept in memory in place of a disk (`runtime.hand_over`)."""
+        return []
 
     def release(self, effects: Sequence[Effect]) -> None:
         """The records of these effects are written. Carry out the others."""
@@ -96,6 +101,10 @@ class Driver(Outlet):
             if records:
                 self._journal.append(records)
         self.release(effects)
+
+    def records(self) -> list[Record]:
+        """The records that are kept in memory in place of a disk."""
+        return self._journal.records() if isinstance(self._journal, MemoryJournal) else []
 
 
 class PatientDriver(Outlet):

@@ -19,11 +19,13 @@ from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.disk_writer import Keeper, PythonKeeper
 from quorate.runtime.driver import Driver, Outlet, PatientDriver
 from quorate.runtime.durable_service import KeptService
+from quorate.runtime.hand_over import take_over
 from quorate.runtime.lifetime import has_started, mark_started
 from quorate.runtime.open_links import Roster
 from quorate.services.loading import load_service
 from quorate.storage.compiled_votes import CompiledJournal
 from quorate.storage.log_file import Owner, sync_folder
+from quorate.storage.memory import MemoryJournal
 from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
 
@@ -49,7 +51,9 @@ class Found(NamedTuple):
 
     def driver(self, roster: Roster, trace: Callable[[Trace], None]) -> Outlet:
         """Carries out what the rules want done."""
-        return Driver(None, roster, trace) if self.keeper is None else PatientDriver(self.keeper, roster, trace)
+        if self.keeper is not None:
+            return PatientDriver(self.keeper, roster, trace)
+        return Driver(MemoryJournal() if native.is_used else None, roster, trace)  # see `runtime.hand_over`
 
 
 def storage_of(folder: ReplicaFolder) -> Path:
@@ -74,7 +78,8 @@ def find(folder: ReplicaFolder) -> Found:
     if configuration.settings.durability == "memory":
         lost = "it was started before in this incarnation and its votes were in memory" if was_started else None
         lost = NOT_RESTORED if configuration.restored else lost
-        return Found(service, [], lost, None, None)
+        handed = take_over(service)
+        return Found(service, handed or [], lost if handed is None else None, None, None)
     place = storage_of(folder)
     owner = owner_of(folder)
     is_synced = configuration.settings.durability == "sync"

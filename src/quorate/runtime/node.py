@@ -15,6 +15,7 @@ from quorate.net.links import FRAME_TOO_LARGE
 from quorate.net.switchboard import Switchboard
 from quorate.runtime.awake_clock import AwakeClock
 from quorate.runtime.compiled_driver import CompiledDriver
+from quorate.runtime.crashes import raise_if_failed
 from quorate.runtime.driver import Outlet
 from quorate.runtime.inbox import Inbox
 from quorate.runtime.open_links import Roster
@@ -142,6 +143,7 @@ class Node:
         for link in users:
             self._roster.takes_part(link)
         self._began = began
+        self._clock.told(began)  # the turn may have to wait for the disk, and then begins anew
         self._schedule()
 
     def set_alarm(self, deadline: int) -> None:
@@ -169,6 +171,7 @@ class Node:
             raise
 
     def _take_turn(self, began: int | None) -> None:
+        raise_if_failed()
         self._clock.woke(self._deadline, began)
         now = self._clock.now()
         wall = self._clock.wall()
@@ -190,7 +193,9 @@ class Node:
             self._core.receive(opened, now, wall)
         while self._newcomers:
             self._core.greet(self._newcomers.pop())
-        self._driver.perform(self._core.settle(now, wall))
+        effects = self._core.settle(now, wall)
+        raise_if_failed()
+        self._driver.perform(effects)
         left_out = self._clock.worked()
         if left_out:
             self._core.worked(left_out)

@@ -154,7 +154,7 @@ class Table(Generic[Value]):
         Keys and cursors follow from the contents alone."""
         self._learn_new_keys()
         keys: list[bytes] = []
-        while leaves := self._index.leaves_from(cursor):
+        while leaves := self._index.leaves_from(max(cursor, 0)):
             for leaf in leaves:
                 found = [key for key in self._index.keys(leaf) if key in self._values]
                 if found and len(keys) >= count:

@@ -9,7 +9,6 @@ import pytest
 
 from quorate import native
 from quorate.core.ports import Context
-from quorate.errors import NotReady
 from quorate.services.redis import Pipeline, RedisService, encode_operation
 from quorate.services.redis.keyspace import Keyspace
 from quorate.services.redis.limits import Limits
@@ -106,19 +105,20 @@ def test_a_subclass_that_answers_in_its_own_way_is_asked(name: str) -> None:
     assert service.compiled is None
 
 
-def test_a_crash_of_the_compiled_commands_leaves_the_work_to_python(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The replica goes back to the state before the batch, and executes it again."""
-    service, contexts = RedisService(), [Context(b"c" * 32, NOW, b"", number) for number in range(3)]
+@pytest.mark.parametrize(("error", "raised"), [(OverflowError, "PanicException"), (MemoryError, "MemoryError")])
+def test_an_exception_in_the_compiled_commands_is_no_result(
+    monkeypatch: pytest.MonkeyPatch, error: type[Exception], raised: str
+) -> None:
+    """The rules would take an ordinary exception for the service's answer. After a panic the replica goes on in Python,
+    and with too little memory it tries again."""
+    service, context = RedisService(), Context(b"c" * 32, NOW, b"", 1)
     operation = encode_operation(Pipeline(0, 2, command("SET", "key", "value", "EX", "5")))
-    assert service.execute(operation, contexts[0]) == b"+OK\r\n"
+    assert service.execute(operation, context) == b"+OK\r\n"
 
     def crash(*_: object) -> None:
-        raise NotReady("a defect")
+        raise error
 
-    with monkeypatch.context() as patches:
-        patches.setattr(Keyspace, "purge", crash)
-        with pytest.raises(NotReady):
-            service.execute(operation, contexts[1])
-    assert service.compiled is not None
-    assert service.compiled.begin(operation, contexts[2]) is None
-    assert service.execute(operation, contexts[2]) == b"+OK\r\n"
+    monkeypatch.setattr(Keyspace, "purge", crash)
+    with pytest.raises(BaseException) as caught:
+        service.execute(operation, context)
+    assert caught.typename == raised

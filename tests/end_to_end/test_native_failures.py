@@ -1,0 +1,100 @@
+"""The native extension fails at all replicas at once. They go on in Python, and nothing is lost."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from quorate import native
+from quorate.client.sync import connect_sync
+from quorate.config import Settings
+from quorate.folder import create_cluster
+from quorate.local.addresses import LOOPBACK, free_ports
+
+pytestmark = [pytest.mark.processes, pytest.mark.skipif(not native.is_used, reason=str(native.why_not))]
+
+SERVICE = """
+import gc
+from quorate import native
+from quorate.core.context import Core
+from quorate.services.redis.operation import Pipeline, encode_command, encode_operation
+from quorate.services.redis.service import RedisService
+
+def panic():
+    import quorate_native
+    quorate_native.Mailbox(bytes(32), (1, 1, 1), ([], []), None, None).learn(9, b"")
+
+class Treacherous(RedisService):
+    def execute(self, operation, context):
+        if operation == b"overflow":  # Python can compare with this number, and the native core cannot read it
+            gc.unfreeze()
+            for core in (one for one in gc.get_objects() if type(one) is Core):
+                core.guard.tick_rests_until = 1 << 70
+            command = b"SET late 1 EX 1000"
+        elif operation == b"caught panic":
+            try:
+                native.is_used and panic()
+            except BaseException:
+                return b"a wrong answer"
+            command = b"PING"
+        elif operation == b"panic":
+            native.is_used and panic()
+            command = b"PING"
+        else:
+            command = operation
+        return super().execute(encode_operation(Pipeline(0, 2, encode_command(command.split()))), context)
+"""
+
+
+def start(tmp_path, monkeypatch, helpers, count=4, **settings):
+    settings.setdefault("checkpoint_interval", 4)
+    (tmp_path / "treacherous.py").write_text(SERVICE)
+    monkeypatch.chdir(tmp_path)
+    addresses = [(LOOPBACK, port) for port in free_ports(count)]
+    folder = create_cluster(tmp_path / "cluster", addresses, "treacherous:Treacherous", Settings(**settings))
+    return folder, [helpers.quorate_in_background("replica", str(folder.replica(one))) for one in range(count)]
+
+
+def in_python(helpers, directory, reason):
+    """Whether all replicas work again, and say why they do so in Python."""
+    report = helpers.status(directory)
+    return report["healthy"] and all(
+        one["core"] == "python" and re.search(reason, one["compiled_parts"]) for one in report["replicas"]
+    )
+
+
+@pytest.mark.parametrize(
+    ("settings", "operation"),
+    [
+        ({"durability": "memory"}, b"panic"),
+        ({"durability": "memory", "replica_authentication": "signature", "count": 1}, b"caught panic"),
+        ({"durability": "sync"}, b"caught panic"),
+    ],
+    ids=["memory", "memory and signatures", "sync"],
+)
+def test_all_replicas_panic_at_one_operation(tmp_path, monkeypatch, helpers, settings, operation):
+    _, processes = start(tmp_path, monkeypatch, helpers, **settings)
+    with connect_sync(tmp_path / "cluster") as client:
+        for number in range(1, 14):  # some are in a stable checkpoint, and some behind it
+            assert client.invoke(b"RPUSH list %d" % number, 60) == b":%d\r\n" % number
+        assert client.invoke(operation, 60) == b"+PONG\r\n"
+        assert client.invoke(b"RPUSH list 14", 60) == b":14\r\n"
+    helpers.eventually(lambda: in_python(helpers, tmp_path / "cluster", "panicked at src/mailbox.rs"), "Python", 60)
+    assert all(process.poll() is None for process in processes)
+
+
+def test_an_exception_hands_over_at_each_start(tmp_path, monkeypatch, helpers):
+    """The operation is in the log, so it comes again. Only a primary reads the number, and a replica alone is one."""
+    folder, (process,) = start(tmp_path, monkeypatch, helpers, count=1, durability="sync", checkpoint_interval=128)
+    with connect_sync(tmp_path / "cluster") as client:
+        assert client.invoke(b"INCR n", 60) == b":1\r\n"
+        assert client.invoke(b"overflow", 60) == b"+OK\r\n"
+        helpers.eventually(lambda: in_python(helpers, tmp_path / "cluster", "OverflowError"), "Python", 40)
+        process.terminate()
+        assert process.wait(60) == 0
+        process = helpers.quorate_in_background("replica", str(folder.replica(0)))
+        helpers.eventually(lambda: in_python(helpers, tmp_path / "cluster", "OverflowError"), "Python again", 60)
+        assert client.invoke(b"INCR n", 60) == b":2\r\n"
+    told = helpers.quorate("status", str(tmp_path / "cluster")).stdout
+    assert "runs without its compiled parts: the process crashed with them (OverflowError" in " ".join(told.split())
