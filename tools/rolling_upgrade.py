@@ -1,0 +1,232 @@
+"""Upgrades a cluster from an earlier commit, one replica after the other, under load: `make rolling-upgrade`.
+
+The earlier version comes from git, and is installed with its native extension in build/rolling-upgrade. Clients of both
+versions write all the time. Each checks every answer, and at the end, after all replicas were killed and started again,
+everything that it was told. The exit code is 1 if anything is lost, doubled or refused.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+import venv
+from collections.abc import Callable
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Any, Final
+
+import quorate
+from quorate.cli.operations import redis_operation
+from quorate.local.addresses import LOOPBACK, free_ports, why_not_free
+
+ROOT: Final = Path(__file__).resolve().parents[1]
+EARLIER: Final = "af37676"
+REPLICAS: Final = 4
+WRITES_A_STEP: Final = 200
+"""Each client writes so many times between two steps, which is more than a checkpoint interval."""
+PATIENCE: Final = 120.0
+JOURNAL: Final = """
+import quorate
+
+@quorate.replicated
+class Journal:
+    count: int = 0
+    entries: quorate.Map[int, str] = quorate.Map()
+
+    def append(self, entry: str) -> int:
+        self.count += 1
+        self.entries[self.count] = entry
+        return self.count
+
+    @quorate.reads
+    def everything(self) -> list[str]:
+        return list(self.entries.values())
+"""
+
+
+class Failed(Exception):
+    """The upgrade did not go as promised."""
+
+
+def entry(number: int) -> str:
+    """Every tenth is large, so that it travels apart from its batch."""
+    return f"entry {number}".ljust(2000 if number % 10 == 0 else 0, ".")
+
+
+def write(service: str, name: str) -> None:
+    """Be a client, of whichever version runs this: append and print the count until a line comes, then check all."""
+    told = threading.Event()
+    threading.Thread(target=lambda: (sys.stdin.readline(), told.set()), daemon=True).start()
+    with quorate.connect_sync("shop") as cluster:
+        append, holds = _redis(cluster, name) if service == "redis" else _journal(cluster, name)
+        count = 0
+        while not told.is_set():
+            count += 1
+            if (answer := append(entry(count))) != count:
+                raise Failed(f"{name}: write {count} was answered with {answer}")
+            print(count, flush=True)
+        if not holds([entry(number) for number in range(1, count + 1)]):
+            raise Failed(f"{name}: the cluster does not hold the {count} writes that it acknowledged")
+
+
+Ways = tuple[Callable[[str], int], Callable[[list[str]], bool]]
+
+
+def _redis(cluster: quorate.Client, name: str) -> Ways:
+    def run(*words: str) -> bytes:
+        return cluster.invoke(redis_operation([word.encode() for word in words]), PATIENCE)
+
+    def holds(entries: list[str]) -> bool:
+        return run("LRANGE", name, "0", "-1").decode().split("\r\n")[2::2] == entries
+
+    return lambda text: int(run("RPUSH", name, text)[1:]), holds
+
+
+def _journal(cluster: quorate.Client, name: str) -> Ways:
+    sys.path.insert(0, ".")
+    journal = cluster.open(__import__("journal").Journal, name)
+    return journal.append, lambda entries: journal.everything() == entries
+
+
+class Upgrade:
+    """One cluster, its processes and its clients."""
+
+    def __init__(self, service: str, old: str, place: Path, stack: ExitStack) -> None:
+        self._service, self._old, self._place, self._stack = service, old, place, stack
+        self._replicas: dict[int, subprocess.Popen[bytes]] = {}
+        self._clients: dict[str, subprocess.Popen[bytes]] = {}
+
+    def run(self) -> None:
+        """All steps. Raises Failed."""
+        (self._place / "journal.py").write_text(JOURNAL)
+        self._command(self._old, "init", "shop", "--service", self._service, "--port-base", str(_free_base()))
+        for number in range(REPLICAS):
+            self._start_replica(self._old, number)
+        self._wait("the replicas", lambda: all(row["reachable"] for row in self._rows()))
+        for name, python in (("old-client", self._old), ("new-client", sys.executable)):
+            self._clients[name] = self._start(name, python, __file__, "--write", self._service, name)
+        self._go_on("all replicas have the earlier version")
+        for number in range(REPLICAS):
+            self._replicas[number].terminate()
+            self._replicas[number].wait()
+            self._start_replica(sys.executable, number)
+            self._go_on(f"replica {number} has this version")
+        self._go_on(self._command(sys.executable, "upgrade", "shop", "--timeout", str(PATIENCE)).strip())
+        for process in self._replicas.values():
+            process.kill()
+        for number, process in list(self._replicas.items()):
+            process.wait()
+            self._start_replica(sys.executable, number)
+        self._go_on("all replicas were killed, and started again")
+        for name, process in self._clients.items():
+            process.communicate(b"\n", PATIENCE)
+            if process.returncode:
+                raise Failed(self._log(name))
+            print(f"  {name}: all {self._written(name):,} acknowledged writes are there, once and in order")
+
+    def _go_on(self, what: str) -> None:
+        """Wait until the clients have written more, and all replicas have executed that."""
+        wanted = {name: self._written(name) + WRITES_A_STEP for name in self._clients}
+        self._wait("the clients", lambda: all(self._written(name) >= count for name, count in wanted.items()))
+        mark = max(row.get("last_executed") or 0 for row in self._rows())
+        self._wait("the replicas", lambda: all((row.get("last_executed") or 0) >= mark for row in self._rows()))
+        rows = self._rows()
+        if any(row.get("votes_lost") for row in rows):
+            raise Failed(f"a replica has lost its votes: {[row.get('votes_lost') for row in rows]}")
+        print(f"  {what}; sequence number {mark:,}, views {[row.get('view') for row in rows]}", flush=True)
+
+    def _wait(self, what: str, condition: Callable[[], bool]) -> None:
+        deadline = time.monotonic() + PATIENCE
+        while not condition():
+            processes = {f"replica-{number}": one for number, one in self._replicas.items()} | self._clients
+            for name, process in processes.items():
+                if process.poll() is not None:
+                    raise Failed(f"{name} has ended:\n{self._log(name)}")
+            if time.monotonic() > deadline:
+                raise Failed(f"{what} did not go on within {PATIENCE:g} seconds: {self._rows()}")
+            time.sleep(0.2)
+
+    def _rows(self) -> list[dict[str, Any]]:
+        return list(json.loads(self._command(sys.executable, "status", "shop", "--json", codes=(0, 1)))["replicas"])
+
+    def _written(self, name: str) -> int:
+        return (self._place / f"{name}.out").read_bytes().count(b"\n")
+
+    def _log(self, name: str) -> str:
+        return (self._place / f"{name}.log").read_text()[-3000:]
+
+    def _command(self, python: str, *words: str, codes: tuple[int, ...] = (0,)) -> str:
+        command = [python, "-m", "quorate", *words]
+        done = subprocess.run(command, cwd=self._place, capture_output=True, text=True, check=False)
+        if done.returncode not in codes:
+            raise Failed(f"quorate {' '.join(words)}:\n{done.stdout}{done.stderr}")
+        return done.stdout
+
+    def _start_replica(self, python: str, number: int) -> None:
+        name = f"replica-{number}"
+        self._replicas[number] = self._start(name, python, "-m", "quorate", "replica", f"shop/{name}")
+
+    def _start(self, name: str, *command: str) -> subprocess.Popen[bytes]:
+        with (self._place / f"{name}.out").open("ab") as out, (self._place / f"{name}.log").open("ab") as log:
+            process = subprocess.Popen(command, cwd=self._place, stdin=subprocess.PIPE, stdout=out, stderr=log)
+        self._stack.enter_context(process)
+        self._stack.callback(process.kill)
+        return process
+
+
+def _free_base() -> int:
+    """The first of four free ports in a row."""
+    while True:
+        (base,) = free_ports(1)
+        if not any(why_not_free(LOOPBACK, base + number) for number in range(REPLICAS)):
+            return base
+
+
+def install(commit: str) -> str:
+    """The Python of a virtual environment with this commit."""
+    name = subprocess.check_output(["git", "rev-parse", "--short", f"{commit}^{{commit}}"], cwd=ROOT, text=True).strip()
+    folder = ROOT / "build" / "rolling-upgrade" / name
+    python, installed = folder / ".venv" / "bin" / "python", folder / "installed"
+    if not installed.exists():
+        print(f"installing {name} into {folder}", flush=True)
+        folder.mkdir(parents=True, exist_ok=True)
+        archive = subprocess.check_output(["git", "archive", name], cwd=ROOT)
+        subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+        venv.create(folder / ".venv", with_pip=True)
+        subprocess.run([python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", folder], check=True)
+        subprocess.run(["tools/build_native.sh", ".venv"], cwd=folder, check=True)
+        subprocess.run([python, "-c", "import quorate_native"], check=True)
+        installed.touch()
+    return str(python)
+
+
+def main() -> int:
+    """The exit code."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--from", dest="commit", default=EARLIER, help=f"the earlier commit; {EARLIER} by default")
+    parser.add_argument("--python", help="a Python that has the earlier version installed already")
+    parser.add_argument("--write", nargs=2, help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if options.write:
+        write(*options.write)
+        return 0
+    old = str(Path(options.python).absolute()) if options.python else install(options.commit)
+    for service in ("redis", "journal"):
+        print(f"service {service}", flush=True)
+        try:
+            with ExitStack() as stack:
+                Upgrade(service, old, Path(stack.enter_context(tempfile.TemporaryDirectory())), stack).run()
+        except Failed as error:
+            print(f"FAILED: {error}", file=sys.stderr)
+            return 1
+    print("nothing was lost")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
