@@ -58,6 +58,10 @@ redis-py: $(VENV)/.installed  ## redis-py's own tests against a cluster of four,
 applications: $(VENV)/.installed  ## Celery, BullMQ and others that use Redis, unchanged, while the primary is killed; ARGS="celery bullmq" chooses.
 	@nice -n 10 $(BIN)/python tools/applications/run.py $(ARGS)
 
+.PHONY: rolling-upgrade
+rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier commit under load, and check that nothing is lost; ARGS="--from COMMIT".
+	@$(BIN)/python tools/rolling_upgrade.py $(ARGS)
+
 compiled: $(VENV)/.installed-for-development  ## The rules compiled with mypyc, in build/compiled, for those who simulate much (docs/internals/testing.md).
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable ".[compiled]"
 	$(BIN)/python tools/compile.py build/compiled
