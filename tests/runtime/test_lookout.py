@@ -9,8 +9,9 @@ from dataclasses import dataclass, field
 import pytest
 
 from quorate.core.quorum import quorums_of
+from quorate.errors import require
 from quorate.runtime.agreement import describe_disagreement, find_disagreement
-from quorate.runtime.lookout import DAY, MINUTE, REMIND, RESTLESS, SECOND, STALLED, Lookout, Sources
+from quorate.runtime.lookout import DAY, INVARIANTS, MINUTE, REMIND, RESTLESS, SECOND, STALLED, Lookout, Sources
 from quorate.runtime.telemetry import Telemetry
 
 FOUR = quorums_of(4)
@@ -35,9 +36,14 @@ class Bench:
         self.trouble: str | None = None
         self.expires: int | None = None
         self.time = 0
+        self.holds = True
         self._records = records
-        sources = Sources(lambda: self.report, lambda: self.trouble, lambda: self.expires)
+        sources = Sources(lambda: self.report, lambda: self.trouble, lambda: self.expires, self.check_invariants)
         self.lookout = Lookout(sources, FOUR, self, Telemetry(2, self.now, dict), "shop:Stock")
+
+    def check_invariants(self) -> None:
+        """As a replica's."""
+        require(self.holds, "INV-3: no more than L slots")
 
     def now(self) -> int:
         """Monotonic."""
@@ -76,6 +82,14 @@ def bench() -> Iterator[Bench]:
 def test_a_replica_that_is_well_says_nothing(bench: Bench) -> None:
     bench.expires = 1_000 * DAY + 31 * DAY
     assert [bench.look(later) for later in (0, SECOND, REMIND)] == [[], [], []]
+
+
+def test_a_broken_invariant_is_logged_and_ends_nothing(bench: Bench) -> None:
+    bench.holds = False
+    assert bench.look(INVARIANTS) == ["invariant-broken"]
+    assert "INV-3" in str(bench.fields()["which"])
+    bench.holds = True
+    assert [bench.look(SECOND), bench.look(INVARIANTS)] == [[], ["invariant-broken-ended"]]
 
 
 def test_a_full_disk_is_logged_when_it_begins_again_after_ten_minutes_and_when_it_ends(bench: Bench) -> None:

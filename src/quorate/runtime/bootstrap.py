@@ -116,7 +116,7 @@ class Assembly:
         driver = self.driver = self._driver(fittings)
         self.credentials: Credentials | None = None
         """Its TLS certificate, as soon as it listens."""
-        sources = Sources(replica.report, lambda: driver.trouble, self._certificate_expires)
+        sources = Sources(replica.report, lambda: driver.trouble, self._certificate_expires, replica.check_invariants)
         quorums = quorums_of(configuration.replica_count)
         self.lookout: Final = Lookout(sources, quorums, clock, self.telemetry, configuration.service)
         self.inspector: Final = Inspector(

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple, Protocol
 
 from quorate.core.quorum import Quorums
+from quorate.errors import InvariantViolation
 from quorate.runtime.agreement import describe_cause, describe_disagreement, find_disagreement
 from quorate.runtime.ports import Clock
 from quorate.runtime.telemetry import Fields, Telemetry
@@ -28,6 +29,8 @@ RESTLESS: Final = 6
 """So many view changes within a minute are logged. f faulty primaries cost f views, and then it is quiet."""
 AHEAD: Final = 2 * SECOND
 """The agreed time may be so far ahead of the clock before that is logged."""
+INVARIANTS: Final = 10 * SECOND
+"""So often the invariants are checked. That reads the whole log."""
 DAY: Final = 24 * 3600
 EXPIRY: Final = 30 * DAY
 """So many seconds before its end, a certificate should be renewed."""
@@ -65,6 +68,8 @@ class Sources(NamedTuple):
     """Why nothing can be written; None: it can."""
     certificate_expires: Callable[[], int | None]
     """When the replica's certificate ends, in seconds since 1970; None without TLS."""
+    check_invariants: Callable[[], None]
+    """Raises InvariantViolation."""
 
 
 class Condition(NamedTuple):
@@ -90,6 +95,9 @@ class Lookout:
         self._moved_at = clock.now()
         self._changes = 0
         self._changed_at: deque[int] = deque(maxlen=1000)
+        self._checked_at = clock.now()
+        self._broken: str | None = None
+        """The invariant that did not hold then."""
         self._standing: dict[str, tuple[int, int]] = {}
         """By event the conditions that last: when each began, and when it was logged last."""
 
@@ -151,6 +159,19 @@ class Lookout:
             what = describe_disagreement(found, self._quorums)
             yield Condition("states-differ", logging.WARNING, {"what": what, "cause": describe_cause(self._service)})
         yield from self._conditions_of_time(report)
+        yield from self._conditions_of_invariants()
+
+    def _conditions_of_invariants(self) -> Iterator[Condition]:
+        """A broken invariant is logged, and the replica goes on: it might be broken at all replicas alike."""
+        if self._clock.now() - self._checked_at >= INVARIANTS:
+            self._checked_at, self._broken = self._clock.now(), None
+            try:
+                self._sources.check_invariants()
+            except InvariantViolation as error:
+                self._broken = str(error)
+        if self._broken is not None:
+            remedy = "this is a defect of Quorate: keep the log, report it, and start this replica again"
+            yield Condition("invariant-broken", logging.ERROR, {"which": self._broken, "remedy": remedy})
 
     def _conditions_of_time(self, report: Report) -> Iterator[Condition]:
         wall = self._clock.wall()
