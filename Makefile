@@ -6,38 +6,55 @@ VENV := .venv
 BIN := $(VENV)/bin
 ARGS ?=
 WORKERS = $$(($$(nproc) + 1)) # one of them runs clusters, which often wait for something
-TESTS_IN_PYTHON := tests/messages tests/auth tests/client tests/state
+TESTS_IN_PYTHON := tests/messages tests/auth tests/client tests/state tests/gateways tests/services tests/runtime
+TESTS_ON_NEWEST_PYTHON := tests/objects tests/messages tests/paper tests/core/test_compiled_nesting.py \
+  tests/client/test_aio.py tests/client/test_sync.py tests/end_to_end/test_watch.py \
+  --ignore tests/objects/test_types.py --ignore tests/paper/test_rules_are_used.py
+LOCKED := PIP_CONSTRAINT=requirements.lock PIP_BUILD_CONSTRAINT=requirements.lock
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-.PHONY: help up native wheels test lint bench storage campaign chaos fuzz redis-py applications compiled clean
+.PHONY: help up native native-checked wheels test test-long lint lock bench storage campaign chaos fuzz redis-py applications compiled clean
 
 help:  ## Show this list.
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 14
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
 
 up: $(VENV)/.installed  ## Start a cluster and a Redis gateway; make up ARGS="--replicas 7" passes options to `quorate up`.
-	@tools/build_native.sh $(VENV) 62
+	@tools/build_native.sh $(VENV) release 62
 	@exec $(BIN)/quorate up $(ARGS)
 
-native: $(VENV)/.installed  ## Build the compiled parts, which make Quorate several times as fast; QUORATE_NATIVE=0 does without.
-	@tools/build_native.sh $(VENV)
+native: $(VENV)/.installed  ## Build the native extension, which makes Quorate several times as fast; QUORATE_NATIVE=0 does without.
+	@tools/build_native.sh $(VENV) release
+
+native-checked: $(VENV)/.installed  ## The same with overflow checks, as the tests use it.
+	@tools/build_native.sh $(VENV) checked
 
 wheels: $(VENV)/.installed native  ## Build the packages quorate and quorate-native in dist, for CPython 3.11 and later.
 	@tools/build_wheels.sh $(VENV)
 
-test: $(VENV)/.installed-for-development native packages-for-test lint  ## Lint, types and all tests, on all processors; ARGS goes to pytest.
-	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup $(ARGS)
-	$(if $(ARGS),,QUORATE_NATIVE=0 $(BIN)/pytest --numprocesses auto --quiet $(TESTS_IN_PYTHON))
+test: $(VENV)/.installed-for-development native-checked packages-for-test lint  ## Lint, types and tests, on all processors; ARGS goes to pytest.
+	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m 'not long' $(ARGS)
+	$(if $(ARGS),,QUORATE_NATIVE=0 $(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m 'not long' --quiet $(TESTS_IN_PYTHON))
+	$(if $(ARGS),,@$(LOCKED) tools/newest_python.sh $(VENV) --numprocesses auto -m 'not long' --quiet $(TESTS_ON_NEWEST_PYTHON))
 
-lint: $(VENV)/.installed-for-development  ## Lint, format and types.
+test-long: $(VENV)/.installed-for-development native-checked packages-for-test  ## What `make test` leaves out: long samples of seeds, attacks and small worlds.
+	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m long $(ARGS)
+
+lint: $(VENV)/.installed-for-development  ## Lint, format and types, of Python and of Rust.
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
+	$(if $(filter 0,$(QUORATE_NATIVE)),,tools/lint_rust.sh $(VENV))
 
-bench: $(VENV)/.installed-for-development packages-for-bench  ## Quorate beside its peers, in ten minutes; ARGS="--full --output benchmarks/results" takes hours and writes the page there.
+lock: $(VENV)/.installed  ## Renew requirements.lock, the versions that tests run with; ARGS="--upgrade-package redis" renews one.
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check uv
+	$(BIN)/uv pip compile --quiet --native-tls --universal --python-version 3.11 --no-annotate --custom-compile-command 'make lock' \
+	  --extra test --extra bench --group build $(or $(ARGS),--upgrade) --output-file requirements.lock pyproject.toml
+
+bench: $(VENV)/.installed-for-development native packages-for-bench  ## Quorate beside its peers, in ten minutes; ARGS="--full --output benchmarks/results" takes hours and writes the page there.
 	$(BIN)/python -m benchmarks $(ARGS)
 
-storage: $(VENV)/.installed-for-development  ## What checkpoints, fetching a state, and disks cost; docs/operations/performance.md has figures.
+storage: $(VENV)/.installed-for-development native  ## What checkpoints, fetching a state, and disks cost; docs/operations/performance.md has figures.
 	$(BIN)/python -m benchmarks.checkpoints
 	$(BIN)/python -m benchmarks.transfer
 	$(BIN)/python -m benchmarks.room
@@ -79,12 +96,13 @@ $(VENV)/.installed: pyproject.toml | $(BIN)/python
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable .
 	@touch $@
 
-$(VENV)/.installed-for-development: pyproject.toml | $(BIN)/python
+$(VENV)/.installed-for-development: pyproject.toml requirements.lock | $(BIN)/python
 	@echo "installing Quorate, its dependencies and its tests' into $(VENV)"
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[test,bench]'
+	@$(LOCKED) $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[test,bench]'
 	@touch $@ $(VENV)/.installed
 
 $(BIN)/python:
+	@[ $(PYTHON) != python3 ] || type -P python3 >/dev/null || $(call apt_install,python3 python3-venv ca-certificates)
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
 	  { echo "Quorate needs Python 3.11 or newer; name one: make PYTHON=/path/to/python3.11" >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || $(call apt_install,python3-venv)

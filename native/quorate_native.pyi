@@ -1,7 +1,7 @@
 """The compiled parts of Quorate, as Python sees them."""
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Protocol
 
 from quorate.client.operation_queue import OperationQueue as OperationQueue
 from quorate.client.waiting import Waiting
@@ -87,6 +87,9 @@ class Turns:
 
     def take(self) -> None:
         """Take a turn, if something has come. The event loop calls it whenever a link can be read."""
+
+    def take_another(self) -> None:
+        """The same, when `take` has asked the event loop to call it once more."""
 
     def written(self) -> None:
         """The disk has news. The event loop calls it."""
@@ -300,7 +303,7 @@ class Mailbox:
     def release_reads(self) -> list[ReadReply]:
         """The same for READs."""
 
-class Answer:
+class Answer(Protocol):
     """Where the result of one operation of `PlainTraffic` belongs. See `client.waiting.Receiver`."""
 
     def done(self) -> bool: ...

@@ -2,24 +2,37 @@
 
 from __future__ import annotations
 
+import os
 from compileall import compile_dir
 from pathlib import Path
+from typing import Final
 
 import pytest
 from hypothesis import settings
 
 import quorate
+from quorate import native
 from quorate.config import Settings
 from quorate.folder import ClusterFolder, create_cluster
 
 settings.register_profile("quorate", deadline=None)
 settings.load_profile("quorate")
 """How long an example takes says how busy the machine is, not whether it is right."""
+SECONDS: Final = 300
+"""The time limit of a test, with its fixtures. It is for tests that hang, so it has room for a busy machine. Those that
+are marked as slow or long have four times as much."""
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Compile Quorate once, also where PYTHONDONTWRITEBYTECODE is set. Otherwise each of the hundreds of processes that
+    """Refuse to skip the tests of the native extension unasked.
+
+    Compile Quorate once, also where PYTHONDONTWRITEBYTECODE is set. Otherwise each of the hundreds of processes that
     the tests start would do it again, which takes half of its start."""
+    if not native.is_used and os.environ.get("QUORATE_NATIVE") != "0":
+        raise pytest.UsageError(
+            f"the tests need the compiled parts, and {native.why_not}; "
+            "`make native-checked` builds them, and QUORATE_NATIVE=0 tests without them"
+        )
     if not hasattr(config, "workerinput"):
         compile_dir(Path(quorate.__file__).parent, quiet=2)
 
@@ -29,6 +42,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     too much for a machine with two processors. Long tests come first, so that none is left alone at the end."""
     items.sort(key=lambda item: item.get_closest_marker("slow") is None)
     for item in items:
+        takes_long = item.get_closest_marker("slow") or item.get_closest_marker("long")
+        item.add_marker(pytest.mark.timeout(4 * SECONDS if takes_long else SECONDS))  # a test's own one comes first
         if item.get_closest_marker("processes"):
             item.add_marker(pytest.mark.xdist_group("processes"))
 

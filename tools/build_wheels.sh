@@ -6,9 +6,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 environment=$(realpath "$1")
 rm -rf dist
 "$environment/bin/python" -m pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir dist .
-if [ -x "$environment/bin/maturin" ]; then
+if [ "${QUORATE_NATIVE:-1}" != 0 ]; then
   VIRTUAL_ENV=$environment "$environment/bin/maturin" build --quiet --release --locked --manifest-path native/Cargo.toml --out dist
 else
-  echo "only quorate, which needs no compiler: \`make native\` says what quorate-native lacks" >&2
+  echo "only quorate, as QUORATE_NATIVE is 0" >&2
 fi
 ls dist
