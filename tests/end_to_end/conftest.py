@@ -176,6 +176,8 @@ def _starter(folder: Path) -> Iterator[Start]:
     yield start
     for cluster in running:
         cluster.destroy()
+    for cluster in running:  # a replica goes on in Python after a panic, so its test may have passed all the same
+        assert not re.search(r"attempt to \w+ with overflow", cluster.output), cluster.output
 
 
 @pytest.fixture

@@ -36,7 +36,7 @@ SAME_NAME = {
     "journal/sectors": {"storage.sectors": "SECTOR"},
     "journal/votes": {"storage.votes": "_GROUP_BYTES"},
     "lib": {"native": "INTERFACE"},
-    "operations": {"net.alarm": "MICROSECONDS"},
+    "operations": {"net.alarm": "MICROSECONDS", "client.waiting": "_TIMEOUT_SECONDS_MAX"},
     "redis/commands": {"services.redis.reply": "OK"},
     "replica/attempts": {"runtime.attempts": "_PRESENT_AT _DONE_AT _OPERATION_AT _LAST_WORDS_AT"},
     "replica/execution": {"core.agreed_time": "AHEAD_MAX"},
