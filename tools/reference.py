@@ -12,7 +12,8 @@ import click
 import msgspec
 
 from quorate.cli.main import COMMANDS, cli
-from quorate.config import SETTING_COMMENTS, Settings
+from quorate.config import SETTING_CLASSES, SETTING_COMMENTS, Settings
+from quorate.folder import DEFAULT_DURABILITY
 
 FOLDER: Final = Path(__file__).resolve().parents[1] / "docs" / "reference"
 WIDTH: Final = 100
@@ -50,12 +51,17 @@ What `quorate COMMAND --help` prints, for every command. Many take `--json`, for
 
 _SETTINGS: Final = """# Settings
 
-They stand in `cluster.toml` under `[settings]`, and have to be the same at every member. To change one, stop all
-members, edit every `cluster.toml`, and start them again. `quorate init` and `quorate up` write the defaults; only
-`durability` is `sync` there. Names that end in `_ms` are milliseconds, those that end in `_bytes_max` bytes.
+They stand in `cluster.toml` under `[settings]`. A line that is left out means the default. Names that end in `_ms` are
+milliseconds, those that end in `_bytes_max` bytes. The class of a setting says
+[how to change it](../operations/cluster.md#changing-a-setting):
 
-| setting | default | values | what it does |
-|---|---|---|---|
+- **local**: at one replica after the other, while the cluster runs.
+- **restart**: at all members, while they are stopped. `durability = "memory"` is refused while storage holds data.
+- **fixed**: stored votes or their execution depend on it. A replica that holds such votes exits with code 2, and the
+  change needs a backup.
+
+| setting | default | values | class | what it does |
+|---|---|---|---|---|
 """
 
 
@@ -86,8 +92,10 @@ def settings() -> str:
     """The page of all settings."""
     rows = []
     for field in msgspec.inspect.type_info(Settings).fields:  # type: ignore[attr-defined]
-        default = msgspec.json.encode(field.default).decode()
-        rows.append(f"| `{field.encode_name}` | `{default}` | {_values(field.type)} | {SETTING_COMMENTS[field.name]} |")
+        name = field.name
+        default = msgspec.json.encode(DEFAULT_DURABILITY if name == "durability" else field.default).decode()
+        cells = (f"`{name}`", f"`{default}`", _values(field.type), SETTING_CLASSES[name], SETTING_COMMENTS[name])
+        rows.append(f"| {' | '.join(cells)} |")
     return _SETTINGS + "\n".join(rows) + "\n"
 
 

@@ -72,7 +72,7 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     durability: Literal["sync", "async", "memory"] = "memory"
     """`sync`: votes are on disk before they are sent. `async`: they are on their way to the disk. A killed process
     loses nothing, a power cut may lose the last milliseconds. `memory`: a replica that restarts has lost its votes
-    and recovers."""
+    and recovers. A `cluster.toml` without this line means `sync`."""
     tentative_execution: bool = True
     """Whether a batch is executed and answered when it is prepared, before it commits (OSDI'99 5.1)."""
     commit_delay_ms: Annotated[int, Meta(ge=0, le=1000)] = 10
@@ -136,6 +136,42 @@ SETTING_COMMENTS: Final = {
     "transport": '"tcp", or "tls": TLS 1.3, every member with a certificate; docs/operations/cluster.md',
 }
 """What `cluster.toml` says beside each setting."""
+
+SettingClass = Literal["local", "restart", "fixed"]
+SETTING_CLASSES: Final[dict[str, SettingClass]] = {
+    "checkpoint_interval": "fixed",
+    "request_authentication": "restart",
+    "replica_authentication": "fixed",
+    "view_change_timeout_ms": "local",
+    "view_change_timeout_max_ms": "local",
+    "status_interval_ms": "local",
+    "clock_skew_ms": "local",
+    "batch_requests_max": "fixed",
+    "batch_bytes_max": "fixed",
+    "request_bytes_max": "fixed",
+    "batches_in_flight": "local",
+    "reply_bytes_max": "fixed",
+    "waiting_requests_max": "local",
+    "waiting_bytes_per_client_max": "local",
+    "client_requests_per_second": "local",
+    "client_bytes_per_second": "local",
+    "sessions_per_client": "fixed",
+    "scrub_interval_ms": "local",
+    "durability": "restart",
+    "key_refresh_ms": "local",
+    "recovery_pause_ms": "fixed",
+    "recovery_interval_ms": "restart",
+    "tentative_execution": "restart",
+    "commit_delay_ms": "local",
+    "digest_replies": "restart",
+    "separate_requests": "restart",
+    "read_only_path": "restart",
+    "slow_primary_factor": "local",
+    "transport": "restart",
+}
+"""How each setting can be changed. `local`: at one replica after the other. `restart`: at all members, while they are
+stopped. `fixed`: stored votes or their execution depend on it, so a replica takes a change only if it holds none that
+do (`runtime.changed_settings`)."""
 
 
 class Member(Struct, frozen=True, forbid_unknown_fields=True):

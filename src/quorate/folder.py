@@ -35,6 +35,8 @@ REPLICA_FILE: Final = "replica.toml"
 KEY_FILE: Final = "private.key"
 CLIENT_FOLDER: Final = "client"
 AUTHORITY_FOLDER: Final = "authority"
+DEFAULT_DURABILITY: Final = "sync"
+"""Of a `cluster.toml` that names none. Only who asks for `memory` may lose data at a restart."""
 
 
 class ReplicaSettings(Struct, frozen=True, forbid_unknown_fields=True):
@@ -207,7 +209,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         *_render_state_format(configuration),
         '\n# What is replicated: "redis", "counter", or "module:Class".',
         tomli_w.dumps({"service": configuration.service}),
-        "\n# One value for the whole cluster: change it in every member's file, with all replicas stopped.",
+        "\n# One value for the whole cluster. docs/reference/settings.md says how each can be changed.",
         "[settings]\n",
     ]
     for name, value in msgspec.structs.asdict(configuration.settings).items():
@@ -355,6 +357,8 @@ def _load(path: Path, kind: type[_Loaded], remedy: str) -> _Loaded:
         )
     if kind is ClusterConfiguration and written == 1:
         content.setdefault("state_format", 1)
+    if kind is ClusterConfiguration and isinstance(settings := content.setdefault("settings", {}), dict):
+        settings.setdefault("durability", DEFAULT_DURABILITY)
     try:
         return msgspec.convert(content, kind)
     except msgspec.ValidationError as error:

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use pyo3::exceptions::{PyException, PyRecursionError};
 use pyo3::prelude::*;
@@ -30,6 +31,8 @@ const AHEAD_MAX: i64 = 60_000_000;
 const DEADLINE_MAX: i64 = 1 << 62;
 /// So many bytes of results wait here to be given to Python's `LargeResults`.
 const LARGE_BYTES_MAX: usize = 16 << 20;
+/// Nobody can see and skip a batch that ends sooner, so the list of skipped batches is not read again after it.
+const SLOW_BATCH: Duration = Duration::from_millis(20);
 
 impl AgreedTime {
     fn is_halted(self, wall: i64) -> bool {
@@ -90,7 +93,7 @@ impl Replica {
                 Some(tentative) if tentative.batch.digest == batch.digest && tentative.view == self.state.view => {
                     self.finish(py, number, &batch, &tentative.executions)?;
                 }
-                None if self.is_ordinary(py, &batch)? => {
+                None if self.is_ordinary(py, number, &batch)? => {
                     let Some(executions) = self.try_batch(py, number, &batch)? else { return self.leave(py) };
                     self.answer(py, &batch, &executions, false)?;
                     self.finish(py, number, &batch, &executions)?;
@@ -116,7 +119,7 @@ impl Replica {
         if !self.may_be_undone(number, &batch) || self.state.attempts.are_wary(py, number)? {
             return Ok(());
         }
-        if !self.is_ordinary(py, &batch)? {
+        if !self.is_ordinary(py, number, &batch)? {
             return self.ask(py, |known| &known.execute_ready).map(|_| ());
         }
         let Some(executions) = self.try_batch(py, number, &batch)? else { return self.leave(py) };
@@ -129,9 +132,9 @@ impl Replica {
     }
 
     /// Whether all requests of a batch are new ones of open sessions, of clients that may change what they like. Python
-    /// executes the others.
-    fn is_ordinary(&mut self, py: Python<'_>, batch: &Batch) -> PyResult<bool> {
-        if batch.time > TIME_MAX as u64 {
+    /// executes the others, and what is replayed (DISK-7).
+    fn is_ordinary(&mut self, py: Python<'_>, number: u64, batch: &Batch) -> PyResult<bool> {
+        if number <= self.state.replay.until || batch.time > TIME_MAX as u64 {
             return Ok(false);
         }
         let mut sessions = HashSet::with_capacity(batch.requests.len());
@@ -152,12 +155,19 @@ impl Replica {
             return Ok(None);
         }
         set!(self.python.objects.guard.bind(py), is_skipping, false);
-        let executions = self.run_requests(py, number, batch);
+        let began = Instant::now();
+        let executions = self.run_requests(py, number, batch).and_then(|executions| {
+            if began.elapsed() >= SLOW_BATCH {
+                self.raise_if_skipped(py, number, &batch.digest)?;
+            }
+            Ok(executions)
+        });
         self.unlimit_nesting(py)?;
         self.collect_effects(py)?;
         match executions {
             Ok(executions) => {
                 self.state.attempts.end(py, number, &batch.digest)?;
+                self.state.replay.note(py, number, &self.state.seed, &executions);
                 Ok(Some(executions))
             }
             Err(error) if error.is_instance(py, self.python.known.own_trouble.bind(py)) => {
@@ -173,6 +183,12 @@ impl Replica {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// `execution.raise_if_skipped`.
+    fn raise_if_skipped(&self, py: Python<'_>, number: u64, digest: &Digest) -> PyResult<()> {
+        let arguments = (&self.python.objects.core, number, PyBytes::new(py, digest));
+        self.python.known.raise_if_skipped.bind(py).call1(arguments).map(|_| ())
     }
 
     /// `nesting.equal_nesting` begins, as Python code of the service is called next.

@@ -34,6 +34,7 @@ known! {
     execute_ready: "quorate.core.execution" execute_ready,
     execution: "quorate.core.state" Execution,
     give_up: "quorate.core.execution" give_up,
+    raise_if_skipped: "quorate.core.execution" raise_if_skipped,
     held_batch: "quorate.core.log" HeldBatch,
     hash_some: "quorate.core.checkpoints" hash_some,
     is_executed: "quorate.core.normal_case" is_executed,

@@ -20,6 +20,7 @@ mod pace;
 mod places;
 mod reads;
 mod reception;
+mod replay;
 mod requests;
 mod settle;
 mod state;

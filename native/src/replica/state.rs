@@ -13,6 +13,7 @@ use super::lent::Contents;
 use super::ordered::Ordered;
 use super::places::Turn;
 use super::reads::WaitingRead;
+use super::replay::Replay;
 use super::waiting::WaitingRequests;
 use crate::wire::Digest;
 
@@ -240,6 +241,7 @@ pub struct State {
 
     // These do not change here.
     pub attempts: Attempts,
+    pub replay: Replay,
     /// The other replicas, what each has executed, and its low watermark.
     pub peer_marks: Vec<(u64, u64, u64)>,
     /// The highest checkpoint that each peer has named.

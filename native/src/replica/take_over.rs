@@ -13,6 +13,7 @@ use super::batch::{Proposal, Request, Session};
 use super::effects::Effect;
 use super::ordered::Ordered;
 use super::places::{Places, Turn};
+use super::replay::Replay;
 use super::state::{
     AgreedTime, Execution, Log, Pace, Parked, Phase, Reach, Results, Sample, Slot, State, Tentative, Timed, Timers,
     Votes, TIME_MAX,
@@ -108,6 +109,7 @@ impl Replica {
             state_format: read!(tables, state_format),
             promised: read!(reads, promised),
             attempts: Attempts::read(&self.python, py)?,
+            replay: Replay::read(&core)?,
             changed_at: read!(reads, changed_at),
             reads_in_python: read!(reads, _count),
             awaits: read!(self.python.objects.awaits.bind(py), _count),

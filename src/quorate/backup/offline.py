@@ -26,7 +26,8 @@ from quorate.folder import REPLICA_FILE, ReplicaFolder, load_replica
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, Record, RecoveryRecord, StableRecord
 from quorate.runtime.attempts import DEATHS_MAX, read_notes
-from quorate.runtime.durability import owner_of, storage_of
+from quorate.runtime.durability import check_settings, owner_of, storage_of
+from quorate.runtime.history import first_version_of
 from quorate.runtime.lifetime import hold_folder
 from quorate.runtime.skipped import Batch, read_skipped
 from quorate.services.loading import load_service
@@ -135,6 +136,7 @@ def _read_all(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> list[_Ke
 def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> Result:
     """Write the backup that begins with the stable checkpoint of *owner*."""
     configuration = owner.replica.configuration
+    check_settings(owner.replica)  # the batches will be executed under these
     base = _base_of(owner)
     certificate = _signatures_under(base, kept, Voucher(configuration))
     if not owner.has_its_votes and len(certificate) < Voucher(configuration).quorum:
@@ -145,7 +147,7 @@ def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> R
     supplement = Supplement(
         _tail_of(base.target.sequence_number, kept),
         classes.sources_of(configuration.service),
-        classes.present_version(configuration.service),
+        _first_version(owner),
         authorities_in(owner.replica.path, configuration),
     )
     file.seek(0)
@@ -159,6 +161,13 @@ def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> R
         raise _UnusableState(str(error)) from None
     writer.end()
     return Result(base.target, signers, [], writer.written)
+
+
+def _first_version(kept: _Kept) -> str | None:
+    """The version of the classes that executed the first batches. The file may have been edited since."""
+    service = kept.replica.configuration.service
+    present = classes.present_version(service)
+    return first_version_of(service, storage_of(kept.replica), owner_of(kept.replica), kept.records) or present
 
 
 def _base_of(kept: _Kept) -> _Base:

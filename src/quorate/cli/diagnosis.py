@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from statistics import median_low
 from typing import Any, Final, NamedTuple
 
+from quorate.config import SETTING_CLASSES
 from quorate.core.quorum import Quorums
 from quorate.runtime.agreement import describe_cause, describe_disagreement, find_disagreement, name_replicas
 
@@ -48,11 +49,12 @@ class Terms(NamedTuple):
 def diagnose(replicas: Sequence[Replica], settings: Sequence[Mapping[str, Any] | None], terms: Terms) -> Findings:
     """Compare what the replicas say, and the settings that each one reports."""
     problems = [*_stalled(replicas, terms), *_restless(replicas, terms.quorums), *_disagreeing(replicas, terms)]
-    problems += _differing_settings(settings)
+    notes: list[str] = []
+    for name, text in _differing_settings(settings):
+        (notes if SETTING_CLASSES.get(name) == "local" else problems).append(text)
     present = format_in_use(replicas, terms.quorums)
     if present is not None:
         problems += who_lacks_format([replica for replica in replicas if replica["reachable"]], present)
-    notes: list[str] = []
     for apart, text in _clocks(replicas):
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
     notes += [*_agreed_time(replicas, terms.quorums), *_certificates(replicas), *_versions(replicas, terms.quorums)]
@@ -95,13 +97,15 @@ def _disagreeing(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
         yield f"{describe_disagreement(found, terms.quorums)}: {describe_cause(terms.service)}"
 
 
-def _differing_settings(settings: Sequence[Mapping[str, Any] | None]) -> Iterator[str]:
+def _differing_settings(settings: Sequence[Mapping[str, Any] | None]) -> Iterator[tuple[str, str]]:
+    """The names of the settings that differ, and how they do."""
     told = {replica: each for replica, each in enumerate(settings) if each}
     for name in sorted({name for each in told.values() for name in each}):
         groups = _group({replica: each[name] for replica, each in told.items() if name in each})
         if len(groups) > 1:
             values = "; ".join(f"{_show(value)} at {name_replicas(group)}" for value, group in groups)
-            yield f"cluster.toml differs: {name} is {values}: make the files equal, and start who had another one again"
+            remedy = "make the files equal, and start who had another one again"
+            yield name, f"cluster.toml differs: {name} is {values}: {remedy}"
 
 
 def _group(values: Mapping[int, Any]) -> list[tuple[Any, list[int]]]:

@@ -61,6 +61,7 @@ def skip(directory: Path, number: int | None, as_json: bool) -> None:
 
     DIRECTORY is the folder of a whole cluster, or of one replica. Where each replica has a machine of its own, do this
     at every machine. A replica that refuses the batch goes on within a minute; restart one that still executes it.
+    If the batch ends there by itself, it is undone and skipped.
     Without NUMBER nothing is changed, and the batches with which the replicas have trouble are listed.
 
     A batch that enough replicas have executed is not skipped: clients may know its results. A replica that has trouble

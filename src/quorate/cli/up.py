@@ -25,6 +25,7 @@ from quorate.errors import ConfigurationError
 from quorate.folder import (
     CLIENT_FOLDER,
     CLUSTER_FILE,
+    DEFAULT_DURABILITY,
     ClusterFolder,
     create_cluster,
     load_cluster,
@@ -33,12 +34,12 @@ from quorate.folder import (
 from quorate.lab.attack.members import is_laboratory, make_laboratory
 from quorate.local.addresses import DENIED, LOOPBACK, PORT_MAX, TAKEN, free_ports, hold, parse_address, why_not_free
 from quorate.messages.protocol import REPLICAS_MAX
+from quorate.runtime.durability import check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
 from quorate.services.loading import load_service
 
 DEFAULT_REPLICAS: Final = 4
 DEFAULT_SERVICE: Final = "redis"
-DEFAULT_DURABILITY: Final = "sync"
 Durability = Literal["sync", "async", "memory"]
 
 
@@ -224,15 +225,22 @@ def _prepare(cluster: ClusterFolder, fresh: bool, gateway: Gateway | None) -> Cl
             raise ConfigurationError(
                 f"replica {replica_id} cannot listen on {member.host}:{member.port}: {reason}; {remedy}"
             )
-    if fresh:
-        say(f"starting {cluster.path} empty: --fresh asks for it")
-    elif any(load_replica(folder).configuration != cluster.configuration for folder in cluster.replicas()):
-        say(f"starting {cluster.path} empty: that was begun before, and not ended")
-    elif _was_in_memory(cluster):
-        say(f"starting {cluster.path} empty: its state was in memory and ended with its processes")
-    else:
+    why = "--fresh asks for it" if fresh else _why_empty(cluster)
+    if why is None:
         return cluster
+    say(f"starting {cluster.path} empty: {why}")
     return start_new_history(cluster)
+
+
+def _why_empty(cluster: ClusterFolder) -> str | None:
+    """Why the cluster cannot go on from what it kept; None: it can. Raises ConfigurationError if a setting was changed
+    on which its storage depends."""
+    replicas = [load_replica(folder) for folder in cluster.replicas()]
+    if any(replica.configuration != cluster.configuration for replica in replicas):
+        return "that was begun before, and not ended"
+    for replica in replicas:
+        check_settings(replica)
+    return "its state was in memory and ended with its processes" if _was_in_memory(cluster) else None
 
 
 def _was_in_memory(cluster: ClusterFolder) -> bool:

@@ -19,6 +19,7 @@ from quorate.core.parts import Parted
 from quorate.core.ports import Authenticator, Entropy, Service
 from quorate.core.quorum import primary_of, quorums_of
 from quorate.core.recoveries import Recoveries
+from quorate.core.replay import Replay
 from quorate.core.state import Checkpoints, Mode, OwnRecovery, Pace, Reach, Scrub, SessionKeys, Tentative, Timers, Views
 from quorate.core.tables import ReplicatedTables
 from quorate.core.waiting import WaitingReads, WaitingRequests
@@ -85,6 +86,7 @@ class Core:
         self.reads = WaitingReads(*room)
         self.awaits = Awaits()
         self.guard = Guard()
+        self.replay = Replay()
         self.checkpoints = Checkpoints()
         self.views = Views()
         self.timers = Timers(

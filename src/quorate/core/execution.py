@@ -12,6 +12,8 @@ a request that was executed tentatively may have to be executed again.
 
 from __future__ import annotations
 
+from typing import Final
+
 from quorate.core import checkpoints, epochs, guard
 from quorate.core.context import Core
 from quorate.core.effects import CloseLinks
@@ -26,6 +28,8 @@ from quorate.core.tables import Results, Verdict
 from quorate.errors import InvariantViolation, require
 from quorate.messages.protocol import Outcome, Request
 from quorate.nesting import equal_nesting
+
+NEVER: Final = 2**63 - 1
 
 
 def execute_ready(core: Core) -> None:
@@ -125,18 +129,40 @@ def repeat_since(core: Core, first: int) -> None:
 
 def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execution] | None:
     """Run a batch, unless the service may not execute it now (GUARD-4). Returns None if it was not executed. Then the
-    state is as before, even if the service failed half way for a reason that only this replica may have (GUARD-2)."""
+    state is as before, even if the service failed half way for a reason that only this replica may have (GUARD-2), or
+    the results are not those of an earlier execution (DISK-7)."""
     if core.diverged_at is not None or not guard.may_execute(core, sequence_number, batch.digest):
         return None
     core.guard.attempts.begin(sequence_number, batch.digest)
     try:
         executions = run_batch(core, sequence_number, batch)
+        if not core.guard.is_skipping:
+            raise_if_skipped(core, sequence_number, batch.digest)
     except guard.OwnTrouble as error:
         give_up(core, sequence_number, batch, error)
         return None
     core.guard.attempts.end(True)
     core.guard.batch = None
+    difference = core.replay.note(sequence_number, core.tables.seed, executions)
+    if difference is not None:
+        stop_at(core, sequence_number, batch, difference)
+        return None
     return executions
+
+
+def raise_if_skipped(core: Core, sequence_number: int, digest: bytes) -> None:
+    """GUARD-4: a batch has ended after an operator had it skipped. It is undone before anybody hears of its results, as
+    a replay would skip it, and so do the replicas that were killed during it."""
+    if core.guard.attempts.is_skipped(sequence_number, digest):
+        raise guard.OwnTrouble("an operator had it skipped while it ran, so it is undone")
+
+
+def stop_at(core: Core, sequence_number: int, batch: OpenBatch, reason: str) -> None:
+    """DISK-7: never execute this batch again. Only another process, or the state of the others, gets beyond it."""
+    core.guard.batch = guard.Trouble(sequence_number, batch.digest, reason, NEVER, 0)
+    core.refuse("STATE", "a replay has other results", core.replica_id)
+    core.note("execution-stopped", sequence_number=sequence_number, digest=batch.digest, why=reason)
+    go_back(core)
 
 
 def give_up(core: Core, sequence_number: int, batch: OpenBatch, error: Exception) -> None:

@@ -27,6 +27,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from quorate.errors import ConfigurationError
+from quorate.runtime.skipped import FILE as SKIPPED_FILE
 from quorate.runtime.skipped import Batch, read_skipped
 
 FILE: Final = "executing"
@@ -93,6 +94,8 @@ class Executing:
     def __init__(self, folder: Path, incarnation: str) -> None:
         self._folder = folder
         self._incarnation = incarnation
+        self._skipped_path = os.fspath(folder / SKIPPED_FILE)
+        self._skipped_stamp = self._stamp()
         self._skipped = read_skipped(folder, incarnation)
         self._map = _open(folder / FILE, bytes.fromhex(incarnation))
         self._count_death()
@@ -147,11 +150,21 @@ class Executing:
         return suspect.batch.digest
 
     def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
-        """Whether an operator had the batch skipped. The file is read again if there is trouble with this batch."""
-        batch = Batch(sequence_number, digest)
-        if batch not in self._skipped and self._suspect is not None and self._suspect.batch == batch:
-            self._skipped = read_skipped(self._folder, self._incarnation)
-        return batch in self._skipped
+        """Whether an operator had the batch skipped. The file is read again if it has changed."""
+        stamp = self._stamp()
+        if stamp != self._skipped_stamp:
+            self._skipped, self._skipped_stamp = read_skipped(self._folder, self._incarnation), stamp
+        return Batch(sequence_number, digest) in self._skipped
+
+    def _stamp(self) -> tuple[int, int, int] | None:
+        """What changes whenever the list of skipped batches is written; None: there is none."""
+        if not os.access(self._skipped_path, os.F_OK):  # the usual case, without the cost of an exception
+            return None
+        try:
+            status = os.stat(self._skipped_path)
+        except OSError:
+            return None
+        return status.st_ino, status.st_mtime_ns, status.st_size
 
     def is_wary(self, sequence_number: int) -> bool:
         """Whether the process died shortly before this number."""

@@ -18,6 +18,7 @@ from typing import Any, Final
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.compiled_replica import CompiledReplica, replica_for
 from quorate.core.quorum import quorums_of
+from quorate.core.replay import Replay
 from quorate.core.replica import Replica
 from quorate.errors import QuorateError
 from quorate.folder import ReplicaFolder
@@ -29,7 +30,7 @@ from quorate.runtime.attempts import Executing
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.driver import Outlet
-from quorate.runtime.durability import find, let_recover
+from quorate.runtime.durability import find, let_recover, storage_of
 from quorate.runtime.inspection import Inspector, Parts
 from quorate.runtime.lifetime import hold_folder, mark_started
 from quorate.runtime.logged_service import SlowCalls, WatchedService
@@ -38,6 +39,7 @@ from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
 from quorate.runtime.reception import Reception, Refusals
+from quorate.runtime.results_file import ResultsFile
 from quorate.runtime.schedule import Schedule, may_be_spared
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
 from quorate.services.loading import source_of
@@ -53,6 +55,8 @@ _STAYS_SILENT: Final = (
 )
 _LOOK_SECONDS: Final = 0.5
 """So often a replica checks whether it is its turn to recover."""
+_ALONE_SECONDS: Final = 2.0
+"""So often a replica checks whether it is the only one whose replay differs."""
 _STATUS_INTERVALS: Final = 30
 """A replica that sent no STATUS for so many status intervals may be away. An idle one sends three in that time."""
 _FILES: Final = 65_536
@@ -109,6 +113,7 @@ class Assembly:
         attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
         self.service: Final = WatchedService(found.service, self.telemetry, attempts.words)
         replica = self.replica = self._replica(attempts, fittings.tracing)
+        self.results: Final = self._note_results()
         self._keep_classes()
         roster = self.roster = Roster()
         refusals = Refusals(self.telemetry.refused)
@@ -133,6 +138,15 @@ class Assembly:
             self.switchboard,
         )
         self.handler: Final = fittings.handler_of(self)
+
+    def _note_results(self) -> ResultsFile | None:
+        """Let a replica that keeps its log check the replay of it (DISK-7)."""
+        if self.found.conditions is None:
+            return None
+        window = self.folder.configuration.settings.window
+        results = ResultsFile(storage_of(self.folder), window, self.found.conditions.periods)
+        self.replica.core.replay = results.replay
+        return results
 
     def _keep_classes(self) -> None:
         """Keep the source of the replicated classes, as the state may need this version after the file has changed."""
@@ -211,6 +225,10 @@ async def _work(assembly: Assembly, end: asyncio.Future[bool], fittings: Fitting
         schedule = asyncio.ensure_future(_recover_in_time(assembly, end, fittings))
         watch = asyncio.ensure_future(assembly.lookout.watch())
         end.add_done_callback(lambda _: (schedule.cancel(), watch.cancel()))
+        if assembly.results is not None:
+            syncs = asyncio.ensure_future(assembly.results.keep_on_disk())
+            check = asyncio.ensure_future(_recover_if_alone(assembly, assembly.results.replay, end, fittings))
+            end.add_done_callback(lambda _: (syncs.cancel(), check.cancel()))
         await end
     finally:
         slow_calls.stop()
@@ -218,6 +236,8 @@ async def _work(assembly: Assembly, end: asyncio.Future[bool], fittings: Fitting
         await _disconnect(listener, dialers)
         if assembly.found.keeper is not None:
             await asyncio.to_thread(assembly.found.keeper.close)
+        if assembly.results is not None:
+            await asyncio.to_thread(assembly.results.sync)
 
 
 async def _recover_in_time(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -> None:
@@ -226,18 +246,39 @@ async def _recover_in_time(assembly: Assembly, end: asyncio.Future[bool], fittin
     quorums, interval = quorums_of(configuration.replica_count), configuration.settings.recovery_interval_ms * 1000
     if not interval or not quorums.faults:
         return
-    patience = _STATUS_INTERVALS * configuration.settings.status_interval_ms * 1000
     wall = SystemClock().wall
     schedule = Schedule(assembly.folder.replica_id, configuration.replica_count, interval, wall())
     while not end.done():
         await asyncio.sleep(_LOOK_SECONDS)
         report = replica.report()
         is_well = report.status == NORMAL and not report.needs_state and fittings.may_recover()
-        well = assembly.node.who_is_in_view(report.view, patience)
-        well -= replica.core.tables.recoveries.under_way(report.low_watermark, configuration.settings)
+        well = _who_takes_part(assembly)
         if schedule.is_time(wall()) and is_well and may_be_spared(quorums, len(well)) and not end.done():
             assembly.telemetry.say(logging.INFO, "recovers-on-schedule")
             end.set_result(True)
+
+
+async def _recover_if_alone(assembly: Assembly, replay: Replay, end: asyncio.Future[bool], fittings: Fittings) -> None:
+    """DISK-7: stop the replica, so that it recovers, if its replay differs and the others have executed its whole log.
+    A busy group soon has a checkpoint that it can fetch. An idle one makes none unless somebody recovers (REC-4)."""
+    quorums = quorums_of(assembly.folder.configuration.replica_count)
+    while quorums.faults and assembly.replica.last_executed < replay.until:
+        await asyncio.sleep(_ALONE_SECONDS)
+        report = assembly.replica.report()
+        if report.last_executed >= replay.differs_at or report.needs_state or not fittings.may_recover():
+            continue
+        last = max(replay.differs_at, replay.until - 1)  # the highest note may be of a batch that never committed
+        ahead = {peer for peer, (executed, _) in assembly.replica.core.peer_marks.items() if executed >= last}
+        if may_be_spared(quorums, len(ahead & _who_takes_part(assembly))) and not end.done():
+            assembly.telemetry.say(logging.WARNING, "recovers", {"why": "only its own replay has other results"})
+            end.set_result(True)
+
+
+def _who_takes_part(assembly: Assembly) -> set[int]:
+    """The other replicas that are in this one's view, and do not recover."""
+    core, settings = assembly.replica.core, assembly.folder.configuration.settings
+    well = assembly.node.who_is_in_view(core.view, _STATUS_INTERVALS * settings.status_interval_ms * 1000)
+    return well - core.tables.recoveries.under_way(core.log.low_watermark, settings)
 
 
 @contextmanager

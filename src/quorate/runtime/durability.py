@@ -15,19 +15,23 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folder import ReplicaFolder
 from quorate.messages.records import KeyRecord, Record, RecoveryRecord, StableRecord
+from quorate.runtime.changed_settings import refuse_unsafe_changes, stored_in
 from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.disk_writer import Keeper, PythonKeeper
 from quorate.runtime.driver import Driver, Outlet, PatientDriver
 from quorate.runtime.durable_service import KeptService
 from quorate.runtime.hand_over import take_over
+from quorate.runtime.history import record_conditions
 from quorate.runtime.lifetime import has_started, mark_started
 from quorate.runtime.open_links import Roster
+from quorate.runtime.results_file import RESULTS_FILE
 from quorate.services.loading import load_service
 from quorate.storage.compiled_votes import CompiledJournal
+from quorate.storage.conditions import Conditions, read_conditions
 from quorate.storage.log_file import Owner, sync_folder
 from quorate.storage.memory import MemoryJournal
 from quorate.storage.state import StateLog
-from quorate.storage.votes import FileJournal
+from quorate.storage.votes import VOTES_FILE, FileJournal
 
 STORAGE_FOLDER: Final = "storage"
 DAMAGED_FILE: Final = "votes.damaged"
@@ -48,6 +52,8 @@ class Found(NamedTuple):
     """Which file of its state is damaged, and how."""
     keeper: Keeper | None
     """Writes to the disk; None where nothing is written."""
+    conditions: Conditions | None = None
+    """What its storage is written under; None where nothing is written."""
 
     def driver(self, roster: Roster, trace: Callable[[Trace], None]) -> Outlet:
         """Carries out what the rules want done."""
@@ -76,6 +82,8 @@ def find(folder: ReplicaFolder) -> Found:
     service = load_service(configuration.service, configuration.settings)
     was_started = has_started(folder.path, configuration.incarnation)
     if configuration.settings.durability == "memory":
+        check_settings(folder)
+        _put_aside(storage_of(folder))
         lost = "it was started before in this incarnation and its votes were in memory" if was_started else None
         lost = NOT_RESTORED if configuration.restored else lost
         handed = take_over(service)
@@ -85,11 +93,14 @@ def find(folder: ReplicaFolder) -> Found:
     is_synced = configuration.settings.durability == "sync"
     journal = FileJournal(place, owner, is_synced)
     lost = _load(journal, was_started or configuration.restored)
-    if lost is not None and quorums_of(configuration.replica_count).faults == 0:
+    if lost is None:
+        _check_settings(folder, journal.records())
+    elif quorums_of(configuration.replica_count).faults == 0:
         return Found(service, [], lost, None, None)
-    if lost is not None:
+    else:
         journal = FileJournal(place, owner, is_synced)
         _begin_recovery(place, journal)
+    conditions = record_conditions(folder, place, owner, service, journal.records())
     states = StateLog(place, owner)
     keeper = _keeper_of(journal, states, place, owner, is_synced)
     kept = KeptService(service, keeper.keep_state)
@@ -100,7 +111,20 @@ def find(folder: ReplicaFolder) -> Found:
     loaded = states.load(stable)
     if stable:
         kept.begin(stable, loaded.leaves)
-    return Found(kept, records, lost, loaded.damage if stable or lost is None else None, keeper)
+    return Found(kept, records, lost, loaded.damage if stable or lost is None else None, keeper, conditions)
+
+
+def check_settings(folder: ReplicaFolder) -> None:
+    """Raise ConfigurationError if the replica's storage depends on a setting that was changed (DISK-6). Nothing is
+    written. Votes that are missing or damaged depend on nothing."""
+    journal = FileJournal(storage_of(folder), owner_of(folder))
+    if _load(journal, was_there=True) is None:
+        _check_settings(folder, journal.records())
+
+
+def _check_settings(folder: ReplicaFolder, records: Sequence[Record]) -> None:
+    recorded = read_conditions(storage_of(folder), owner_of(folder))
+    refuse_unsafe_changes(folder, {} if recorded is None else recorded.settings, stored_in(records))
 
 
 def _keeper_of(journal: FileJournal, states: StateLog, place: Path, owner: Owner, is_synced: bool) -> Keeper:
@@ -131,9 +155,10 @@ def let_recover(folder: ReplicaFolder, is_clean: bool) -> None:
     if quorums_of(configuration.replica_count).faults == 0:
         raise ConfigurationError(f"{folder.path}: with fewer than four replicas none can be spared while it recovers")
     mark_started(folder.path, configuration.incarnation)
-    if configuration.settings.durability == "memory":
-        return
     place, owner = storage_of(folder), owner_of(folder)
+    if configuration.settings.durability == "memory":
+        _put_aside(place)
+        return
     before = FileJournal(place, owner)
     whole = _load(before, was_there=True) is None and not is_clean
     records: list[Record] = [record for record in before.records() if isinstance(record, KeyRecord)]
@@ -149,12 +174,21 @@ def let_recover(folder: ReplicaFolder, is_clean: bool) -> None:
 def _begin_recovery(place: Path, journal: FileJournal, records: Sequence[Record] = ()) -> None:
     """Put what is left of the votes aside, and begin a new file with the record that says so, and *records*. If the
     process dies in between there is no file, which means the same."""
+    _put_aside(place)
+    _make(place, journal, (RecoveryRecord(False), *records))
+
+
+def _put_aside(place: Path) -> None:
+    """Let no later start believe the votes in *place*, or compare with the results that followed from them. A replica
+    that votes in memory does so too: they would be stale if its durability is changed back."""
+    path = place / VOTES_FILE
     try:
-        if journal.path.exists():
-            journal.path.replace(place / DAMAGED_FILE)
-        _make(place, journal, (RecoveryRecord(False), *records))
+        if path.exists():
+            path.replace(place / DAMAGED_FILE)
+            sync_folder(place)
+        (place / RESULTS_FILE).unlink(missing_ok=True)
     except OSError as error:
-        raise ConfigurationError(f"{journal.path} cannot be put aside: {error.strerror}; mend its folder") from error
+        raise ConfigurationError(f"{path} cannot be put aside: {error.strerror}; mend its folder") from error
 
 
 def forget_storage(folder: Path) -> None:

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from quorate.auth.files import read_text, replace_file
 from quorate.errors import ConfigurationError
+from quorate.storage.log_file import sync_folder
 
 FILE: Final = "skipped"
 _LINE: Final = re.compile(r"([0-9a-f]{32}) ([0-9]{1,19}) ([0-9a-f]{64})")
@@ -49,5 +50,6 @@ def write_skipped(folder: Path, incarnation: str, batches: frozenset[Batch]) -> 
     lines = [f"{incarnation} {number} {digest.hex()}\n" for number, digest in sorted(batches)]
     try:
         replace_file(path, "".join(lines), 0o600)
+        sync_folder(folder)
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be written: {error.strerror}") from error

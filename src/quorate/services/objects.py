@@ -74,6 +74,9 @@ class ObjectsService(TableService):
         self._versions = versions
         self._version = None if versions is None else versions.present
         """That of the present classes."""
+        self.first_version = self._version
+        """The version that is in force while the state names none. A replica sets the one that it began with, so that
+        its log is executed again by the code that answered it."""
         self._is_in_force = False
         """Whether the state is known to say that they are in force."""
         self._direct = None
@@ -135,7 +138,7 @@ class ObjectsService(TableService):
         """Use the classes of the version that is in force."""
         if self._versions is None:
             return
-        version = self.table.get(VERSION_KEY) or self._versions.present
+        version = self.table.get(VERSION_KEY) or self.first_version or self._versions.present
         if version != self._version:
             self._kinds, self._version = self._versions.kinds(version), version
 

@@ -2,6 +2,7 @@
 
 Which version is in force is part of the replicated state, as the digest of its source. So all replicas change at the
 same sequence number. A replica that starts again, or that fetches the state, uses the version that the state names.
+Until the state names one, the version of the replica's first start is in force. Its storage records that.
 
 Each version that a replica has used, and each that `quorate stage` is given, is kept as a file beside the module:
 
@@ -39,7 +40,7 @@ def folder_of(module: Path) -> Path:
 
 
 def stage(module: Path) -> str:
-    """Keep the present source of a module. Returns its version."""
+    """Keep the present source of a module. It is on disk when this returns. Returns its version."""
     source = module.read_bytes()
     version = version_of(source)
     place = folder_of(module) / f"{version}.py"
@@ -47,8 +48,29 @@ def stage(module: Path) -> str:
         place.parent.mkdir(exist_ok=True)
         unfinished = place.with_suffix(f".{os.getpid()}")
         unfinished.write_bytes(source)
+        _sync(unfinished)
         unfinished.replace(place)
+        _sync(place.parent)
+        _sync(module.parent)
     return version
+
+
+def _sync(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def last_used(module: Path, stopped_ns: int, is_later: Callable[[str], bool]) -> str:
+    """The version with which a replica was probably started last, for storage that does not record it. Replicas keep
+    each version that they are started with. So it was kept before the replica stopped, and it is none that its log puts
+    into force (*is_later*)."""
+    present = version_of(module.read_bytes())
+    kept = sorted((path.stat().st_mtime_ns, path.stem) for path in folder_of(module).glob("*.py"))
+    versions = [version for kept_ns, version in kept if kept_ns <= stopped_ns and not is_later(version)]
+    return present if present in versions or not versions else versions[-1]
 
 
 def staged(module: Path) -> list[str]:

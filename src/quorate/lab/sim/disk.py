@@ -76,6 +76,8 @@ class Disk:
         self.longest_sync = longest_sync
         """How long a sync takes at most, in microseconds."""
         self.is_full = False
+        self.results: bytearray | None = None
+        """The notes of `core.replay`. They need no sync to outlive a process."""
         self._random = random
         self._staged: dict[int, Leaves] = {}
         self._table: dict[tuple[object, ...], _Frame] = {}

@@ -9,9 +9,10 @@ from typing import Any, Final, NamedTuple, Protocol
 from quorate.compiled_replica import CompiledReplica
 from quorate.core.effects import Broadcast, CloseLinks, Effect, Persist, Send, SendReply, Trace
 from quorate.core.ports import Opened, Service
+from quorate.core.replay import Replay, ring_bytes
 from quorate.core.replica import Replica
 from quorate.core.report import ReplicaReport
-from quorate.errors import AuthenticationFailed, MalformedMessage
+from quorate.errors import AuthenticationFailed, InvariantViolation, MalformedMessage
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.clock import Clock
 from quorate.lab.sim.disk import BitRotFound, Disk
@@ -173,6 +174,16 @@ class ReplicaNode:
         if contents.state is not None:
             self.service.install(*contents.state)
         return contents.records
+
+    def replay(self, window: int) -> Replay:
+        """What checks the replay of a process that starts (DISK-7). No code changes here, so an alarm is a defect."""
+
+        def alarm(sequence_number: int) -> str:
+            raise InvariantViolation(f"DISK-7: the replay of batch {sequence_number} has other results")
+
+        if self.disk.results is None or self.has_lost_votes:
+            self.disk.results = bytearray(ring_bytes(window))
+        return Replay(memoryview(self.disk.results), alarm)
 
     def crash(self, kept: float = 1.0) -> None:
         """The process dies. This share of what it wrote and did not sync is on the disk."""

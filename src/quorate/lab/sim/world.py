@@ -329,7 +329,9 @@ class World:
         authenticator = Remembering(self._cluster.authenticator(node.address), self._known_frames)
         node.authenticator = authenticator
         if strategies is None:
-            return self.rules.start(configuration, node.service, authenticator, records, lost_votes, entropy)
+            replica = self.rules.start(configuration, node.service, authenticator, records, lost_votes, entropy)
+            replica.core.replay = node.replay(configuration.settings.window)
+            return replica
         return make_traitor(strategies, self._tools(node), lambda: self._honest(node, entropy))
 
     def _honest(self, node: ReplicaNode, entropy: Callable[[int], bytes]) -> Replica:
@@ -465,6 +467,7 @@ class World:
     def _rot_memory(self, node: ReplicaNode, fault: MemoryRot) -> None:
         if node.behaviour is not None and node.is_correct and node.service.rot(fault.kind, fault.place):
             self.count("memory rot")
+            node.disk.results = None  # its results are wrong from now on, so an alarm would be no false one
             self.tell(node.address, f"its memory rots: {fault}")
 
     def _slow_down(self, node: ReplicaNode, longest: int = 0) -> None:

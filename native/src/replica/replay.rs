@@ -1,0 +1,51 @@
+//! `core.replay`: the notes by which the next process checks its replay (DISK-7). They are only written here. A batch
+//! that an earlier process has noted is left to Python, which compares.
+
+use pyo3::buffer::PyBuffer;
+use pyo3::prelude::*;
+
+use super::state::Execution;
+use crate::python::{get, Object};
+use crate::wire::Digest;
+
+/// The layout of a note.
+const SEED_AT: usize = 8;
+const CHECKSUM_AT: usize = 24;
+const SEAL_AT: usize = 28;
+const NOTE_BYTES: usize = 32;
+
+#[derive(Default)]
+pub struct Replay {
+    ring: Option<PyBuffer<u8>>,
+    /// The highest sequence number that an earlier process noted.
+    pub until: u64,
+}
+
+impl Replay {
+    pub fn read(core: &Object<'_>) -> PyResult<Self> {
+        let replay = get!(core, replay);
+        let ring = get!(replay, ring);
+        let ring = if ring.is_none() { None } else { Some(PyBuffer::get(&ring)?) };
+        Ok(Replay { ring, until: get!(replay, until).extract()? })
+    }
+
+    /// `Replay.note`, for a batch of ordinary requests above `until`.
+    pub fn note(&self, py: Python<'_>, number: u64, seed: &Digest, executions: &[Execution]) {
+        let Some(ring) = self.ring.as_ref().and_then(|ring| ring.as_mut_slice(py)) else { return };
+        let Some(place) = number.checked_rem((ring.len() / NOTE_BYTES) as u64) else { return };
+        let mut checksum = crc32fast::Hasher::new();
+        for execution in executions {
+            checksum.update(&[0x92, execution.outcome as u8]); // msgpack: a pair, and a small number
+            checksum.update(&execution.results.written);
+        }
+        let mut note = [0; NOTE_BYTES];
+        note[..SEED_AT].copy_from_slice(&number.to_le_bytes());
+        note[SEED_AT..CHECKSUM_AT].copy_from_slice(&seed[..CHECKSUM_AT - SEED_AT]);
+        note[CHECKSUM_AT..SEAL_AT].copy_from_slice(&checksum.finalize().to_le_bytes());
+        let seal = crc32fast::hash(&note[..SEAL_AT]);
+        note[SEAL_AT..].copy_from_slice(&seal.to_le_bytes());
+        for (cell, byte) in ring[place as usize * NOTE_BYTES..].iter().zip(note) {
+            cell.set(byte);
+        }
+    }
+}

@@ -1,0 +1,78 @@
+"""DISK-7: a replay gives the results that clients were told, or the replica stops.
+
+What Quorate knows a replay to depend on is recorded and checked before it begins (DISK-6). This rule is for the rest.
+A replica that starts again executes the batches above its stable checkpoint once more. If the service's code has
+changed meanwhile, all replicas may come to the same new results, and no comparison between them would show it. So each
+replica notes a checksum of every batch's results before it answers, and compares its replay with these notes.
+
+A note names its batch by the seed, which covers the whole order up to it. So the note of a tentative execution counts
+if that batch commits, and is ignored if another one does (TENT-3). The notes are local: no digest covers them.
+
+They are kept in a ring of bytes that outlives the process. The place of a note follows from its sequence number.
+Its layout, in bytes, integers in little-endian order:
+
+     0   8  the sequence number
+     8  16  the first bytes of the seed
+    24   4  the CRC-32 of the results
+    28   4  the CRC-32 of the 28 bytes before. A note that is torn or damaged is no note
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from struct import Struct
+from typing import TYPE_CHECKING, Final
+from zlib import crc32
+
+import msgspec
+
+if TYPE_CHECKING:
+    from quorate.core.state import Execution
+
+_NOTE: Final = Struct("<Q16sI")
+_SEALED: Final = Struct(f"<{_NOTE.size}sI")
+
+_encode = msgspec.msgpack.Encoder().encode
+
+
+def ring_bytes(window: int) -> int:
+    """The size of the ring. It has room for two windows, as the stable checkpoint on disk may be an older one."""
+    return 2 * window * _SEALED.size
+
+
+class Replay:
+    """The notes of one replica. Without a *ring* nothing is noted. *explain* says for people what may have changed
+    since a batch was executed first, and what to do."""
+
+    def __init__(self, ring: memoryview | None = None, explain: Callable[[int], str] = lambda _: "") -> None:
+        self.ring: Final = ring
+        self._explain: Final = explain
+        sealed = () if ring is None else _SEALED.iter_unpack(ring[: len(ring) - len(ring) % _SEALED.size])
+        notes = (_NOTE.unpack(note) for note, seal in sealed if crc32(note) == seal)
+        self._earlier: dict[int, tuple[bytes, int]] = {number: (seed, checksum) for number, seed, checksum in notes}
+        """The notes of earlier processes that no replay has confirmed yet. Those of this process are not compared: it
+        executes a batch twice only with the same code, or after it has fetched a state in place of a damaged one."""
+        self.until: Final = max(self._earlier, default=0)
+        """The highest sequence number that an earlier process noted."""
+        self.differs_at = 0
+        """The batch whose replay had other results; 0: none had."""
+
+    def note(self, sequence_number: int, seed: bytes, executions: Iterable[Execution]) -> str | None:
+        """DISK-7: a batch was executed. Note its results and return None; or say why they must not be answered."""
+        if self.ring is None:
+            return None
+        checksum = 0
+        for execution in executions:
+            checksum = crc32(_encode((execution.verdict.outcome, execution.verdict.results)), checksum)
+        earlier = self._earlier.get(sequence_number)
+        if earlier is not None and seed.startswith(earlier[0]):
+            if earlier[1] != checksum:
+                self.differs_at = sequence_number
+                return (
+                    f"batch {sequence_number} has other results now than before the restart, so this replica answers "
+                    f"nothing. {self._explain(sequence_number)}"
+                )
+            del self._earlier[sequence_number]
+        note = _NOTE.pack(sequence_number, seed, checksum)
+        _SEALED.pack_into(self.ring, sequence_number * _SEALED.size % len(self.ring), note, crc32(note))
+        return None

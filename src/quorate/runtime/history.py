@@ -1,0 +1,64 @@
+"""Keeps history as it was: before a replica votes, its storage records what a replay will need."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from quorate.core.ports import Service
+from quorate.errors import ConfigurationError
+from quorate.folder import ReplicaFolder
+from quorate.messages.records import BatchRecord, Record
+from quorate.runtime.changed_settings import values_of
+from quorate.runtime.environment import environment_of, with_period
+from quorate.runtime.results_file import highest_noted
+from quorate.services.loading import source_of
+from quorate.services.objects import ObjectsService
+from quorate.services.versions import last_used, stage
+from quorate.storage.conditions import CONDITIONS_FILE, Conditions, Period, read_conditions, write_conditions
+from quorate.storage.log_file import Owner
+from quorate.storage.votes import VOTES_FILE
+
+
+def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[Record]) -> str | None:
+    """The version of the replicated classes with which the execution of the *records* in *place* began. None: nothing
+    speaks against the present one, or the service has no versions."""
+    recorded = read_conditions(place, owner)
+    if recorded is not None and recorded.first_version is not None:
+        return recorded.first_version
+    path, batches = source_of(service), [record.batch for record in records if isinstance(record, BatchRecord)]
+    if path is None or not batches:
+        return None
+    stopped = (place / VOTES_FILE).stat().st_mtime_ns
+    return last_used(path, stopped, lambda version: any(version.encode() in batch for batch in batches))
+
+
+def _use_first_version(service: Service, name: str, version: str | None) -> str | None:
+    """Let a service of replicated classes begin with *version*, or the present one. Returns which that is."""
+    path = source_of(name)
+    if path is None or not isinstance(service, ObjectsService):
+        return None
+    service.first_version = version or service.first_version
+    with suppress(OSError):  # `runtime.bootstrap` tries again, and warns
+        stage(path)
+    return service.first_version
+
+
+def record_conditions(
+    folder: ReplicaFolder, place: Path, owner: Owner, service: Service, records: Sequence[Record]
+) -> Conditions:
+    """Record what the storage in *place* is written under from now on. Raises ConfigurationError."""
+    recorded, name = read_conditions(place, owner), folder.configuration.service
+    first_version = _use_first_version(service, name, first_version_of(name, place, owner, records))
+    present = Period(highest_noted(place) + 1, environment_of(folder))
+    periods = with_period(() if recorded is None else recorded.periods, present)
+    conditions = Conditions(values_of(folder), first_version, periods)
+    try:
+        if conditions != recorded:
+            write_conditions(place, owner, conditions)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{place / CONDITIONS_FILE} cannot be written: {error.strerror}; a replica writes to its folder"
+        ) from error
+    return conditions
