@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import combinations
@@ -23,6 +22,7 @@ from quorate.config import Settings
 from quorate.core.access import AccessTable
 from quorate.core.ports import Context
 from quorate.core.quorum import quorums_of
+from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import ReplicatedTables
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.folder import load_replica, render_configuration
@@ -30,13 +30,14 @@ from quorate.messages.protocol import SEPARATE_BYTES, Commit, Outcome, Prepare, 
 from quorate.messages.records import DecidedRecord, RecoveryRecord, StableRecord
 from quorate.messages.tree import NodeKind
 from quorate.runtime.durability import make_place, owner_of, storage_of
+from quorate.runtime.results_file import RESULTS_FILE
 from quorate.runtime.skipped import Batch, write_skipped
 from quorate.services.counter import CounterService
 from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
 
 SETTINGS = Settings(durability="sync", checkpoint_interval=4, view_change_timeout_ms=200)
-SEEDS = range(int(os.environ.get("QUORATE_STORMS", "25")))
+SEEDS = range(25)
 ADDITIONS_MAX = 60
 """Each addition has a bit of its own, so a total says which of them were executed."""
 
@@ -236,7 +237,8 @@ def test_a_folder_without_its_votes_does_not_count(without_replica_3: tuple[Grou
 
 
 def test_what_a_new_view_left_behind_does_not_come_back(tmp_path: Path) -> None:
-    """4 and 8 prepared at replica 0 alone. The others went on without them, and answered 16 in the place of 4."""
+    """4 and 8 prepared at replica 0 alone. The others went on without them, and answered 16 tentatively in the place
+    of 4."""
     group = Group(4, SETTINGS)
     sessions = [group.open_session(0, timestamp) for timestamp in (1, 2, 3)]
     add(group, sessions[2], 1, 1)
@@ -247,7 +249,9 @@ def test_what_a_new_view_left_behind_does_not_come_back(tmp_path: Path) -> None:
     group.stopped.add(0)
     for number in (1, 2, 3):
         group.restart(number)  # they forget the requests that wait
-    group.reaches = lambda sender, receiver, message: not (type(message) is Prepare and message.view == 0)
+    group.reaches = lambda sender, receiver, message: (
+        type(message) is not Commit and not (type(message) is Prepare and message.view == 0)
+    )
     add(group, sessions[2], 2, 16)
     group.advance(1000)
     assert total_of(group.services[1]) == 17
@@ -263,6 +267,27 @@ def test_a_skipped_batch_stays_skipped(without_replica_3: tuple[Group, list[Path
     for folder in folders:
         write_skipped(folder, group.configuration.incarnation, frozenset({batch}))
     assert total_in(restored_from(folders)[1]) == 2
+
+
+def test_other_results_than_were_told_are_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    group = Group(4, SETTINGS)
+    ring = bytearray(ring_bytes(SETTINGS.window))
+    group.core(0).replay = Replay(memoryview(ring))
+    session = group.open_session()
+    for timestamp in (1, 2):
+        add(group, session, timestamp, 1)
+    folders = write_folders(group, tmp_path)
+    (storage_of(load_replica(folders[0])) / RESULTS_FILE).write_bytes(ring)
+    assert total_in(restored_from(folders)[1]) == 2
+    assert total_in(restored_from(folders, Choices(skipped=(2,)))[1]) == 1
+
+    execute = CounterService.execute
+    monkeypatch.setattr(
+        CounterService, "execute", lambda self, what, when: execute(self, what.replace(b"1", b"5"), when)
+    )
+    with pytest.raises(ConfigurationError, match="batch 2 of the backup has other results"):
+        restored_from(folders)
+    assert total_in(restored_from(folders, Choices(adopts=True))[1]) == 10
 
 
 def test_folders_that_contradict_each_other_are_refused(tmp_path: Path) -> None:

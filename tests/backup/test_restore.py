@@ -26,6 +26,7 @@ from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.backup import restore as restoring
 from quorate.backup.restore import UNFINISHED_FILE, Restored, Restorer, Wanted
 from quorate.backup.verification import anchor_of, open_backup
+from quorate.cli import up
 from quorate.config import Settings
 from quorate.core.effects import SendReply
 from quorate.core.replica import Replica
@@ -179,6 +180,16 @@ def test_a_cluster_that_was_only_made_takes_it(file: Path, made: Made, tmp_path:
     assert start(fresh.replica(1)).core.tables.may_administer(client_of(fresh.configuration))
 
 
+def test_new_machines_with_tls_believe_the_old_authority_too(tmp_path: Path) -> None:
+    """Their own certificates stay, so old clients are told to take the new `authority.pem`."""
+    old, fresh = (make_cluster(tmp_path / name, replace(SYNC, transport="tls")) for name in ("old", "fresh"))
+    (tmp_path / "file").write_bytes(make_backup(old).data)
+    both = "".join((cluster.authority() / "authority.pem").read_text() for cluster in (fresh, old))
+    assert restore_into(tmp_path / "file", fresh.path, old.path).has_new_authority
+    assert {(folder / "authority.pem").read_text() for folder, _, _ in fresh.members()} == {both}
+    assert not restore_into(tmp_path / "file", old.path, old.path).has_new_authority
+
+
 def test_a_running_cluster_is_left_alone(own: ClusterFolder, own_file: Path) -> None:
     before = contents(own.path)
     with hold_folder(own.replica(2)), pytest.raises(AlreadyRunning, match="replica-2 runs already"):
@@ -236,6 +247,16 @@ def test_a_change_over_that_was_cut_off_is_told_and_mended(
     restored = restore_into(own_file, own.path, own.path, may_replace=True)
     assert_begins(load_cluster(own.path), restored.digest)
     assert not (own.path / UNFINISHED_FILE).exists()
+
+
+def test_up_does_not_empty_a_cluster_whose_restore_was_cut_off(
+    own: ClusterFolder, own_file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(folders, "replace_file", failing(folders.replace_file, 3))
+    with pytest.raises(ConfigurationError, match="not ended"):
+        restore_into(own_file, own.path, own.path, may_replace=True)
+    with pytest.raises(ConfigurationError, match="do the restore again"):
+        up._why_empty(load_cluster(own.path))
 
 
 def failing(function: Callable[..., object], at: int) -> Callable[..., object]:

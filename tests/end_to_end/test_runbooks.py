@@ -14,11 +14,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 import quorate
 from quorate.cli.operations import encode_words
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folder import create_cluster, load_cluster
 from quorate.local.addresses import free_ports
 
 pytestmark = pytest.mark.processes
@@ -154,3 +155,56 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
     operator.run("quorate init new-shop --renew-certificates")
     assert (tmp_path / "app" / "tls.pem").read_text() != certificate
     count_on(1)
+
+
+BANK = """
+import quorate
+
+@quorate.replicated
+class Account:
+    balance: int = 0
+
+    def deposit(self, amount: int) -> int:
+        self.balance += amount
+        return self.balance
+"""
+WITH_A_FEE = BANK.replace("+= amount", "+= amount - 1")
+USE = """
+import bank, quorate
+with quorate.connect_sync("app") as cluster:
+    print(cluster.open(bank.Account, "a").deposit(100), cluster.open(quorate.Lock, "job").acquire(0).token)
+"""
+
+
+def test_classes_on_a_new_machine(operator: Operator, tmp_path: Path) -> None:
+    """The source, the tokens and TLS come along, also without the old folders, and the settings may change."""
+    operator.replica_count = 1
+    settings = replace(SETTINGS, checkpoint_interval=128)
+    create_cluster(tmp_path / "shop", [("127.0.0.1", free_ports(1)[0])], "bank", settings)
+    (tmp_path / "bank.py").write_text(BANK)
+    (tmp_path / "use.py").write_text(USE)
+
+    def use(cluster: str) -> tuple[int, ...]:
+        shutil.copy(tmp_path / cluster / "client" / "cluster.toml", tmp_path / "app")
+        operator.start(f"{cluster}/")
+        operator.wait_for("app")
+        return tuple(map(int, operator.run("python -B use.py").split()))
+
+    operator.run("cp -a shop/client app")
+    assert use("shop") == (100, 1)
+    operator.kill()
+    (tmp_path / "bank.py").write_text(WITH_A_FEE)  # before the first checkpoint, and never put into force
+    operator.follow("backup.md", "Changing a fixed setting")
+    assert load_cluster(tmp_path / "shop").configuration.settings.checkpoint_interval == 1000
+    balance, token = use("shop")
+    assert (balance, token > 1) == (200, True)
+    operator.kill()
+
+    fingerprint = json.loads(operator.run("quorate backup shop/replica-0 shop.backup --json"))["fingerprint"]
+    operator.run("rm -r shop bank.py bank.versions")
+    printed = operator.run(f"quorate restore shop.backup new --fingerprint {fingerprint}")
+    assert (tmp_path / "bank.py").read_text() == BANK
+    assert "take the new cluster.toml and authority.pem" in printed
+    operator.run("cp new/client/authority.pem app/")
+    balance, later = use("new")
+    assert (balance, later > token) == (300, True)

@@ -114,8 +114,8 @@ class LiveBackup:
                         return Result(offer.target, signers, sorted(self._liars), written)
         except TimeoutError:
             raise RequestTimeout(
-                f"nothing came for {self._patience:g} seconds: `quorate status` shows the replicas; with --stable the "
-                "cluster need not order anything"
+                f"nothing came for {self._patience:g} seconds: `quorate status` shows the replicas. With --stable the "
+                "cluster need not order anything; if it is stopped, name the folders of its replicas instead"
             ) from None
 
     def _advance(self, what: str, written: int = 0) -> None:

@@ -3,8 +3,8 @@ that any of them has prepared (`tail`)."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from contextlib import ExitStack
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, suppress
 from pathlib import Path as FilePath
 from typing import BinaryIO, NamedTuple
 
@@ -29,6 +29,7 @@ from quorate.runtime.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.durability import check_settings, owner_of, storage_of
 from quorate.runtime.history import first_version_of
 from quorate.runtime.lifetime import hold_folder
+from quorate.runtime.results_file import RESULTS_FILE
 from quorate.runtime.skipped import Batch, read_skipped
 from quorate.services.loading import load_service
 from quorate.storage.state import StateLog
@@ -206,7 +207,14 @@ def _tail_of(checkpoint: int, kept: Sequence[_Kept]) -> Tail:
         for number, batch in enumerate(batches_above(checkpoint, records), checkpoint + 1)
     )
     witnesses = [one.replica.replica_id for one in kept if one.has_its_votes and one.stable <= checkpoint]
-    return Tail(batches, tuple(sorted(witnesses)), highest_known(records))
+    return Tail(batches, tuple(sorted(witnesses)), highest_known(records), tuple(_notes(kept)))
+
+
+def _notes(kept: Sequence[_Kept]) -> Iterator[bytes]:
+    """Without them the batches are executed unchecked, as at a restart."""
+    for one in kept:
+        with suppress(OSError):
+            yield (storage_of(one.replica) / RESULTS_FILE).read_bytes()
 
 
 def _skipped(kept: Sequence[_Kept]) -> set[Batch]:

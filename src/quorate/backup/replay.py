@@ -20,6 +20,7 @@ from quorate.core.execution import run_batch
 from quorate.core.guard import NoAttempts, OwnTrouble
 from quorate.core.log import open_batch
 from quorate.core.ports import Service
+from quorate.core.replay import Replay
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import ConfigurationError
 from quorate.messages.tree import NodeKind, Path
@@ -49,7 +50,7 @@ def first_tables(configuration: ClusterConfiguration) -> TablesSnapshot:
     return ReplicatedTables(access, sessions, state_format=configuration.state_format).snapshot()
 
 
-class Replay:
+class Executor:
     """Takes a state into a service, so that it can be changed."""
 
     def __init__(self, configuration: ClusterConfiguration, service: Service, state: State) -> None:
@@ -65,18 +66,28 @@ class Replay:
         """The agreed time."""
         return self._core.tables.time
 
-    def execute(self, tail: Tail, skipped: Collection[int], tell: Callable[[int], None]) -> None:
-        """Execute the batches, but for the numbers *skipped*. *tell* is given each number before its turn."""
+    def execute(self, tail: Tail, skipped: Collection[int], is_checked: bool, tell: Callable[[int], None]) -> None:
+        """Execute the batches, but for the numbers *skipped*. *tell* is given each number before its turn.
+
+        If it *is_checked*, the results have to be those that the replicas noted, up to the first of these numbers."""
+        notes = [Replay(memoryview(bytearray(ring))) for ring in tail.notes if ring] if is_checked else []
         numbered = list(enumerate(tail.batches, self._number + 1))
         self._core.guard.attempts = _Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
         for number, one in numbered:
             tell(number)
             try:
-                run_batch(self._core, number, open_batch(one.batch))
+                executions = run_batch(self._core, number, open_batch(one.batch))
             except OwnTrouble as error:
                 raise ConfigurationError(
                     f"batch {number} of the backup cannot be executed here: {error}; mend that, or --skip {number}"
                 ) from error
+            if number in skipped:
+                notes.clear()
+            if any(noted.note(number, self._core.tables.seed, executions) for noted in notes):
+                raise ConfigurationError(
+                    f"batch {number} of the backup has other results here than its clients were told: restore it with "
+                    "the code of the service that the replicas ran, or give --adopt to accept the new results"
+                )
             self._core.outbox.clear()
             self._number = number
 

@@ -23,7 +23,7 @@ from quorate.auth.files import is_free, new_folder, replace_file
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes, trust
 from quorate.backup.file import BackupReader, canonical_tables
-from quorate.backup.replay import Replay, State
+from quorate.backup.replay import Executor, State
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration, Settings
 from quorate.core.replica import Replica
@@ -80,7 +80,7 @@ class Choices(NamedTuple):
     skipped: tuple[int, ...] = ()
     """The numbers of batches that are not executed, as after `quorate skip`."""
     adopts: bool = False
-    """The present file of the replicated classes takes the place of the version that is in force."""
+    """The present code of the service is put into force, even if it gives the batches other results."""
 
 
 class Restored(NamedTuple):
@@ -186,16 +186,16 @@ class Restorer:
         service = load_service(configuration.service, configuration.settings)
         if summary.last == summary.sequence_number and not isinstance(service, ObjectsService):
             return summary, state
-        replay = Replay(configuration, service, state)
+        executor = Executor(configuration, service, state)
         if isinstance(service, ObjectsService):
             classes.begin_with(service, configuration.service, summary.version, self._choices.adopts)
         if summary.tail is not None and supplement.tail is not None:
-            replay.execute(supplement.tail, self._choices.skipped, self.on_batch)
+            executor.execute(supplement.tail, self._choices.skipped, not self._choices.adopts, self.on_batch)
         if isinstance(service, ObjectsService):
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
-            service.raise_token_floor(max(time.time_ns() // 1000, replay.time))
-        return summary, replay.state()
+            service.raise_token_floor(max(time.time_ns() // 1000, executor.time))
+        return summary, executor.state()
 
     def _begin(
         self, cluster: ClusterFolder, configuration: ClusterConfiguration, summary: Summary, state: State
@@ -241,8 +241,6 @@ def _chosen_part(summary: Summary, choices: Choices, name: str) -> Summary:
     for number in choices.skipped:
         if not summary.sequence_number < number <= summary.last:
             raise ConfigurationError(f"--skip {number}: {name} has no batch of that number after its checkpoint")
-    if choices.adopts and not classes.has_versions(summary.configuration.service):
-        raise ConfigurationError(f"--adopt is for your own replicated classes; {name} has none")
     return summary
 
 
@@ -394,10 +392,10 @@ def _change_over(cluster: ClusterFolder, configuration: ClusterConfiguration) ->
             sync_folder(folder)
         sync_folder(cluster.client())
         marker.unlink()
-    except OSError as error:
-        raise ConfigurationError(
-            f"{cluster.path}: {error.strerror or error}; the restore is not ended: do it again"
-        ) from error
+    except (OSError, ConfigurationError) as error:
+        cause = error.__cause__ or error
+        why = cause.strerror if isinstance(cause, OSError) and cause.strerror else cause
+        raise ConfigurationError(f"{cluster.path}: {why}; the restore is not ended: do it again") from error
     for folder in cluster.replicas():
         for place in (folder / STORAGE_FOLDER).iterdir():
             if place.name != incarnation:

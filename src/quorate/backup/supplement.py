@@ -29,6 +29,8 @@ class Tail(Struct, frozen=True, forbid_unknown_fields=True):
     """The replicas of which every vote above the checkpoint was read."""
     highest: Natural
     """The highest sequence number of which a folder knew. It may lie behind a gap."""
+    notes: tuple[bytes, ...] = ()
+    """Of each folder the checksums of the results that its replica gave (DISK-7)."""
 
 
 class Supplement(Struct, frozen=True, forbid_unknown_fields=True):

@@ -186,7 +186,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
 )
 @click.option("--certified", is_flag=True, help="Only what a quorum signed: no batches after the checkpoint.")
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
-@click.option("--adopt", is_flag=True, help="Put the present file of the replicated classes into force.")
+@click.option("--adopt", is_flag=True, help="Go on with the service's present code, even if results differ.")
 @_json
 @passphrase_option
 def restore(

@@ -237,6 +237,11 @@ def _why_empty(cluster: ClusterFolder) -> str | None:
     on which its storage depends."""
     replicas = [load_replica(folder) for folder in cluster.replicas()]
     if any(replica.configuration != cluster.configuration for replica in replicas):
+        if cluster.configuration.restored or any(replica.configuration.restored for replica in replicas):
+            raise ConfigurationError(
+                f"the members in {cluster.path} are of different incarnations, as after a restore that was not ended: "
+                "do the restore again, or give --fresh to start empty"
+            )
         return "that was begun before, and not ended"
     for replica in replicas:
         check_settings(replica)

@@ -50,7 +50,8 @@ RECOVERING: Final = "recovering"
 """The mode of a replica that lost its votes and will take part again."""
 _RECOVERS: Final = "it takes part again once the others have executed its request, and a window of others after that"
 _STAYS_SILENT: Final = (
-    "it stays silent; when all replicas were stopped, start the cluster anew, empty: `quorate init --renew` "
+    "it stays silent. What other replicas or a backup hold can be restored (docs/operations/trouble.md); "
+    "if nothing is left, start the cluster anew, empty: `quorate init --renew` "
     "with the folder of the whole cluster, or `quorate up`"
 )
 _LOOK_SECONDS: Final = 0.5
