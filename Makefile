@@ -7,14 +7,15 @@ BIN := $(VENV)/bin
 ARGS ?=
 WORKERS = $$(($$(nproc) + 1)) # one of them runs clusters, which often wait for something
 TESTS_IN_PYTHON := tests/messages tests/auth tests/client tests/state tests/gateways tests/services tests/runtime
-TESTS_ON_NEWEST_PYTHON := tests/objects tests/messages tests/paper tests/core/test_compiled_nesting.py \
-  tests/client/test_aio.py tests/client/test_sync.py tests/end_to_end/test_watch.py \
-  --ignore tests/objects/test_types.py --ignore tests/paper/test_rules_are_used.py
+TESTS_ON_NEWEST_PYTHON := tests/objects --ignore tests/objects/test_types.py tests/messages/test_codec.py \
+  tests/paper/test_4_2_normal_case.py tests/core/test_guard.py tests/core/test_compiled_nesting.py \
+  tests/client/test_sync.py tests/end_to_end/test_watch.py
+BESIDE := --numprocesses $$(nproc) --dist loadgroup -m 'not processes and not long'
 LOCKED := PIP_CONSTRAINT=requirements.lock PIP_BUILD_CONSTRAINT=requirements.lock
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-.PHONY: help up native native-checked wheels test test-long lint lock bench storage campaign chaos fuzz redis-py applications compiled clean
+.PHONY: help up native native-checked wheels test tests-with-clusters tests-beside-them test-long lint lock bench storage campaign chaos fuzz redis-py applications compiled clean
 
 help:  ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -33,9 +34,21 @@ wheels: $(VENV)/.installed native  ## Build the packages quorate and quorate-nat
 	@tools/build_wheels.sh $(VENV)
 
 test: $(VENV)/.installed-for-development native-checked packages-for-test lint  ## Lint, types and tests, on all processors; ARGS goes to pytest.
+ifeq ($(ARGS),)
+	@$(MAKE) --no-print-directory --jobs 2 tests-with-clusters tests-beside-them
+else
 	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m 'not long' $(ARGS)
-	$(if $(ARGS),,QUORATE_NATIVE=0 $(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m 'not long' --quiet $(TESTS_IN_PYTHON))
-	$(if $(ARGS),,@$(LOCKED) tools/newest_python.sh $(VENV) --numprocesses auto -m 'not long' --quiet $(TESTS_ON_NEWEST_PYTHON))
+endif
+
+# Tests that start clusters run one after the other, which takes longest. All other passes run meanwhile.
+tests-with-clusters:
+	@report=$$($(BIN)/pytest -m 'processes and not long' --durations 10 2>&1); code=$$?; \
+	  printf '\nthe tests that start clusters:\n%s\n' "$$report"; exit $$code
+
+tests-beside-them:
+	$(BIN)/pytest $(BESIDE) --durations 10
+	QUORATE_NATIVE=0 $(BIN)/pytest $(BESIDE) --quiet $(TESTS_IN_PYTHON)
+	$(LOCKED) tools/newest_python.sh $(VENV) -m 'not long' --quiet $(TESTS_ON_NEWEST_PYTHON)
 
 test-long: $(VENV)/.installed-for-development native-checked packages-for-test  ## What `make test` leaves out: long samples of seeds, attacks and small worlds.
 	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m long $(ARGS)

@@ -38,6 +38,7 @@ is_new_enough() {  # PyO3 needs Rust 1.85
 }
 
 build() {
+  exec 9>"$environment/.native-lock" && flock 9  # a build of `make up` may still go on in the background
   rm -f "$built" "$failed"
   "$environment/bin/python" -m pip install --quiet --disable-pip-version-check --constraint requirements.lock maturin &&
     VIRTUAL_ENV=$environment "$environment/bin/maturin" develop --profile "$profile" --locked --manifest-path native/Cargo.toml &&

@@ -34,7 +34,7 @@ if [ -n "${NEWEST_PYTHON:-}" ] || ! [ "$own/.installed" -nt requirements.lock ];
   # Only Redis scripts need lupa. It has no wheel for this Python yet, and takes minutes to compile.
   needed=$("$python" -c 'import tomllib; print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"])')
   pip=("$own/bin/python" -m pip install --quiet --disable-pip-version-check)
-  "${pip[@]}" $(tr ' ' '\n' <<<"$needed" | grep -v '^lupa') pytest pytest-timeout pytest-xdist hypothesis redis
+  "${pip[@]}" $(tr ' ' '\n' <<<"$needed" | grep -v '^lupa') pytest pytest-timeout hypothesis redis
   "${pip[@]}" --no-deps --editable .
   touch "$own/.installed"
 fi

@@ -168,7 +168,7 @@ def test_who_is_let_in_and_shut_out_is_kept(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("durability", ["sync", "async"])
+@pytest.mark.parametrize("durability", ["sync", pytest.param("async", marks=pytest.mark.long)])
 def test_replicas_killed_in_turn_and_all_at_once_lose_nothing(
     helpers: Any, callers: list[Caller], tmp_path: Path, durability: Any
 ) -> None:

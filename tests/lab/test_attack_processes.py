@@ -25,6 +25,7 @@ from quorate.lab.attack.paths import SHAPES
 from quorate.lab.page.live import LiveCluster
 from quorate.lab.page.live_recorder import LiveRecorder
 from quorate.runtime.lifetime import is_running
+from samples import long_except
 
 pytestmark = pytest.mark.processes
 
@@ -149,18 +150,19 @@ def test_status_tells_what_was_done_to_a_laboratory(running: Any, quorate: Any) 
     assert json.loads(quorate("status", str(running.directory / "client"), "--json").stdout)["laboratory"] is None
 
 
-def test_a_part_of_the_matrix(quorate: Any) -> None:
-    names = ["equivocate", "kill", "one-way-deaf", "halves"]
-
+@pytest.mark.parametrize(
+    "names", [["equivocate", "kill"], pytest.param(["one-way-deaf", "halves"], marks=pytest.mark.long)], ids=" ".join
+)
+def test_a_part_of_the_matrix(names: list[str], quorate: Any) -> None:
     verdicts = judged(quorate("attack", "--all", *names, "--seconds", "1", "--json"))
 
     assert [verdict["attack"] for verdict in verdicts] == names
     for verdict in verdicts:
         assert_good(verdict)
-    assert "is dead" in verdicts[1]["remarks"][0]
+        assert verdict["attack"] != "kill" or "is dead" in verdict["remarks"][0]
 
 
-@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize("shape", long_except(SHAPES, ["cut"]))
 def test_links_are_cut_between_namespaces(shape: str, quorate: Any) -> None:
     reason = why_not()
     if reason is not None:
@@ -190,7 +192,11 @@ def test_where_there_can_be_no_namespaces_the_reason_is_shown(tmp_path: Path, qu
 
 
 @pytest.mark.parametrize("name", ["cut", "cut-namespaces"])
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL], ids=lambda number: number.name)
+@pytest.mark.parametrize(
+    "number",
+    [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.long), signal.SIGKILL],
+    ids=lambda number: number.name,
+)
 def test_nothing_is_left_when_it_is_stopped(name: str, number: signal.Signals, tmp_path: Path) -> None:
     if find_attack(name).in_namespaces and why_not() is not None:
         pytest.skip(f"no network namespaces here: {why_not()}")

@@ -11,11 +11,12 @@ from mutants.page import PAGE, page, rules_of_functions
 from mutants.table import read_table, what_is_wrong
 from quorate.lab.sim.profiles import draw_plan
 from quorate.lab.sim.world import World
+from samples import long_except
 
 ADVICE = "hunt the mutants anew: cd tests && ../.venv/bin/python -m mutants.run --jobs 2"
 
 
-@pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
+@pytest.mark.parametrize("mutant", long_except(MUTANTS, MUTANTS[::6]), ids=lambda mutant: mutant.name)
 def test_the_seed_that_killed_a_mutant_kills_it_and_breaks_no_rule_without_it(mutant: Mutant) -> None:
     assert what_is_wrong(mutant, read_table()[mutant.name]) == "", ADVICE
 

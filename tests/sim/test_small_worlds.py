@@ -42,6 +42,7 @@ def test_a_request_is_executed_in_either_view_somewhere() -> None:
     assert chosen == {(), ("a",)}, "a null that only the traitor claims is left out"
 
 
+@pytest.mark.long
 def test_a_lying_backup_breaks_nothing_in_two_views() -> None:
     report = explored(Bounds(traitors=(2,)))
 
@@ -58,6 +59,7 @@ def test_a_lying_first_primary_breaks_nothing_to_a_depth() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_lying_first_primary_breaks_nothing_in_two_views() -> None:
     report = explored(Bounds(traitors=(0,)))
 

@@ -8,6 +8,7 @@ from quorate.lab.small_worlds.bounds import Bounds
 from quorate.lab.small_worlds.narration import Story, tell
 from quorate.lab.small_worlds.search import Limits
 from quorate.lab.small_worlds.weakened import WEAKENED
+from samples import long_except
 
 LIMITS = Limits(depth=14, states=60_000)
 BROKEN = {
@@ -22,7 +23,7 @@ BROKEN = {
 """Each weakened rule, and which rules may break then."""
 
 
-@pytest.mark.parametrize("name", WEAKENED)
+@pytest.mark.parametrize("name", long_except(WEAKENED, ["2f-quorums", "second-proposal", "one-decided"]))
 def test_a_weakened_rule_is_found(name: str) -> None:
     weakened = WEAKENED[name]
 

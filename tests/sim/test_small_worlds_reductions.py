@@ -45,10 +45,12 @@ def conclusions(world: World) -> set[tuple[frozenset[Fact], ...]]:
         pytest.param(
             Bounds(views=1, traitors=(0,), clocks=1, powers=frozenset({"PrePrepare"})),
             id="lying-primary",
-            marks=pytest.mark.slow,
+            marks=[pytest.mark.slow, pytest.mark.long],
         ),
         pytest.param(
-            Bounds(views=2, traitors=(3,), clocks=1, powers=frozenset()), id="view-change", marks=pytest.mark.slow
+            Bounds(views=2, traitors=(3,), clocks=1, powers=frozenset()),
+            id="view-change",
+            marks=[pytest.mark.slow, pytest.mark.long],
         ),
     ],
 )
