@@ -15,6 +15,8 @@ from quorate.errors import OperationFailed, RequestTimeout
 from quorate.folder import load_configuration
 from quorate.runtime.attempts import read_notes
 
+pytestmark = pytest.mark.processes
+
 BANK = """
 import quorate
 

@@ -70,8 +70,9 @@ def in_python(helpers, directory, reason):
         ({"durability": "memory"}, b"panic"),
         ({"durability": "memory", "replica_authentication": "signature", "count": 1}, b"caught panic"),
         ({"durability": "sync"}, b"caught panic"),
+        ({"durability": "sync", "replica_authentication": "signature", "count": 1}, b"caught panic"),
     ],
-    ids=["memory", "memory and signatures", "sync"],
+    ids=["memory", "memory and signatures", "sync", "sync and signatures"],
 )
 def test_all_replicas_panic_at_one_operation(tmp_path, monkeypatch, helpers, settings, operation):
     _, processes = start(tmp_path, monkeypatch, helpers, **settings)

@@ -5,6 +5,7 @@ use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 
 use super::state::Execution;
+use crate::failure::has_failed;
 use crate::python::{get, Object};
 use crate::wire::Digest;
 
@@ -31,6 +32,9 @@ impl Replay {
 
     /// `Replay.note`, for a batch of ordinary requests above `until`.
     pub fn note(&self, py: Python<'_>, number: u64, seed: &Digest, executions: &[Execution]) {
+        if has_failed() {
+            return; // these results may be wrong, and are never answered
+        }
         let Some(ring) = self.ring.as_ref().and_then(|ring| ring.as_mut_slice(py)) else { return };
         let Some(place) = number.checked_rem((ring.len() / NOTE_BYTES) as u64) else { return };
         let mut checksum = crc32fast::Hasher::new();

@@ -113,7 +113,7 @@ class _Watched(Fittings):
         try:
             records = assembly.driver.records()
             if assembly.found.votes_lost is None or RecoveryRecord(True) in records:
-                hand_over(assembly.replica, assembly.service, records)
+                hand_over(assembly.replica, assembly.service, records, assembly.found.service)
         except Exception as error:
             logging.getLogger("quorate").error("votes-not-handed-over", exc_info=error)
 

@@ -42,9 +42,16 @@ def ring_bytes(window: int) -> int:
 
 class Replay:
     """The notes of one replica. Without a *ring* nothing is noted. *explain* says for people what may have changed
-    since a batch was executed first, and what to do."""
+    since a batch was executed first, and what to do. *raise_if_failed* raises if the process has a defect: its results
+    may be wrong then, and are never answered."""
 
-    def __init__(self, ring: memoryview | None = None, explain: Callable[[int], str] = lambda _: "") -> None:
+    def __init__(
+        self,
+        ring: memoryview | None = None,
+        explain: Callable[[int], str] = lambda _: "",
+        raise_if_failed: Callable[[], None] = lambda: None,
+    ) -> None:
+        self._raise_if_failed: Final = raise_if_failed
         self.ring: Final = ring
         self._explain: Final = explain
         sealed = () if ring is None else _SEALED.iter_unpack(ring[: len(ring) - len(ring) % _SEALED.size])
@@ -61,6 +68,7 @@ class Replay:
         """DISK-7: a batch was executed. Note its results and return None; or say why they must not be answered."""
         if self.ring is None:
             return None
+        self._raise_if_failed()
         checksum = 0
         for execution in executions:
             checksum = crc32(_encode((execution.verdict.outcome, execution.verdict.results)), checksum)

@@ -19,6 +19,7 @@ from quorate.core.replica import Replica
 from quorate.messages.records import Forget, Record
 from quorate.messages.tree import Path
 from quorate.runtime.changed_leaves import SearchedLeaves
+from quorate.services.objects import ObjectsService
 from quorate.storage.memory import MemoryJournal
 
 DESCRIPTOR: Final = "QUORATE_HANDED_OVER"
@@ -29,10 +30,13 @@ class _Memory(msgspec.Struct, array_like=True):
     records: list[Record]
     stable: int
     leaves: list[tuple[Path, bytes]]
+    first_version: str | None
 
 
-def hand_over(replica: Replica, service: Service, records: list[Record]) -> None:
-    """Leave the *records* of a replica and the stable state of its service to the next program of this process."""
+def hand_over(replica: Replica, service: Service, records: list[Record], inner: Service | None = None) -> None:
+    """Leave the *records* of a replica and the stable state of its service to the next program of this process.
+    *inner* is the service without its wrappers. The file of its classes may have been edited since it was started."""
+    first_version = inner.first_version if isinstance(inner, ObjectsService) else None
     journal, stable = MemoryJournal(records), 0
     leaves: dict[Path, bytes] = {}
     if (newest := replica.stable_records()) is not None:
@@ -42,7 +46,7 @@ def hand_over(replica: Replica, service: Service, records: list[Record]) -> None
         leaves = _leaves_of(service, stable, newest[0].service_digest)
     descriptor = os.memfd_create("quorate")
     with open(descriptor, "wb", closefd=False) as file:
-        file.write(msgspec.msgpack.encode(_Memory(journal.records(), stable, list(leaves.items()))))
+        file.write(msgspec.msgpack.encode(_Memory(journal.records(), stable, list(leaves.items()), first_version)))
     os.set_inheritable(descriptor, True)
     os.environ[DESCRIPTOR] = str(descriptor)
 
@@ -67,6 +71,8 @@ def take_over(service: Service) -> list[Record] | None:
     with open(int(descriptor), "rb") as file:
         file.seek(0)
         memory = msgspec.msgpack.decode(file.read(), type=_Memory)
+    if isinstance(service, ObjectsService):
+        service.first_version = memory.first_version
     if memory.stable:
         service.install(memory.stable, dict(memory.leaves))
     return memory.records

@@ -25,9 +25,10 @@ def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[
     """The version of the replicated classes with which the execution of the *records* in *place* began. None: nothing
     speaks against the present one, or the service has no versions."""
     recorded = read_conditions(place, owner)
-    if recorded is not None and recorded.first_version is not None:
-        return recorded.first_version
     path, batches = source_of(service), [record.batch for record in records if isinstance(record, BatchRecord)]
+    if recorded is not None and recorded.first_version is not None:
+        is_same_service = recorded.settings.get("service") == f'"{service}"'
+        return recorded.first_version if batches or is_same_service else None
     if path is None or not batches:
         return None
     stopped = (place / VOTES_FILE).stat().st_mtime_ns

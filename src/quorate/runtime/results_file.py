@@ -17,6 +17,7 @@ from typing import Final
 
 from quorate.core.replay import Replay, ring_bytes
 from quorate.errors import ConfigurationError
+from quorate.runtime.crashes import raise_if_failed
 from quorate.runtime.environment import probable_cause
 from quorate.storage.conditions import Period
 
@@ -44,7 +45,7 @@ class ResultsFile:
         self._path = place / RESULTS_FILE
         self._periods = periods
         self._map = _open(self._path, ring_bytes(window))
-        self.replay: Final = Replay(memoryview(self._map), self._explain)
+        self.replay: Final = Replay(memoryview(self._map), self._explain, raise_if_failed)
 
     async def keep_on_disk(self) -> None:
         """Write new notes to the disk now and then, for ever."""

@@ -1,0 +1,75 @@
+"""Which version of the classes a replica begins with, when their file was edited between two processes."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from quorate.config import Settings
+from quorate.folder import create_cluster, load_replica
+from quorate.runtime.bootstrap import Assembly
+from quorate.runtime.durability import find
+from quorate.runtime.hand_over import hand_over
+from quorate.services.versions import version_of
+
+SOURCE = "import quorate\n\n@quorate.replicated\nclass Box:\n    size: int = {}\n"
+FIRST, SECOND = (version_of(SOURCE.format(size).encode()) for size in (1, 22))
+
+
+@pytest.fixture
+def write(tmp_path, monkeypatch):
+    """Writes a module into the current folder. The next start imports it anew."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+
+    def write(name, size):
+        Path(f"{name}.py").write_text(SOURCE.format(size))
+        sys.modules.pop(name, None)
+        importlib.invalidate_caches()
+
+    yield write
+    for name in ("boxes", "crates"):
+        sys.modules.pop(name, None)
+
+
+def folder_with(durability):
+    addresses = [("127.0.0.1", 7200 + index) for index in range(4)]
+    return load_replica(create_cluster(Path("c"), addresses, "boxes", Settings(durability=durability)).replica(0))
+
+
+def first_version(folder):
+    found = find(folder)
+    if found.keeper is None:
+        return found.service.first_version
+    found.keeper.close()
+    return found.conditions.first_version
+
+
+def test_it_stays_even_if_this_replica_has_executed_nothing(write) -> None:
+    """The others may have."""
+    write("boxes", 1)
+    folder = folder_with("sync")
+    assert first_version(folder) == FIRST
+    write("boxes", 22)
+    assert first_version(folder) == FIRST
+
+
+def test_an_unused_cluster_may_get_another_service(write) -> None:
+    write("boxes", 1)
+    folder = folder_with("sync")
+    first_version(folder)
+    write("crates", 22)
+    assert first_version(folder._replace(configuration=replace(folder.configuration, service="crates"))) == SECOND
+
+
+def test_it_is_handed_over_by_a_replica_without_a_disk(write) -> None:
+    write("boxes", 1)
+    folder = folder_with("memory")
+    assembly = Assembly(folder)
+    hand_over(assembly.replica, assembly.service, [], assembly.found.service)
+    write("boxes", 22)
+    assert first_version(folder) == FIRST
