@@ -236,6 +236,20 @@ def test_a_folder_without_its_votes_does_not_count(without_replica_3: tuple[Grou
     assert (total_in(state), summary.may_be_missing) == (3, None)
 
 
+def test_a_folder_that_has_forgotten_what_it_signed_does_not_count(tmp_path: Path) -> None:
+    """As an old copy has, or a replica on a new disk that was not told to recover."""
+    group = Group(4, SETTINGS)
+    group.stopped.add(3)
+    session = group.open_session()
+    old = list(group.records[1])
+    for timestamp in range(1, 6):
+        add(group, session, timestamp, 1)
+    group.records[1] = old
+    folders = write_folders(group, tmp_path)
+    assert restored_from(folders[:2])[0].may_be_missing is not None
+    assert restored_from([folders[0], folders[3]])[0].may_be_missing is None, "one that was away has forgotten nothing"
+
+
 def test_what_a_new_view_left_behind_does_not_come_back(tmp_path: Path) -> None:
     """4 and 8 prepared at replica 0 alone. The others went on without them, and answered 16 tentatively in the place
     of 4."""

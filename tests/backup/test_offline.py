@@ -147,12 +147,12 @@ def test_a_laggards_certificate_says_nothing_of_its_checkpoint(stopped: ClusterF
     journal.load()
     (stable,) = [record for record in journal.records() if isinstance(record, StableRecord)]
     later = Made(stopped, *make_backup(stopped)[1:]).target._replace(sequence_number=2 * NUMBER)
-    frames = (*stable.certificate[:1], *certificate_of(stopped, later, (1, 2, 3)))
+    frames = (*stable.certificate[3:], *certificate_of(stopped, later, (0, 1, 2)))
     journal.append([StableRecord(stable.sequence_number, stable.digest, frames)])
     journal.close()
     file = tmp_path / "file"
     back_up(stopped.replica(3), file)
     summary = summary_of(file, stopped)
-    assert (summary.signers, summary.is_certified) == ([0], False)
+    assert (summary.signers, summary.is_certified) == ([3], False)
     with open_backup(file) as reader, pytest.raises(BackupRefused, match="nothing of it is certified"):
         Restorer(reader, anchor_of(reader, stopped.path, None), print, no_passphrase, Choices(True)).state()

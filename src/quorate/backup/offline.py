@@ -16,7 +16,7 @@ from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.live import Progress, Result, Tell
 from quorate.backup.replay import first_tables
 from quorate.backup.supplement import Ordered, Supplement, Tail
-from quorate.backup.tail import batches_above, highest_known, of_kind
+from quorate.backup.tail import batches_above, highest_known, highest_signed, of_kind
 from quorate.backup.trust import authorities_in
 from quorate.core.ports import Service
 from quorate.core.tables import TablesSnapshot, decode_snapshot
@@ -41,6 +41,8 @@ class _Kept(NamedTuple):
 
     replica: ReplicaFolder
     records: list[Record]
+    is_outdated: bool = False
+    """Whether the others hold a signature of this replica that its folder knows nothing of."""
 
     @property
     def stable(self) -> int:
@@ -50,7 +52,7 @@ class _Kept(NamedTuple):
     @property
     def has_its_votes(self) -> bool:
         """A replica that recovers has not. It knows only what the others told it since."""
-        return RecoveryRecord(False) not in self.records
+        return RecoveryRecord(False) not in self.records and not self.is_outdated
 
 
 class _Base(NamedTuple):
@@ -131,7 +133,16 @@ def _read_all(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> list[_Ke
             remarks.append(f"{replica.path}: this replica has lost its votes, and has not recovered yet")
     if not kept and not is_damaged:
         raise ConfigurationError("; ".join(remarks))
-    return kept
+    return [_compared(one, kept, remarks) for one in kept]
+
+
+def _compared(own: _Kept, kept: Sequence[_Kept], remarks: list[str]) -> _Kept:
+    """An old copy of a folder looks whole, and so does one that was started on a new disk without a recovery."""
+    signed = max(highest_signed(own.replica.replica_id, one.records) for one in kept)
+    if not own.has_its_votes or signed <= highest_known(own.records):
+        return own
+    remarks.append(f"{own.replica.path}: it is an old copy, or has lost its votes: it had signed checkpoint {signed}")
+    return own._replace(is_outdated=True)
 
 
 def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> Result:
@@ -232,7 +243,7 @@ def _skipped(kept: Sequence[_Kept]) -> set[Batch]:
 def _deadly_batches(kept: Sequence[_Kept]) -> list[str]:
     """What ended a replica again and again may end a restore too."""
     remarks = []
-    for replica, _ in kept:
+    for replica in (one.replica for one in kept):
         suspect = read_notes(replica.path, replica.configuration.incarnation).suspect
         if suspect is not None and suspect.deaths >= DEATHS_MAX:
             number = suspect.batch.sequence_number

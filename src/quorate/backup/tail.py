@@ -19,8 +19,16 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import BackupRefused
 from quorate.messages.codec import decode, decode_envelope, encode_batch
 from quorate.messages.digests import NULL_BATCH, NULL_DIGEST
-from quorate.messages.protocol import NewView
-from quorate.messages.records import BatchRecord, CheckpointRecord, DecidedRecord, PreparedRecord, Record, ViewRecord
+from quorate.messages.protocol import Checkpoint, NewView
+from quorate.messages.records import (
+    BatchRecord,
+    CheckpointRecord,
+    DecidedRecord,
+    PreparedRecord,
+    Record,
+    StableRecord,
+    ViewRecord,
+)
 
 _Record = TypeVar("_Record")
 
@@ -55,6 +63,15 @@ def highest_known(records: Sequence[Record]) -> int:
     """The highest sequence number that some replica has prepared or passed."""
     kinds = (PreparedRecord, DecidedRecord, CheckpointRecord)
     return max((record.sequence_number for record in records if isinstance(record, kinds)), default=0)
+
+
+def highest_signed(replica: int, records: Sequence[Record]) -> int:
+    """The highest checkpoint that a replica has signed, as the certificates among *records* show."""
+    frames = (frame for record in of_kind(StableRecord, records) for frame in record.certificate)
+    messages = (decode(decode_envelope(frame).payload) for frame in frames)
+    return max(
+        (one.sequence_number for one in messages if isinstance(one, Checkpoint) and one.replica == replica), default=0
+    )
 
 
 def _decided(records: Sequence[Record]) -> dict[int, bytes]:

@@ -239,6 +239,8 @@ def restore(
         print_json(_restored_as_object(file, restored))
     else:
         _print_restored(file, restored, anchor, not exists)
+        if certified and reader.supplement.tail is not None and reader.supplement.tail.batches:
+            say("WARNING: --certified left out the batches after the checkpoint, which may have been acknowledged")
 
 
 class _Wishes(NamedTuple):
@@ -318,12 +320,12 @@ def _print_summary(summary: Summary, anchor: Anchor) -> None:
     live = sum(not row.revoked_at for row in summary.clients)
     say(f"  clients          {counted(live, 'client')}, {counted(summary.sessions, 'open session')}")
     say(f"  digest           {summary.digest.hex()}")
-    if summary.tail is not None:
+    if summary.tail is not None and summary.tail.batches:
         batches = "1 batch" if summary.tail.batches == 1 else f"{summary.tail.batches:,} batches"
         operations = counted(summary.tail.operations, "operation")
         say(f"  after all that   {batches} with {operations}, up to sequence number {summary.last:,}; not certified")
-        if summary.may_be_missing is None:
-            say(f"  complete         by the folders of {_replicas(summary.tail.witnesses)}: all that was acknowledged")
+    if summary.tail is not None and summary.may_be_missing is None:
+        say(f"  complete         by the folders of {_replicas(summary.tail.witnesses)}: all that was acknowledged")
     if summary.version is not None:
         say(f"  classes          version {summary.version}; the source of {counted(len(summary.versions), 'version')}")
     say(f"  fingerprint      {fingerprint(configuration)}")
