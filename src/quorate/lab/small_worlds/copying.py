@@ -17,6 +17,7 @@ from msgspec import Struct
 
 from quorate.config import Settings
 from quorate.core.quorum import Quorums
+from quorate.core.replay import Replay
 from quorate.core.replica import Replica
 from quorate.core.state import Pace, Reach, Timers
 from quorate.lab.small_worlds.cluster import SymbolicAuthenticator
@@ -37,8 +38,8 @@ def copy_of(value: T) -> T:
     return _copy(value)  # type: ignore[no-any-return]
 
 
-_shared: Final[set[type]] = {*_ATOMS, SymbolicAuthenticator, Settings, Quorums}
-"""Types whose values never change, so copies may share them."""
+_shared: Final[set[type]] = {*_ATOMS, SymbolicAuthenticator, Settings, Quorums, Replay}
+"""Types whose values never change, so copies may share them. A `Replay` without a disk notes nothing."""
 
 
 class _Copiers(dict[type, _Treatment]):
@@ -129,7 +130,7 @@ class _Valuers(dict[type, _Treatment]):
         if issubclass(kind, Struct):
             name, fields = kind.__name__, kind.__struct_fields__
             return lambda value: (name, *(_value(getattr(value, field)) for field in fields))
-        if kind in (Timers, Pace, Reach):
+        if kind in (Timers, Pace, Reach, Replay):
             return lambda value: None
         if not kind.__module__.startswith("quorate."):
             raise TypeError(f"no rule what the value of a {kind.__name__} is")
