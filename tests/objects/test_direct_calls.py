@@ -139,3 +139,14 @@ def test_both_give_the_same(seed: int) -> None:
         elif random.random() < 0.05:
             for each in both:
                 each.revert()
+
+
+@pytest.mark.parametrize("first", [0, 1, -1, 2**63 - 1, -(2**63), 2**64 - 1])
+def test_both_give_the_same_at_the_ends_of_64_bits(first: int) -> None:
+    """In arguments, fields and results."""
+    both, context = [service(True), service(False)], Context(b"c" * 32, 1, b"", 1)
+    for number, second in enumerate((1, -1, 2**63 - 1, 2**63, -(2**63), 2**64 - 1), start=1):
+        for amount in (0, first, second):
+            operation = encode([Call("Counter", str(second), "add", msgspec.Raw(encode((amount,))))])
+            assert both[0].execute(operation, context) == both[1].execute(operation, context)
+        assert both[0].checkpoint(number) == both[1].checkpoint(number)

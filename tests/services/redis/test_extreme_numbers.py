@@ -13,6 +13,7 @@ from quorate.core.ports import Context
 from quorate.services.redis.operation import Pipeline, encode_command, encode_operation
 from quorate.services.redis.service import RedisService
 from quorate.state import table
+from services.redis.kinds import python_service
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason=str(native.why_not))
 
@@ -25,11 +26,6 @@ COMMANDS = [name for arm in re.findall(r'\((b"\w+"(?: \| b"\w+")*), ', SOURCE) f
 FORMS = ["k N", "k N v", "k v N", *(f"k v {option} N" for option in ("EX", "PX", "EXAT", "PXAT")), "k"]
 
 
-class InPython(RedisService):
-    def execute(self, operation, context):
-        return super().execute(operation, context)
-
-
 def run(service, *commands):
     context = Context(b"c" * 32, NOW, bytes(32), 1, (), 2)
     encoded = b"".join(encode_command(command.encode().split()) for command in commands)
@@ -38,7 +34,7 @@ def run(service, *commands):
 
 @pytest.mark.parametrize("name", sorted(set(COMMANDS)))
 def test_each_native_command(name):
-    compiled, python = RedisService(), InPython()
+    compiled, python = RedisService(), python_service()
     assert (compiled.compiled is not None, python.compiled) == (True, None)
     for number, form, first in product(EDGES, FORMS, ("SET k N", "HSET k f 1")):
         story = ("DEL k", first, "PEXPIREAT k N", f"{name} {form}", "EXISTS k", "PEXPIRETIME k")
