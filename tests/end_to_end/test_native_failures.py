@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
 
 from quorate import native
@@ -57,10 +55,10 @@ def start(tmp_path, monkeypatch, helpers, count=4, **settings):
 
 
 def in_python(helpers, directory, reason):
-    """Whether all replicas work again, and say why they do so in Python."""
-    report = helpers.status(directory)
-    return report["healthy"] and all(
-        one["core"] == "python" and re.search(reason, one["compiled_parts"]) for one in report["replicas"]
+    """Whether all replicas have their votes and their state, and say why they run in Python."""
+    return all(
+        one["core"] == "python" and reason in one["compiled_parts"] and not (one["votes_lost"] or one["needs_state"])
+        for one in helpers.status(directory)["replicas"]
     )
 
 
