@@ -135,7 +135,7 @@ def run_unmutated(mutant: Mutant, seed: int) -> Verdict | None:
 
 
 def _run(seed: int, profile: str, replicas: int, strategies: tuple[str, ...], reads: bool) -> Verdict | None:
-    plan = draw_plan(seed, profile, replicas, strategies, reads=reads)
+    plan = draw_plan(seed, profile, replicas, strategies, reads=reads, defaults=False)
     outcome = World(plan, events_max=EVENTS_MAX).run()
     return outcome.verdicts[0] if outcome.verdicts else None
 

@@ -1,7 +1,7 @@
 """The mutants of rules without which a group could be halted or kept busy: see catalogue.py.
 
-Each needs a course of events that seeds rarely draw. So the rule's own test has to fail with the weakened rule; which
-one that is stands in test_own_tests.py."""
+The first ones are found by a traitor that improvises. Each of the others needs a course of events that seeds rarely
+draw. So the rule's own test has to fail with the weakened rule; which one that is stands in test_own_tests.py."""
 
 from __future__ import annotations
 
@@ -16,6 +16,39 @@ def liveness(name: str, function: str, old: str, new: str, rule: str) -> Mutant:
 
 
 OF_LIVENESS = [
+    mutant(
+        "one NEW-VIEW is looked at for each view",
+        "core.admission:accept_new_view",
+        "reason = None if refuted(",
+        "entered = core.views.new_view_frame and core.auth.open(core.views.new_view_frame).message.view\n"
+        "        reason = None if message.view > (entered or 0) and refuted(",
+        "missed-views",
+        budget=2000,
+        rule="NV-8",
+    ),
+    Mutant(
+        "time 0 is never wrong",
+        (
+            Edit(
+                "core.suspicion.timers:watch_clock",
+                "if is_behind or is_ahead:",
+                "if is_behind and batch.time or is_ahead:",
+            ),
+            Edit("core.agreed_time:is_doubtful", "return agreed", "return proposed > 0 and agreed"),
+        ),
+        "slow-clients",
+        budget=2000,
+        rule="TIMER-4",
+    ),
+    mutant(
+        "the history counts the bytes that are held now",
+        "core.log:MessageLog._trim_history",
+        "self.history.pop(number).size",
+        "self._bytes_of(self.history.pop(number).digest)",
+        "slow-clients",
+        budget=2000,
+        rule="INV-9",
+    ),
     liveness(
         "any number of the largest batches is held",
         "core.admission:accept_ahead",

@@ -41,10 +41,11 @@ The mutants are in `tests/mutants/catalogue.py`; each replaces a text in a funct
 
 ## Killed by seeds
 
-`quorate sim --seed 2 --profile churn --strategies mute --reads off --trace` shows the world of a line with seed 2 and
-*churn; mute*, as it is without the mutant; where *reads* is added, the read-only path is on. All have four replicas.
+`quorate sim --seed 2 --profile churn --strategies mute --reads off --settings drawn --trace` shows the world of a
+line with seed 2 and *churn; mute*, as it is without the mutant; where *reads* is added, the read-only path is on.
+All have four replicas.
 *Budget* is how many seeds may be tried. `no failure` means that a correct replica stopped: the core's own checks
-noticed first (`core/invariants.py`, and each `require` on the way).
+noticed first (`core.state.check_invariants`, and each `require` on the way).
 
 {kills}
 

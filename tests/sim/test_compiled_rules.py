@@ -28,7 +28,12 @@ CALM = next(seed for seed in range(9) if Campaign("calm").plan(seed).settings.re
 
 @pytest.mark.parametrize(("profile", "seed"), WORLDS)
 def test_both_do_the_same_in_a_world(profile: str, seed: int) -> None:
-    assert run_seed(seed, Campaign(profile, rules="compared")).verdict is None
+    assert run_seed(seed, Campaign(profile, rules="compared", defaults=False)).verdict is None
+
+
+@pytest.mark.parametrize("profile", ["everything", "improvised"])
+def test_both_do_the_same_with_the_default_settings(profile: str) -> None:
+    assert run_seed(1, Campaign(profile, rules="compared", defaults=True)).verdict is None
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -44,7 +49,7 @@ def test_a_primary_that_has_executed_more_than_it_proposed_has_room(seed: int) -
 
 def test_a_batch_that_arrives_after_its_number_became_history_is_counted_right() -> None:
     """The history subtracted bytes that it had never added."""
-    assert run_seed(880000439, Campaign(rules="compiled")).verdict is None
+    assert run_seed(880000439, Campaign(rules="compiled", defaults=False)).verdict is None
 
 
 @pytest.mark.parametrize(("rules", "compiled"), [("python", 0), ("mixed", 2), ("compiled", 4), ("compared", 4)])

@@ -144,7 +144,7 @@ FROM_CAMPAIGNS = [(24000682, 4), (31000061, 4), (31000208, 4), (31002722, 4), (3
 
 @pytest.mark.parametrize(("seed", "replicas"), [(0, 4), (1, 4), (8, 4), (16, 4), (37, 4), (28, 7), *FROM_CAMPAIGNS])
 def test_seeds_that_broke_a_rule(seed: int, replicas: int) -> None:
-    report = run_seed(seed, Campaign("rot", replicas))
+    report = run_seed(seed, Campaign("rot", replicas, defaults=False))
     assert report.verdict is None, report.verdict
     assert report.outcome.happened["memory rot"] > 0
 

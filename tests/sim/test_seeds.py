@@ -6,6 +6,8 @@ import random
 
 import pytest
 
+from quorate.config import Settings
+from quorate.lab.campaign.selection import Selection
 from quorate.lab.sim.explore import Campaign, run_seed
 from quorate.lab.sim.plan import troubles_of
 from quorate.lab.sim.profiles import MIXED, PROFILES, draw_plan
@@ -13,8 +15,8 @@ from quorate.lab.sim.profiles import MIXED, PROFILES, draw_plan
 CRASHES = ("", " between effects", " while writing")
 
 
-def survives(seed: int, profile: str, replicas: int) -> None:
-    report = run_seed(seed, Campaign(profile, replicas))
+def survives(seed: int, profile: str, replicas: int, defaults: bool | None = None) -> None:
+    report = run_seed(seed, Campaign(profile, replicas, defaults=defaults))
     assert report.verdict is None, f"{report.verdict}\nrun it again: {report.command}"
     assert report.outcome.completed > 0
 
@@ -29,7 +31,7 @@ def test_four_replicas(profile: str, seed: int) -> None:
 @pytest.mark.parametrize(("seed", "profile"), [(31000419, "piles")])
 def test_seeds_that_failed_in_a_campaign(seed: int, profile: str) -> None:
     """31000419: BATCHES had more bytes than a link takes where `batch_bytes_max` and `reply_bytes_max` are small."""
-    survives(seed, profile, 4)
+    survives(seed, profile, 4, defaults=False)
 
 
 @pytest.mark.parametrize("profile", ["traitors", "churn", "everything"])
@@ -44,7 +46,7 @@ def test_other_sizes(replicas: int) -> None:
 
 
 def test_a_read_of_a_client_that_is_shut_out_is_not_declined_either() -> None:
-    survives(50001050, "access", 4)
+    survives(50001050, "access", 4, defaults=False)
 
 
 @pytest.mark.parametrize("turn", range(10))
@@ -53,6 +55,11 @@ def test_fresh_seeds(turn: int) -> None:
     seed = random.SystemRandom().randrange(2**40)
     print(f"quorate sim --seed {seed}")
     survives(seed, MIXED, 4)
+
+
+@pytest.mark.parametrize("world_of", [lambda seed: Campaign(), Selection().world_of], ids=["sim", "campaign"])
+def test_at_least_half_of_all_worlds_have_the_default_settings(world_of) -> None:
+    assert sum(world_of(seed).plan(seed).settings == Settings() for seed in range(2000)) >= 1000
 
 
 def test_every_network_and_every_trouble_is_drawn() -> None:
@@ -73,7 +80,7 @@ def test_all_that_can_befall_a_disk_does_and_what_was_lost_is_recovered() -> Non
     wanted = {*on_disks, "recovery", "read", "read that had to be ordered"}
     happened = set[str]()
     for seed in range(100, 150):
-        happened |= set(run_seed(seed, Campaign("crashes")).outcome.happened)
+        happened |= set(run_seed(seed, Campaign("crashes", defaults=False)).outcome.happened)
         if happened >= wanted:
             break
     assert happened == wanted

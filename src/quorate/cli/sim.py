@@ -36,6 +36,11 @@ from quorate.lab.sim.world import Outcome, World
 @click.option("--service", default="", help="redis, counter, or your own, as module:Class.  [default: registers]")
 @click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
 @click.option("--reads", type=click.Choice(["on", "off"]), help="The read-only path.  [default: by the seed]")
+@click.option(
+    "--settings",
+    type=click.Choice(["default", "drawn"]),
+    help="The settings that users run, or others with short timeouts and small windows.  [default: by the seed]",
+)
 @click.option("--rules", type=click.Choice(RULES), metavar="NAME", default="python", help=RULES_HELP)
 @click.option("--jobs", default=1, show_default=True, help="How many seeds at once, each on a core of its own.")
 @click.option("--trace", is_flag=True, help="Print every message and event of the one seed.")
@@ -56,6 +61,7 @@ def sim(
     service: str,
     without: str,
     reads: str | None,
+    settings: str | None,
     rules: RulesName,
     jobs: int,
     trace: bool,
@@ -80,7 +86,8 @@ def sim(
     Exit codes: 0 every rule held; 1 one was broken, and the seeds are named; 2 the command line is wrong.
     """
     has_reads = None if reads is None else reads == "on"
-    campaign = Campaign(profile, replicas, names_in(strategies), service, names_in(without), has_reads, rules)
+    defaults = None if settings is None else settings == "default"
+    campaign = Campaign(profile, replicas, names_in(strategies), service, names_in(without), has_reads, rules, defaults)
     campaign.check()
     view = _View(trace, number, all_of_it, record, as_json)
     view.check()
@@ -91,7 +98,10 @@ def sim(
             option = "--trace shows" if trace else "--record keeps"
             raise ConfigurationError(f"{option} one world: add --seed N or --replay FILE")
         _run_one(campaign.plan(seed), view, campaign.command(seed))
-    totals = _run_many(_choose_seeds(seeds, seed), campaign, jobs, as_json)
+    _conclude(_run_many(_choose_seeds(seeds, seed), campaign, jobs, as_json), shrunk_file, as_json)
+
+
+def _conclude(totals: Totals, shrunk_file: str | None, as_json: bool) -> None:
     if as_json:
         print_json(_as_document(totals))
     else:

@@ -35,6 +35,7 @@ from quorate.lab.adversary.replicas.forge_prepared import ForgePrepared
 from quorate.lab.adversary.replicas.forge_requests import ForgeRequests
 from quorate.lab.adversary.replicas.heavy_flood import HeavyFlood
 from quorate.lab.adversary.replicas.impossible_view_change import ImpossibleViewChange
+from quorate.lab.adversary.replicas.improvise import Improvise
 from quorate.lab.adversary.replicas.inflate_timeouts import InflateTimeouts
 from quorate.lab.adversary.replicas.lying_checkpoint import LyingCheckpoint
 from quorate.lab.adversary.replicas.lying_decided import LyingDecided
@@ -86,6 +87,7 @@ STRATEGIES: Final[dict[str, type[Strategy]]] = {
     "forge-requests": ForgeRequests,
     "heavy-flood": HeavyFlood,
     "impossible-view-change": ImpossibleViewChange,
+    "improvise": Improvise,
     "inflate-timeouts": InflateTimeouts,
     "lying-checkpoint": LyingCheckpoint,
     "lying-decided": LyingDecided,
@@ -152,7 +154,9 @@ READ_STRATEGIES_OF_CLIENTS: Final = ("false-reads",)
 give the same worlds."""
 STRATEGIES_OF_PLOTS: Final = ("crowd", "read-flood")
 """Strategies of clients that only profiles with a plot use."""
-DRAWN_STRATEGIES: Final = tuple(name for name in REPLICA_STRATEGIES if name not in READ_STRATEGIES)
+IMPROVISED: Final = ("improvise",)
+"""The strategy that knows no attack. It has profiles of its own."""
+DRAWN_STRATEGIES: Final = tuple(name for name in REPLICA_STRATEGIES if name not in (*READ_STRATEGIES, *IMPROVISED))
 DRAWN_STRATEGIES_OF_CLIENTS: Final = tuple(
     sorted({*CLIENT_STRATEGIES} - {*READ_STRATEGIES_OF_CLIENTS, *STRATEGIES_OF_PLOTS})
 )

@@ -131,6 +131,10 @@ FOLLOWS: Final[dict[str, Lie]] = {
         "seals its messages so that only some of the others can trust them.",
         "Whoever cannot trust them asks the rest.",
     ),
+    "improvise": Lie(
+        "makes up its lies as it goes: other versions for other replicas, extreme numbers, parts of old messages.",
+        "Each message is checked, and nothing counts that only one replica says.",
+    ),
     "mutate": Lie("changes one little thing in each of its messages.", "Each message is checked, field by field."),
     "replay": Lie("repeats old messages, its own and those of others.", "What is old is known, and changes nothing."),
     "replay-signed": Lie(

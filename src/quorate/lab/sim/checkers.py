@@ -19,6 +19,7 @@ from quorate.lab.sim.linearizability import END_OF_TIME, Call, is_linearizable, 
 from quorate.lab.sim.register import key_of
 from quorate.lab.sim.revocations import Revocations
 from quorate.lab.sim.rot import Rotten
+from quorate.lab.sim.timeliness import Timeliness
 from quorate.lab.sim.votes import Votes
 from quorate.messages.protocol import Checkpoint, Message
 from quorate.messages.reads import ReadReply
@@ -86,7 +87,9 @@ class Judge:
         self._executed: dict[tuple[bytes, bytes], int] = {}
         """For each operation of a correct client where it was executed first. All of these operations are different
         texts, except for reads."""
-        self._asked: set[tuple[bytes, bytes]] = set()
+        self._asked: dict[tuple[bytes, bytes], int] = {}
+        """For each operation of a correct client when it was first asked for."""
+        self.timeliness: Timeliness | None = None
         self._latest = (0, -1)
         """The highest sequence number with an operation, and its agreed time."""
         self._executed_requests: dict[tuple[bytes, int, int], int] = {}
@@ -207,7 +210,10 @@ class Judge:
     def _check_new(self, replica: int, number: int, execution: Execution) -> None:
         """Check an operation when the first replica executes it: its client has asked for it, and the agreed time grows
         from batch to batch."""
-        if execution.client in self._clients and (execution.client, execution.operation) not in self._asked:
+        asked = self._asked.get((execution.client, execution.operation))
+        if asked is not None and self.timeliness is not None:
+            self.timeliness.see(asked, execution.time, self.highest_view)
+        if execution.client in self._clients and asked is None:
             self.accuse("validity", f"replica {replica} executed {execution.operation!r}, which its client never asked")
         if number > self._latest[0]:
             if execution.time <= self._latest[1]:
@@ -216,7 +222,8 @@ class Judge:
 
     def see_asked(self, attempt: Attempt) -> None:
         """A correct client makes a request."""
-        self._asked.update((attempt.public_key, operation) for operation in attempt.operations)
+        for operation in attempt.operations:
+            self._asked.setdefault((attempt.public_key, operation), attempt.invoked)
 
     def see_operation_twice(self, replica: int, operation: bytes, sequence_number: int) -> None:
         """The service of a correct replica has got an operation of a correct client a second time."""

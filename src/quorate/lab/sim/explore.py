@@ -37,6 +37,8 @@ class Campaign(NamedTuple):
     """Whether the read-only path is on. None: as the seed says."""
     rules: RulesName = "python"
     """Whether replicas run the rules in Python or the compiled ones."""
+    defaults: bool | None = None
+    """Whether all settings are the default ones. None: as the seed says."""
 
     def check(self) -> None:
         """Raise ConfigurationError if nothing can be drawn with this."""
@@ -58,7 +60,7 @@ class Campaign(NamedTuple):
 
     def plan(self, seed: int) -> Plan:
         """The plan of a seed."""
-        plan = draw_plan(seed, self.profile, self.replicas, self.strategies, self.service, self.reads)
+        plan = draw_plan(seed, self.profile, self.replicas, self.strategies, self.service, self.reads, self.defaults)
         return replace(without(plan, self.without), rules=self.rules)
 
     def command(self, seed: int) -> str:
@@ -69,7 +71,8 @@ class Campaign(NamedTuple):
         reads = "" if self.reads is None else f" --reads {'on' if self.reads else 'off'}"
         world = f"--seed {seed} --profile {self.profile} --replicas {self.replicas}{lies}{service}{off}{reads}"
         rules = "" if self.rules == "python" else f" --rules {self.rules}"
-        return f"quorate sim {world}{rules} --trace"
+        settings = "" if self.defaults is None else f" --settings {'default' if self.defaults else 'drawn'}"
+        return f"quorate sim {world}{settings}{rules} --trace"
 
 
 def names_in(text: str) -> tuple[str, ...]:

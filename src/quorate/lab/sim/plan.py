@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Struct
 
 from quorate.config import Settings
+from quorate.core.quorum import quorums_of
 from quorate.lab.sim.rules import RulesName
 
 RotKind = Literal["value", "key", "digest"]
@@ -294,6 +295,12 @@ class Plan(Struct, frozen=True):
     """The replicated service, as `quorate up --service` takes it. Empty: registers."""
     rules: RulesName = "python"
     """Whether correct replicas run the rules in Python or the compiled ones. The world runs the same either way."""
+
+
+def time_to_heal(settings: Settings, replicas: int) -> int:
+    """How long a healed world may take: f bad primaries one after the other, each with the longest timeout, and views
+    to spare."""
+    return ((quorums_of(replicas).faults + 3) * settings.view_change_timeout_max_ms + 10_000) * 1_000
 
 
 def liars_of(plan: Plan) -> tuple[TraitorPlan | Takeover, ...]:

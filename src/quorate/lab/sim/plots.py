@@ -7,6 +7,7 @@ So the events are given here, and the seed draws how long they last, how often t
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import product
 from random import Random
 from typing import Final, NamedTuple
 
@@ -15,7 +16,18 @@ from msgspec.structs import replace
 from quorate.config import Settings
 from quorate.core.quorum import quorums_of
 from quorate.lab.sim.network import two_way_cut
-from quorate.lab.sim.plan import ClientPlan, Crash, Cut, Death, Fault, Loss, NetworkPlan, Plan, TraitorPlan
+from quorate.lab.sim.plan import (
+    ClientPlan,
+    Crash,
+    Cut,
+    Death,
+    Fault,
+    Loss,
+    NetworkPlan,
+    Plan,
+    TraitorPlan,
+    time_to_heal,
+)
 
 MILLISECOND: Final = 1_000
 SECOND: Final = 1_000_000
@@ -80,6 +92,61 @@ def draw_exile(cast: Cast) -> Plan:
         traitors=tuple(TraitorPlan(replica, ()) for replica in dead),
         safety=end,
         liveness=100 * timeout * MILLISECOND,
+    )
+
+
+def draw_missed_views(cast: Cast) -> Plan:
+    """It begins as `draw_exile` does. When the exile is back it takes part in view changes, but no NEW-VIEW of a
+    correct replica reaches it, and no VIEW-CHANGE of a traitor reaches anybody. So the traitors decide what is known of
+    these views. In the end they die."""
+    random, replicas = cast.random, cast.replicas
+    timeout = random.choice((10, 20))
+    view = 2 * timeout * MILLISECOND
+    exile, *others = random.sample(range(replicas), replicas)
+    traitors = others[: quorums_of(replicas).faults]
+    lonely = tuple((sender, other) for sender in range(replicas) for other in others if sender != other)
+
+    begin = random.randint(5, 30) * MILLISECOND
+    absence = begin + random.randint(2, timeout) * MILLISECOND
+    back = absence + random.randint(replicas + 2, 3 * replicas) * view
+    end = back + random.randint(replicas - 1, replicas + 1) * view
+    return Plan(
+        seed=cast.seed,
+        profile=cast.profile,
+        replicas=replicas,
+        settings=cast.settings(timeout, random.choice((2, 8, 64))),
+        network=NetworkPlan(),
+        clients=(ClientPlan(30, think=0), ClientPlan(30, think=2 * MILLISECOND)),
+        turns=tuple(3 * MILLISECOND if replica in traitors else 0 for replica in range(replicas)),  # they hear all
+        faults=(
+            Loss(begin, end, ("PREPARE",), lonely),
+            Loss(begin, end, ("NEW-VIEW",), tuple((other, exile) for other in others if other not in traitors)),
+            Loss(back, end, ("VIEW-CHANGE",), tuple(product(traitors, range(replicas)))),
+            Cut(absence, back, "one alone", two_way_cut([exile], others)),
+            *(Death(end - 1, replica) for replica in traitors),
+        ),
+        traitors=tuple(TraitorPlan(replica, ()) for replica in traitors),
+        safety=end,
+        liveness=100 * timeout * MILLISECOND,
+    )
+
+
+def draw_slow_clients(cast: Cast) -> Plan:
+    """Nothing goes wrong but for the first f primaries. Clients ask for many timeouts, so harm that grows slowly
+    shows."""
+    random = cast.random
+    timeout = random.choice((100, 200))
+    settings = replace(cast.settings(timeout, random.choice((2, 4, 8))), clock_skew_ms=5 * timeout)
+    return Plan(
+        seed=cast.seed,
+        profile=cast.profile,
+        replicas=cast.replicas,
+        settings=settings,
+        network=NetworkPlan(),
+        clients=(ClientPlan(30, think=timeout * MILLISECOND),) * 2,
+        traitors=tuple(TraitorPlan(replica, ()) for replica in range(quorums_of(cast.replicas).faults)),
+        safety=15 * timeout * MILLISECOND,
+        liveness=time_to_heal(settings, cast.replicas),
     )
 
 

@@ -14,7 +14,13 @@ from msgspec.structs import replace
 
 from quorate.config import Settings
 from quorate.core.quorum import quorums_of
-from quorate.lab.adversary.registry import DRAWN_STRATEGIES, DRAWN_STRATEGIES_OF_CLIENTS, RECOVERY_STRATEGIES
+from quorate.lab.adversary.registry import (
+    DRAWN_STRATEGIES,
+    DRAWN_STRATEGIES_OF_CLIENTS,
+    IMPROVISED,
+    RECOVERY_STRATEGIES,
+)
+from quorate.lab.sim import default_settings
 from quorate.lab.sim.large_values import enlarged
 from quorate.lab.sim.network import one_way_cut, star_cut, two_way_cut
 from quorate.lab.sim.networks import draw_network
@@ -34,8 +40,18 @@ from quorate.lab.sim.plan import (
     SlowDisk,
     Takeover,
     TraitorPlan,
+    time_to_heal,
 )
-from quorate.lab.sim.plots import Cast, Draw, draw_crowd, draw_exile, draw_last_words, draw_questions
+from quorate.lab.sim.plots import (
+    Cast,
+    Draw,
+    draw_crowd,
+    draw_exile,
+    draw_last_words,
+    draw_missed_views,
+    draw_questions,
+    draw_slow_clients,
+)
 from quorate.lab.sim.reads import with_reads
 from quorate.lab.sim.rot import draw_rots
 
@@ -65,6 +81,10 @@ class Profile(NamedTuple):
     """What is replicated instead of registers. Its settings leave no room for large results and batches."""
     plot: Draw | None = None
     """The course of events. The seed draws only its figures, and none of the troubles above."""
+    strategies: tuple[str, ...] = ()
+    """How its traitors lie. Empty: as the seed says."""
+    needs_own_settings: bool = False
+    """Whether its point would be lost with the default settings, or its worlds would take too long."""
 
 
 PROFILES: Final[dict[str, Profile]] = {
@@ -85,7 +105,9 @@ PROFILES: Final[dict[str, Profile]] = {
     "traitors": Profile(
         "f replicas lie; the network works, but correct ones pause", ("room", "country"), ("pause",), True
     ),
-    "impatient": Profile("time-outs are far too short for the network", ("country", "globe", "busy"), ("pause",)),
+    "impatient": Profile(
+        "time-outs are far too short for the network", ("country", "globe", "busy"), ("pause",), needs_own_settings=True
+    ),
     "churn": Profile(
         "f replicas lie, and views change all the time",
         ("room", "country"),
@@ -117,6 +139,7 @@ PROFILES: Final[dict[str, Profile]] = {
         ("pause", "cut", "crash"),
         traitors=True,
         takeovers=True,
+        needs_own_settings=True,
     ),
     "rot": Profile(
         "the memory of replicas rots while they run; others lie when f is more than one",
@@ -137,23 +160,45 @@ PROFILES: Final[dict[str, Profile]] = {
         "values are larger than any frame, and replicas have to fetch them",
         faults=("crash", "cut"),
         service="quorate.lab.sim.defective_services:PilingService",
+        needs_own_settings=True,
     ),
     "exile": Profile("one replica is cut off while views fail; others start again, and f die", plot=draw_exile),
     "crowd": Profile("a client takes all places, and lets replicas wait for a correct primary", plot=draw_crowd),
     "questions": Profile("a client floods replicas with READs; others want answers", plot=draw_questions),
     "last-words": Profile("what f + 1 replicas know reaches one other before f of them die", plot=draw_last_words),
+    "improvised": Profile(
+        "f replicas make up their lies; correct ones are cut off, pause and crash",
+        ("room", "rough"),
+        ("cut", "pause", "crash"),
+        traitors=True,
+        strategies=IMPROVISED,
+    ),
+    "slow-clients": Profile(
+        "the primary makes up its lies, and clients ask now and then for a long time",
+        plot=draw_slow_clients,
+        strategies=IMPROVISED,
+    ),
+    "missed-views": Profile(
+        "one replica misses how views begin; f others make up their lies, and die",
+        plot=draw_missed_views,
+        strategies=IMPROVISED,
+        needs_own_settings=True,
+    ),
 }
 TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000}
 """How many milliseconds replicas wait before a view change, where messages take long."""
 MIXED: Final = "mixed"
-"""Each seed draws one of the profiles above, but not those that were added later (`access`, `takeovers`, `rot`, those
-with a service or a plot). So older seeds still give the same worlds."""
+"""Each seed draws one of the profiles above, but not `access`, `takeovers`, `rot`, those with a service, and the plots
+of known attacks. Whether it is one in which traitors improvise is drawn separately, so that most older seeds still give
+the same worlds."""
+IMPROVISED_SHARE: Final = 0.3
 
 _MIXED: Final = sorted(
     name
     for name, known in PROFILES.items()
-    if not (known.access or known.takeovers or known.rot or known.service or known.plot)
+    if not (known.access or known.takeovers or known.rot or known.service or known.plot or known.strategies)
 )
+_IMPROVISED: Final = sorted(name for name, known in PROFILES.items() if known.strategies == IMPROVISED)
 
 
 def draw_plan(
@@ -163,19 +208,31 @@ def draw_plan(
     strategies: tuple[str, ...] = (),
     service: str = "",
     reads: bool | None = None,
+    defaults: bool | None = None,
 ) -> Plan:
     """The plan of a seed. With *strategies*, every traitor of the plan lies in exactly these ways. *reads* says whether
-    the read-only path is on; None leaves that to the seed."""
-    random = Random(f"{seed} {profile} {replicas}")
-    chosen = random.choice(_MIXED) if profile == MIXED else profile
-    if (plot := PROFILES[chosen].plot) is not None:
-        plan = replace(plot(Cast(seed, chosen, replicas, random)), service=service)
+    the read-only path is on, and *defaults* whether all settings are the default ones; None leaves that to the seed."""
+    world = f"{seed} {profile} {replicas}"
+    random, apart = Random(world), Random(f"{world} settings")
+    chosen = profile
+    if profile == MIXED:
+        chosen = random.choice(_IMPROVISED if apart.random() < IMPROVISED_SHARE else _MIXED)
+    known = PROFILES[chosen]
+    strategies = strategies or known.strategies
+    if known.plot is not None:
+        plan = replace(known.plot(Cast(seed, chosen, replicas, random)), service=service)
         if strategies:
             plan = replace(plan, traitors=tuple(replace(one, strategies=strategies) for one in plan.traitors))
+    else:
+        plan = _Draw(random, known, replicas, strategies).plan(seed, chosen)
+        plan = enlarged(plan, service or known.service, Random(f"{world} large"))
+    if defaults is None:
+        defaults = apart.random() < default_settings.SHARE and not known.needs_own_settings and reads is not False
+    if defaults:
+        plan, reads = default_settings.with_default_settings(plan, apart), reads is not False
+    if known.plot is not None:
         return with_reads(plan, random, bool(reads), may_lie=False)
-    plan = _Draw(random, PROFILES[chosen], replicas, strategies).plan(seed, chosen)
-    plan = enlarged(plan, service or PROFILES[chosen].service, Random(f"{seed} {profile} {replicas} large"))
-    return with_reads(plan, Random(f"{seed} {profile} {replicas} reads"), reads, not strategies)
+    return with_reads(plan, Random(f"{world} reads"), reads, not strategies)
 
 
 class _Draw:
@@ -207,8 +264,6 @@ class _Draw:
         self.clients_count = len(clients)
         rots = draw_rots(random, random.sample(self.trusted, rotting), self.safety) if rotting else ()
         settings = self._settings(network, profile)
-        # f bad primaries one after the other, each with the longest time-out, and views to spare.
-        liveness = (self.quorums.faults + 3) * settings.view_change_timeout_max_ms * MILLISECOND + 10 * SECOND
         return Plan(
             seed=seed,
             profile=profile,
@@ -223,7 +278,7 @@ class _Draw:
             traitors=traitors,
             takeovers=takeovers,
             safety=self.safety,
-            liveness=liveness,
+            liveness=time_to_heal(settings, self.replicas),
             access=self._access(clients) if self.profile.access else (),
         )
 

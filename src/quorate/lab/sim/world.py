@@ -56,6 +56,7 @@ from quorate.lab.sim.sample_operations import Samples, sampler_of
 from quorate.lab.sim.service_judge import ServiceJudge
 from quorate.lab.sim.signature_cache import Remembering
 from quorate.lab.sim.takeovers import MovingAdversary
+from quorate.lab.sim.timeliness import Timeliness
 from quorate.lab.sim.workload import ClientNode, Operations, Source, name_of_client
 from quorate.messages.records import Record
 from quorate.net.framing import frame_bytes_max_of
@@ -304,7 +305,9 @@ class World:
         clients = {keys[at].public_key for at, client in enumerate(plan.clients) if not client.strategies}
         if plan.service:
             return ServiceJudge(plan.service, self._new_service, replicas, clients, faults)
-        return Judge(replicas, clients, faults)
+        judge = Judge(replicas, clients, faults)
+        judge.timeliness = Timeliness(plan, judge.accuse)
+        return judge
 
     def _replica_node(self, replica: int) -> ReplicaNode:
         plan = self.plan

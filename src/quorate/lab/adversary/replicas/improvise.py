@@ -1,0 +1,109 @@
+"""B22: a replica that makes up its lies from the definitions of the messages, and knows no attack.
+
+It draws one way to change messages, and a habit for each type of message. It keeps to them, since most harm needs the
+same lie many times, and a liar that tries everything at once is only refused.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from random import Random
+from typing import Any, Final, NamedTuple
+
+from quorate.core.effects import Broadcast, Effect, Send, SendReply
+from quorate.core.ports import Opened
+from quorate.lab.adversary.traitor import Strategy, Tools, attachments_of
+from quorate.lab.adversary.variants import Place, Said, Variants, statement_of
+
+Change = Callable[[Place], list[Any]]
+TRIES: Final = 100
+"""So many changes are tried at most, to find valid versions of one message."""
+
+
+class Habit(NamedTuple):
+    """How the traitor lies in one type of message."""
+
+    share: float
+    """In which share of them."""
+    seed: int | None
+    """It decides on places and values, so these are the same in each message. None: they are drawn anew each time."""
+
+
+class Improvise(Strategy):
+    """Sends different valid versions to different peers, puts boundary values into fields, uses values of other
+    messages and of the null request, or attaches other contents to the same digest."""
+
+    row = "B22"
+
+    def __init__(self, tools: Tools) -> None:
+        super().__init__(tools)
+        self._random = Random(tools.random.random())
+        self._variants = variants = Variants(tools)
+        ways: list[tuple[Change, ...]] = [
+            (variants.boundaries,),
+            (variants.borrowed,),
+            (variants.nulls,),
+            (variants.repeated, variants.uncovered),
+        ]
+        self._changes = () if self._random.random() < 1 / 3 else self._random.choice(ways)
+        """What it does to a message, one change after the other. Empty: each peer gets another version."""
+        self._habits: dict[type, Habit] = {}
+        self._passes_on = self._random.random() < 0.25
+        """Whether it passes on the messages of other replicas. These often repair what its lies did."""
+
+    def hears(self, opened: Opened, now: int) -> Opened | None:
+        """Remember the values in the message."""
+        self._variants.remember(Said(opened.message, opened.envelope.attachments))
+        return opened
+
+    def says(self, effect: Effect, now: int) -> Sequence[Effect]:
+        """The message as its habit has it, for each receiver."""
+        if not isinstance(effect, Broadcast | Send | SendReply):
+            return (effect,)
+        if not self.tools.is_own(effect.message):
+            return (effect,) if self._passes_on or not hasattr(effect.message, "replica") else ()
+        said, habit = Said(effect.message, attachments_of(effect.frame)), self._habit_for(type(effect.message))
+        self._variants.remember(said)
+        if self._random.random() >= habit.share:
+            return (effect,)
+        versions = [self._changed(said, habit)] if self._changes else self._versions(said)
+        self._random.shuffle(versions)
+        if isinstance(effect, SendReply):
+            frame = self.tools.authenticator.seal(versions[0].message, versions[0].attachments)
+            return (effect._replace(frame=frame),)
+        peers = self.tools.peers if isinstance(effect, Broadcast) else [effect.receiver]
+        told = zip(self._random.sample(peers, len(peers)), versions * len(peers), strict=False)
+        return [self.tools.send(peer, one.message, one.attachments) for peer, one in told]
+
+    def _habit_for(self, kind: type) -> Habit:
+        if kind not in self._habits:
+            seed = self._random.getrandbits(32) if self._random.random() < 0.75 else None
+            self._habits[kind] = Habit(self._random.choice((0.0, 0.2, 1.0, 1.0)), seed)
+        return self._habits[kind]
+
+    def _changed(self, said: Said, habit: Habit) -> Said:
+        random = self._random if habit.seed is None else Random(habit.seed)
+        for change in self._changes:
+            said = self._once(said, change, random)
+        return said
+
+    def _once(self, said: Said, change: Change, random: Random) -> Said:
+        """The message with one change at one place. Each field is as likely as any other, however often it occurs."""
+        options = {place.name: (place, values) for place in self._variants.places(said) if (values := change(place))}
+        if not options:
+            return said
+        place, values = options[random.choice(sorted(options))]
+        return self._variants.completed(place.put(random.choice(values)), said)
+
+    def _versions(self, said: Said) -> list[Said]:
+        """The message and others that are valid too, but state something else. One for each peer, if there are so
+        many."""
+        versions = {statement_of(said): said}
+        for _ in range(TRIES):
+            change = self._random.choice((self._variants.borrowed, self._variants.boundaries))
+            other = self._once(said, change, self._random)
+            if self._variants.is_valid(other, said):
+                versions.setdefault(statement_of(other), other)
+            if len(versions) == len(self.tools.peers):
+                break
+        return list(versions.values())

@@ -1,0 +1,225 @@
+"""Other versions of a message, derived from the definitions in `quorate.messages`. A new type or field is covered as
+soon as it is defined.
+
+A message is a tree: its fields, their elements, what travels beside it, and the batches and frames inside these. A
+`Place` is a node of that tree. A change gives a place another value, and everything above it is sealed again.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterator
+from functools import cache, partial
+from typing import Any, Final, NamedTuple
+
+from msgspec import Struct, inspect
+from msgspec.structs import asdict, replace
+
+from quorate.core.new_view import Choice, compute_new_view
+from quorate.errors import MalformedMessage
+from quorate.lab.adversary.proposals import digest_of
+from quorate.lab.adversary.traitor import Tools
+from quorate.messages.codec import decode, decode_batch, decode_envelope, encode_batch, encode_envelope
+from quorate.messages.digests import NULL_BATCH, NULL_DIGEST
+from quorate.messages.protocol import NewView, PrePrepare, ViewChange
+
+NAMES_OF_MEMBERS: Final = ("replica", "client")
+"""Fields that stay as they are: with another name in them a message is not authentic."""
+SUBJECT: Final = ("view", "sequence_number", "epoch")
+"""Fields that say what a message is about. Versions of one message agree in them."""
+OF_THE_NULL_REQUEST: Final = {**asdict(NULL_BATCH), "digest": NULL_DIGEST}
+ELEMENTS_MAX: Final = 4
+"""So many elements of a list are looked at."""
+LENGTH_MAX: Final = 300
+"""Lists and bytes are made no longer, whatever their definition allows."""
+SEEN_MAX: Final = 24
+"""So many earlier values of each field are remembered."""
+
+
+class Said(Struct, frozen=True):
+    """A message of the traitor before it is sealed."""
+
+    message: Any
+    attachments: tuple[bytes, ...]
+
+
+class Place(NamedTuple):
+    """A field or an element, somewhere in a message."""
+
+    name: str
+    """As in the definitions, for example `Batch.time`."""
+    kind: inspect.Type
+    value: Any
+    put: Callable[[Any], Any]
+    """The whole message with another value here."""
+
+
+class Variants:
+    """Makes other versions of the messages of one traitor. Each kind of change lists the values that it has for a
+    place. There are none where it does not apply."""
+
+    def __init__(self, tools: Tools) -> None:
+        self._tools = tools
+        self._seen: defaultdict[str, deque[Any]] = defaultdict(lambda: deque(maxlen=SEEN_MAX))
+
+    def remember(self, said: Said) -> None:
+        """Keep the values in a message of anybody, to use them elsewhere."""
+        for place in self.places(said):
+            if place.value not in self._seen[place.name]:
+                self._seen[place.name].append(place.value)
+
+    # Kinds of change
+
+    def boundaries(self, place: Place) -> list[Any]:
+        """The least and the greatest value that the definition allows, and the neighbours of the true one."""
+        value = place.value
+        match place.kind:
+            case inspect.BoolType():
+                return [not value]
+            case inspect.IntType(ge=int(least), le=most, lt=above):
+                most = most or (above or 1) - 1
+                return [least, least + 1, most - 1, most, max(least, value - 1), min(most, value + 1)]
+            case inspect.BytesType(min_length=shortest, max_length=longest):
+                return [bytes(shortest or 0), b"\xff" * min(longest or LENGTH_MAX, LENGTH_MAX)]
+            case inspect.VarTupleType(max_length=longest):
+                return [(), value[1:], value[:-1], value[::-1], value[:1] * min(longest or LENGTH_MAX, LENGTH_MAX)]
+        return []
+
+    def borrowed(self, place: Place) -> list[Any]:
+        """What stood in the same field of other messages. A list may also gain an element of such a list."""
+        seen = list(self._seen[place.name])
+        if isinstance(place.kind, inspect.AnyType):
+            return seen[-ELEMENTS_MAX:]
+        if isinstance(place.value, tuple):
+            elements = list(self._seen[f"{place.name}[]"])[-ELEMENTS_MAX:]
+            return [*seen[-ELEMENTS_MAX:], *((*place.value, one) for one in elements if one not in place.value)]
+        return seen
+
+    def repeated(self, place: Place) -> list[Any]:
+        """What travelled beside other messages. So one digest is used twice."""
+        return [one for one in self._seen[place.name] if one] if place.name == "Said.attachments" else []
+
+    def nulls(self, place: Place) -> list[Any]:
+        """What the null request has in this field. The rules may have an exception for it."""
+        field = place.name.partition(".")[2]
+        return [OF_THE_NULL_REQUEST[field]] if field in OF_THE_NULL_REQUEST else []
+
+    def uncovered(self, place: Place) -> list[Any]:
+        """Other contents with the same digest and the same signature: these cover nothing of an envelope but its
+        payload."""
+        if place.name == "Envelope.attachments" or (place.name == "Said.attachments" and not place.value):
+            return [(*place.value, bytes(size)) for size in (1, LENGTH_MAX, 20 * LENGTH_MAX)]
+        return [bytes(len(place.value))] if place.name == "Envelope.authentication" else []
+
+    # The tree
+
+    def places(self, said: Said) -> list[Place]:
+        """All places of a message."""
+        inside = self._own(said.message, lambda new: Said(new, said.attachments))
+        beside = self._tree(_fields_of(Said)["attachments"], said.attachments, lambda new: Said(said.message, new))
+        return [*inside, *beside]
+
+    def _own(self, message: Any, put: Callable[[Any], Any]) -> Iterator[Place]:
+        """The places of a message that the traitor seals. In the place of the whole it may say what another said."""
+        names = {name: getattr(message, name) for name in NAMES_OF_MEMBERS if hasattr(message, name)}
+        yield Place(type(message).__name__, inspect.AnyType(), message, lambda new: put(replace(new, **names)))
+        yield from self._fields(message, put)
+
+    def _fields(self, struct: Struct, put: Callable[[Any], Any]) -> Iterator[Place]:
+        for field, defined in _fields_of(type(struct)).items():
+            if field not in NAMES_OF_MEMBERS:
+                yield from self._tree(defined, getattr(struct, field), partial(_put_field, put, struct, field))
+
+    def _tree(self, defined: tuple[str, inspect.Type], value: Any, put: Callable[[Any], Any]) -> Iterator[Place]:
+        name, kind = defined
+        if isinstance(kind, inspect.UnionType):
+            wanted = inspect.VarTupleType if isinstance(value, tuple) else inspect.BytesType
+            kind = next((one for one in kind.types if isinstance(one, wanted)), kind)
+        yield Place(name, kind, value, put)
+        if isinstance(value, Struct):
+            yield from self._fields(value, put)
+        elif isinstance(kind, inspect.VarTupleType):
+            for at in self._tools.random.sample(range(len(value)), min(len(value), ELEMENTS_MAX)):
+                yield from self._tree((f"{name}[]", kind.item_type), value[at], partial(_put_element, put, value, at))
+        elif isinstance(value, bytes) and name.endswith("[]"):
+            yield from self._inside(value, put)
+
+    def _inside(self, data: bytes, put: Callable[[Any], Any]) -> Iterator[Place]:
+        """The places of a batch or a frame. The traitor can sign its own VIEW-CHANGE again. Of other frames it
+        changes the envelope."""
+        if (batch := _decoded(decode_batch, data)) is not None:
+            yield from self._fields(batch, lambda new: put(encode_batch(new)))
+        elif (envelope := _decoded(decode_envelope, data)) is not None:
+            message, seal = _decoded(decode, envelope.payload), self._tools.authenticator.seal
+            if isinstance(message, ViewChange) and self._tools.is_own(message):
+                yield from self._own(message, lambda new: put(seal(new, envelope.attachments)))
+            else:
+                yield from self._fields(envelope, lambda new: put(encode_envelope(new)))
+
+    # Validity
+
+    def completed(self, said: Said, before: Said) -> Said:
+        """A changed message in which what follows from its parts does so again: the digest of a PRE-PREPARE from its
+        batch, and the choice of a NEW-VIEW from its VIEW-CHANGEs."""
+        return (self._concluded(said) or said) if _parts_of(said) != _parts_of(before) else said
+
+    def is_valid(self, said: Said, before: Said) -> bool:
+        """Whether a changed message is still about the same view and number, and follows from its parts."""
+        is_same = all(getattr(said.message, name, 0) == getattr(before.message, name, 0) for name in SUBJECT)
+        return is_same and self._concluded(said) == said
+
+    def _concluded(self, said: Said) -> Said | None:
+        """The message with what follows from its parts. None: nothing does."""
+        message = said.message
+        try:
+            if isinstance(message, PrePrepare) and said.attachments:
+                return Said(replace(message, digest=digest_of(decode_batch(said.attachments[0]))), said.attachments)
+            return self._chosen_again(message) if isinstance(message, NewView) else said
+        except MalformedMessage:
+            return None
+
+    def _chosen_again(self, message: NewView) -> Said | None:
+        tools = self._tools
+        inner = [decode(decode_envelope(frame).payload) for frame in message.view_changes]
+        view_changes = [one for one in inner if isinstance(one, ViewChange) and one.view == message.view]
+        choice = compute_new_view(view_changes, tools.quorums, tools.settings.window)
+        if len(view_changes) < max(len(inner), tools.quorums.quorum) or not isinstance(choice, Choice):
+            return None
+        proposed = choice.chosen if tools.settings.replica_authentication == "signature" else ()
+        signed = tuple(
+            tools.authenticator.seal(PrePrepare(message.view, one.sequence_number, one.digest, tools.replica_id))
+            for one in proposed
+        )
+        return Said(replace(message, checkpoint=choice.checkpoint, chosen=choice.chosen), signed)
+
+
+def statement_of(said: Said) -> object:
+    """What a message states, without the parts that prove it."""
+    return replace(said.message, view_changes=()) if isinstance(said.message, NewView) else said.message
+
+
+def _parts_of(said: Said) -> tuple[bytes, ...]:
+    return said.message.view_changes if isinstance(said.message, NewView) else said.attachments
+
+
+@cache
+def _fields_of(struct: type[Struct]) -> dict[str, tuple[str, inspect.Type]]:
+    """For each field its full name and its type, with the limits."""
+    info = inspect.type_info(struct)
+    assert isinstance(info, inspect.StructType)
+    return {field.name: (f"{struct.__name__}.{field.name}", field.type) for field in info.fields}
+
+
+def _put_field(put: Callable[[Any], Any], struct: Struct, field: str, new: Any) -> Any:
+    return put(replace(struct, **{field: new}))
+
+
+def _put_element(put: Callable[[Any], Any], elements: tuple[Any, ...], at: int, new: Any) -> Any:
+    return put((*elements[:at], new, *elements[at + 1 :]))
+
+
+def _decoded(read: Callable[[bytes], Any], data: bytes) -> Any:
+    try:
+        return read(data)
+    except MalformedMessage:
+        return None
