@@ -118,6 +118,8 @@ EXPECTED = {
     "redis/service:TRACKED_UNTIL": value_of("services.redis.changes._UNTIL"),
     "replica/attempts:BATCH_BYTES": attempts._BATCH.size,
     "replica/execution:EXECUTED": protocol.Outcome.EXECUTED,
+    "replica/replay:NOTE_BYTES": value_of("core.replay._SEALED").size,
+    "replica/replay:SEAL_AT": value_of("core.replay._NOTE").size,
     "state/shape:INNER": value_of("messages.tree._INNER")[0],
     "state/shape:LEAF": value_of("messages.tree._LEAF")[0],
     "wire:AUTHENTICATION_BYTES_MAX": limits_of(Envelope, "authentication").max_length,

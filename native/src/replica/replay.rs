@@ -31,11 +31,13 @@ impl Replay {
     }
 
     /// `Replay.note`, for a batch of ordinary requests above `until`.
-    pub fn note(&self, py: Python<'_>, number: u64, seed: &Digest, executions: &[Execution]) {
+    pub fn note(&self, _py: Python<'_>, number: u64, seed: &Digest, executions: &[Execution]) {
         if has_failed() {
             return; // these results may be wrong, and are never answered
         }
-        let Some(ring) = self.ring.as_ref().and_then(|ring| ring.as_mut_slice(py)) else { return };
+        let Some(ring) = self.ring.as_ref().filter(|ring| !ring.readonly()).and_then(PyBuffer::as_slice_ptr) else {
+            return;
+        };
         let Some(place) = number.checked_rem((ring.len() / NOTE_BYTES) as u64) else { return };
         let mut checksum = crc32fast::Hasher::new();
         for execution in executions {
@@ -48,8 +50,7 @@ impl Replay {
         note[CHECKSUM_AT..SEAL_AT].copy_from_slice(&checksum.finalize().to_le_bytes());
         let seal = crc32fast::hash(&note[..SEAL_AT]);
         note[SEAL_AT..].copy_from_slice(&seal.to_le_bytes());
-        for (cell, byte) in ring[place as usize * NOTE_BYTES..].iter().zip(note) {
-            cell.set(byte);
-        }
+        // SAFETY: the buffer is held and writable, a whole note fits at `place`, and this thread has Python's lock.
+        unsafe { ring.cast::<[u8; NOTE_BYTES]>().add(place as usize).write(note) };
     }
 }
