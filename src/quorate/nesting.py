@@ -3,6 +3,9 @@
 Python ends calls that are nested too deep with a RecursionError. It counts all calls in progress, those of Quorate
 and of the event loop too. Example: `json.loads` fails for lists in lists, at one replica when they are 990 deep, at
 another when they are 970 deep. Then one replica has a result where the other has none, and their states differ.
+
+From Python 3.12 on, calls inside C code, such as those of `json.loads`, have a limit of their own that cannot be set.
+It is several thousands, and may differ between replicas. A service has to refuse such deep input itself.
 """
 
 from __future__ import annotations

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import json
+import sys
 from collections.abc import Callable
 
 import pytest
@@ -297,11 +298,19 @@ class Uneven(Group):
             super().settle(number)
 
 
-def test_nested_lists_do_not_divide_correct_replicas() -> None:
+def read_in_python(text: bytes) -> list[object]:
+    return [read_in_python(text[1:-1])] if len(text) > 2 else []
+
+
+IN_C = pytest.mark.skipif(sys.version_info >= (3, 12), reason="Python's limit for calls inside C cannot be set")
+
+
+@pytest.mark.parametrize("read", [read_in_python, pytest.param(json.loads, marks=IN_C)], ids=["Python", "C"])
+def test_nested_lists_do_not_divide_correct_replicas(read: Callable[[bytes], list[object]]) -> None:
     """Lists in lists end in a RecursionError, at the same depth everywhere."""
 
     def execute(former: Callable[..., bytes], operation: bytes, context: Context) -> bytes:
-        return b"%d" % len(json.loads(operation)) if operation.startswith(b"[") else former(operation, context)
+        return b"%d" % len(read(operation)) if operation.startswith(b"[") else former(operation, context)
 
     group = Uneven(settings=SETTINGS)
     client = Asking(group)
