@@ -249,13 +249,9 @@ impl DirectCalls {
             return None;
         }
         let target = self.new_object.bind(py).call1((&plan.cls,)).ok()?;
-        // SAFETY: these are an object and a dictionary, and both live. That is what `object.__setattr__` does with the name
-        // `__dict__`.
-        let set = unsafe { pyo3::ffi::PyObject_GenericSetDict(target.as_ptr(), fields.as_ptr(), std::ptr::null_mut()) };
-        if set != 0 {
-            PyErr::take(py);
-            return None;
-        }
+        // Fill its own dictionary: after `PyObject_GenericSetDict`, Python 3.13 reads the defaults of the class.
+        let own = target.getattr(pyo3::intern!(py, "__dict__")).ok()?.cast_into::<PyDict>().ok()?;
+        own.update(fields.as_mapping()).ok()?;
         let mut arguments = vec![target];
         match plan.read_simple_arguments(py, written) {
             Some(simple) => arguments.extend(simple),
@@ -264,7 +260,7 @@ impl DirectCalls {
                 arguments.extend(self.astuple.bind(py).call1((read,)).ok()?.cast_into::<PyTuple>().ok()?.iter());
             }
         }
-        Some((fields, arguments))
+        Some((own, arguments))
     }
 
     /// Calls the method. Returns the written fields, if they have changed, and the answer.
