@@ -7,7 +7,8 @@ BIN := $(VENV)/bin
 ARGS ?=
 WORKERS = $$(($$(nproc) + 1)) # one of them runs clusters, which often wait for something
 TESTS_IN_PYTHON := tests/messages tests/auth tests/client tests/state tests/gateways tests/services tests/runtime
-TESTS_ON_NEWEST_PYTHON := tests/objects --ignore tests/objects/test_types.py tests/messages/test_codec.py \
+OTHER_PYTHONS := 3.13 3.15 # Debian 13's, and the newest
+TESTS_ON_OTHER_PYTHONS := tests/objects --ignore tests/objects/test_types.py tests/messages/test_codec.py \
   tests/paper/test_4_2_normal_case.py tests/core/test_guard.py tests/core/test_compiled_nesting.py \
   tests/client/test_sync.py tests/end_to_end/test_watch.py
 BESIDE := --numprocesses $$(nproc) --dist loadgroup -m 'not processes and not long'
@@ -48,7 +49,9 @@ tests-with-clusters:
 tests-beside-them:
 	$(BIN)/pytest $(BESIDE) --durations 10
 	QUORATE_NATIVE=0 $(BIN)/pytest $(BESIDE) --quiet $(TESTS_IN_PYTHON)
-	$(LOCKED) tools/newest_python.sh $(VENV) -m 'not long' --quiet $(TESTS_ON_NEWEST_PYTHON)
+	for version in $(OTHER_PYTHONS); do \
+	  $(LOCKED) tools/other_python.sh $(VENV) $$version -m 'not long' --quiet $(TESTS_ON_OTHER_PYTHONS) || exit; \
+	done
 
 test-long: $(VENV)/.installed-for-development native-checked packages-for-test  ## What `make test` leaves out: long samples of seeds, attacks and small worlds.
 	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m long $(ARGS)

@@ -63,7 +63,7 @@ def test_the_tests_of_the_native_extension_are_not_skipped_unasked(tmp_path):
 def test_without_the_newest_python_ci_fails_and_people_are_warned(tmp_path, ci, code):
     for name in ("bash", "dirname", "realpath"):
         (tmp_path / name).symlink_to(shutil.which(name))
-    ended = run("tools/newest_python.sh", str(tmp_path), PATH=str(tmp_path), CI=ci, NEWEST_PYTHON="")
+    ended = run("tools/other_python.sh", str(tmp_path), "3.15", PATH=str(tmp_path), CI=ci)
     assert (ended.returncode, "NOT TESTED" in ended.stderr) == (code, True)
 
 

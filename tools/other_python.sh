@@ -1,21 +1,20 @@
 #!/usr/bin/env bash
-# newest_python.sh ENVIRONMENT ARGUMENTS...
+# other_python.sh ENVIRONMENT VERSION ARGUMENTS...
 #
-# Runs pytest with these arguments on the newest Python, in a virtual environment inside ENVIRONMENT, and with the
-# native extension that is built there. NEWEST_PYTHON names an interpreter. Without it, one is looked for on the PATH,
-# and then fetched from conda-forge if micromamba is there. If there is none, CI fails, and people get a warning.
+# Runs pytest with these arguments on another version of Python, in a virtual environment inside ENVIRONMENT, and with
+# the native extension that is built there. The interpreter is looked for on the PATH, and then fetched from conda-forge
+# if micromamba is there. If there is none, CI fails, and people get a warning.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-version=3.15
+version=$2
 environment=$(realpath "$1")
-shift
+shift 2
 own=$environment/python$version
 fetched=$own-from-conda-forge
 
 works() { "$1" -c 'import ensurepip, venv' 2>/dev/null; }
 
 find_python() {
-  if [ -n "${NEWEST_PYTHON:-}" ]; then echo "$NEWEST_PYTHON"; return; fi
   if works "python$version"; then echo "python$version"; return; fi
   if ! works "$fetched/bin/python" && type -P micromamba >/dev/null; then
     echo "fetching Python $version" >&2
@@ -24,14 +23,14 @@ find_python() {
   works "$fetched/bin/python" && echo "$fetched/bin/python"
 }
 
-if [ -n "${NEWEST_PYTHON:-}" ] || ! [ "$own/.installed" -nt requirements.lock ]; then
+if ! [ "$own/.installed" -nt requirements.lock ]; then
   if ! python=$(find_python); then
-    echo "NOT TESTED on Python $version: install it or micromamba, or set NEWEST_PYTHON=/path/to/python" >&2
+    echo "NOT TESTED on Python $version: put python$version or micromamba on the PATH" >&2
     [ "${CI:-}" != true ]
     exit
   fi
   "$python" -m venv --clear "$own"
-  # Only Redis scripts need lupa. It has no wheel for this Python yet, and takes minutes to compile.
+  # Only Redis scripts need lupa. The newest Python may lack a wheel of it, and it takes minutes to compile.
   needed=$("$python" -c 'import tomllib; print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"])')
   pip=("$own/bin/python" -m pip install --quiet --disable-pip-version-check)
   "${pip[@]}" $(tr ' ' '\n' <<<"$needed" | grep -v '^lupa') pytest pytest-timeout hypothesis redis
