@@ -8,13 +8,15 @@ import pytest
 from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core import admission
-from quorate.core.log import Phase
+from quorate.core.log import Phase, open_batch
 from quorate.core.new_view import Choice, compute_new_view
 from quorate.core.quorum import quorums_of
 from quorate.core.state import Mode
 from quorate.lab.sim.frozen_state import state_of
+from quorate.messages.codec import encode_batch
 from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.protocol import (
+    Batch,
     Batches,
     Checkpoint,
     CheckpointClaim,
@@ -549,8 +551,9 @@ class TestNewView:
         assert "speaks of this number" in group.refusal(2, 1, PrePrepare(1, 2, NULL_DIGEST, 1), (null,))
         before = group.core(2).log.covered
         assert before == 2
-        group.say(1, PrePrepare(1, 3, NULL_DIGEST, 1), 2, attachments=(null,))
-        assert group.core(2).log.slots[3].digest == NULL_DIGEST
+        tick = open_batch(encode_batch(Batch(group.wall, ())))
+        group.say(1, PrePrepare(1, 3, tick.digest, 1), 2, attachments=(tick.data,))
+        assert group.core(2).log.slots[3].digest == tick.digest
 
     def test_nv_7_what_was_chosen_above_the_own_window_waits_for_it(self) -> None:
         """A replica enters by a checkpoint that it holds and that is not stable here: numbers chosen above its own high
