@@ -10,7 +10,6 @@ import importlib.util
 import os
 import sys
 from importlib.machinery import ModuleSpec
-from pathlib import Path
 from types import ModuleType
 
 _is_importing = False
@@ -38,16 +37,13 @@ def import_service(name: str) -> ModuleType:
     if name in sys.modules:
         return sys.modules[name]
     spec = importlib.util.find_spec(name)
+    if name in sys.modules:  # its package has imported it
+        return sys.modules[name]
     module = _run(name, spec)
     package, _, last = name.rpartition(".")
     if package:
         setattr(sys.modules[package], last, module)
     return module
-
-
-def import_source(name: str, path: Path) -> ModuleType:
-    """Import a file as a module of this name, up to where it connects to a cluster."""
-    return _run(name, importlib.util.spec_from_file_location(name, path))
 
 
 def _run(name: str, spec: ModuleSpec | None) -> ModuleType:

@@ -11,6 +11,7 @@ from quorate.messages.tree import Path
 from quorate.service_import import search_current_folder
 from quorate.services.loading import BUILT_IN, source_of
 from quorate.services.objects import VERSION_KEY, ObjectsService
+from quorate.services.sources import root_of, split, whole_source
 from quorate.services.versions import folder_of, staged, version_of
 
 
@@ -28,7 +29,7 @@ def module_of(service: str) -> FilePath | None:
 def present_version(service: str) -> str | None:
     """The version of that file."""
     module = module_of(service)
-    return None if module is None else version_of(module.read_bytes())
+    return None if module is None else version_of(whole_source(module))
 
 
 def sources_of(service: str) -> tuple[bytes, ...]:
@@ -37,7 +38,7 @@ def sources_of(service: str) -> tuple[bytes, ...]:
     if module is None:
         return ()
     try:
-        return tuple(sorted({path.read_bytes() for path in (module, *folder_of(module).glob("*.py"))}))
+        return tuple(sorted({whole_source(module), *map(FilePath.read_bytes, folder_of(module).glob("*.py"))}))
     except OSError as error:
         raise ConfigurationError(f"{error.filename} cannot be read: {error.strerror}") from error
 
@@ -58,7 +59,7 @@ def unpack(service: str, sources: Sequence[bytes], version: str | None) -> FileP
     by_version = {version_of(source): source for source in sources}
     if module is None and service.isidentifier() and version in by_version:
         module = made = FilePath(f"{service}.py").absolute()
-        _write(module, by_version[version])
+        _spread(module, by_version[version])
         invalidate_caches()
     if module is not None:
         for name, source in by_version.items():
@@ -77,7 +78,7 @@ def begin_with(service: ObjectsService, name: str, version: str | None, adopts: 
             f"the backup needs version {version} of {module.name}, which is neither in it nor in {folder_of(module)}: "
             f"put that file there as {version}.py, or give --adopt to go on with the present {module.name}"
         )
-    service.adopt(version if version in staged(module) else version_of(module.read_bytes()))
+    service.adopt(version if version in staged(module) else version_of(whole_source(module)))
 
 
 def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | None) -> None:
@@ -85,15 +86,29 @@ def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | 
     Otherwise the operator may have chosen that it is put into force."""
     version, present = service.version_in_force, present_version(name)
     if made is not None and version != present:
-        _write(made, (folder_of(made) / f"{version}.py").read_bytes())
+        _spread(made, (folder_of(made) / f"{version}.py").read_bytes())
     elif adopts and present is not None:
         service.adopt(present)
+
+
+def _spread(module: FilePath, source: bytes) -> None:
+    """Write a version as the files that it was made of. Files of the user's that are there already stay."""
+    own, others = split(source)
+    _write(module, own)
+    for path, text in others.items():
+        file = root_of(module) / path
+        if not file.exists() or file.read_bytes() in _kept_texts(module, path):
+            _write(file, text)
+
+
+def _kept_texts(module: FilePath, path: str) -> list[bytes | None]:
+    return [split(kept.read_bytes())[1].get(path) for kept in folder_of(module).glob("*.py")]
 
 
 def _write(path: FilePath, source: bytes) -> None:
     try:
         if not path.is_file() or path.read_bytes() != source:
-            path.parent.mkdir(exist_ok=True)
+            path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(source)
     except OSError as error:
         raise ConfigurationError(

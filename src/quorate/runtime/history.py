@@ -12,6 +12,7 @@ from quorate.folder import ReplicaFolder
 from quorate.messages.records import BatchRecord, Record
 from quorate.runtime.changed_settings import values_of
 from quorate.runtime.environment import environment_of, with_period
+from quorate.runtime.lifetime import LOCK_FILE
 from quorate.runtime.results_file import highest_noted
 from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
@@ -31,8 +32,9 @@ def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[
         return recorded.first_version if batches or is_same_service else None
     if path is None or not batches:
         return None
-    stopped = (place / VOTES_FILE).stat().st_mtime_ns
-    return last_used(path, stopped, lambda version: any(version.encode() in batch for batch in batches))
+    lock = place.parent.parent / LOCK_FILE
+    started = (lock if lock.exists() else place / VOTES_FILE).stat().st_mtime_ns
+    return last_used(path, started, lambda version: any(version.encode() in batch for batch in batches))
 
 
 def _use_first_version(service: Service, name: str, version: str | None) -> str | None:

@@ -7,7 +7,7 @@ import os
 import re
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NoReturn
 
@@ -27,7 +27,8 @@ class AlreadyRunning(ConfigurationError):
 def hold_folder(folder: Path) -> Iterator[None]:
     """Lock a folder. Two processes with the identity of one replica would contradict each other's votes.
 
-    The system removes the lock when the process ends, however it ends. The file stays."""
+    The system removes the lock when the process ends, however it ends. The file stays, and keeps its time: that says
+    when an older Quorate was started last, and so with which version of the classes (`runtime.history`)."""
     path = folder / LOCK_FILE
     try:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -41,9 +42,12 @@ def hold_folder(folder: Path) -> Iterator[None]:
         except BlockingIOError:
             holder = file.read().strip() or "unknown"
             raise AlreadyRunning(f"{folder} runs already (pid {holder}); stop that process first") from None
+        before = os.stat(descriptor)
         file.truncate()
         file.write(f"{os.getpid()}\n")
         file.flush()
+        with suppress(OSError):
+            os.utime(descriptor, ns=(before.st_atime_ns, before.st_mtime_ns))
         yield
 
 

@@ -14,7 +14,7 @@ from quorate.config import Settings
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError
 from quorate.objects.classes import Kind, kinds_in
-from quorate.service_import import import_service
+from quorate.service_import import import_service, search_current_folder
 from quorate.services.objects import ObjectsService, service_of
 from quorate.services.versions import Versions
 
@@ -44,8 +44,7 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
     if not module_name or (separator and not class_name) or not all(map(str.isidentifier, module_name.split("."))):
         raise ConfigurationError(f"there is no service {name!r}; {_KNOWN}")
     try:
-        module = importlib.import_module(module_name) if name in BUILT_IN else import_service(module_name)
-        factory = getattr(module, class_name) if separator else _service_of(name, module)
+        factory = getattr(_module(name, module_name), class_name) if separator else _service_of(name, module_name)
         service = factory.for_settings(settings) if hasattr(factory, "for_settings") else factory()
     except ConfigurationError:
         raise
@@ -84,11 +83,18 @@ def source_of(name: str) -> Path | None:
     return None if spec is None or spec.origin is None else Path(spec.origin)
 
 
-def _service_of(name: str, module: ModuleType) -> Callable[[], ObjectsService]:
+def _module(name: str, module_name: str) -> ModuleType:
+    return importlib.import_module(module_name) if name in BUILT_IN else import_service(module_name)
+
+
+def _service_of(name: str, module_name: str) -> Callable[[], ObjectsService]:
     """The service of a module's replicated classes. A file of the user's may change while the cluster runs."""
-    kinds, path = _kinds_of(module), module.__file__
-    versions = None if name in BUILT_IN or path is None else Versions(name, Path(path), kinds, _kinds_of)
-    return service_of(name, kinds, versions)
+    search_current_folder()
+    path = source_of(name)
+    if path is None or path.suffix != ".py":
+        return service_of(name, _kinds_of(_module(name, module_name)))
+    versions = Versions(name, path, _kinds_of)
+    return service_of(name, versions.kinds(versions.present), versions)
 
 
 def _kinds_of(module: ModuleType) -> dict[str, Kind]:

@@ -139,8 +139,7 @@ class ObjectsService(TableService):
         if self._versions is None:
             return
         version = self.table.get(VERSION_KEY) or self.first_version or self._versions.present
-        if version != self._version:
-            self._kinds, self._version = self._versions.kinds(version), version
+        self._kinds, self._version = self._versions.kinds(version), version
 
     def _put_into_force(self) -> bool:
         """Let the state say which version is in force, if it does not yet. False: a query is asked, which cannot."""

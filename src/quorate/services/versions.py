@@ -1,8 +1,9 @@
 """Versions of a module with replicated classes, so that a running cluster can change to another one.
 
-Which version is in force is part of the replicated state, as the digest of its source. So all replicas change at the
-same sequence number. A replica that starts again, or that fetches the state, uses the version that the state names.
-Until the state names one, the version of the replica's first start is in force. Its storage records that.
+Which version is in force is part of the replicated state, as the digest of its source, which includes the user's
+modules that it imports (`services.sources`). So all replicas change at the same sequence number. A replica that
+starts again, or that fetches the state, uses the version that the state names. Until the state names one, the
+version of the replica's first start is in force. Its storage records that.
 
 Each version that a replica has used, and each that `quorate stage` is given, is kept as a file beside the module:
 
@@ -24,9 +25,12 @@ from typing import Final
 
 from quorate.errors import NotReady
 from quorate.objects.classes import Kind
-from quorate.service_import import import_source
+from quorate.services.modules import Modules
+from quorate.services.sources import root_of, whole_source
 
 _DIGITS: Final = 16
+_START_NS: Final = 10 * 10**9
+"""So long after its start a replica has kept its version."""
 
 
 def version_of(source: bytes) -> str:
@@ -41,7 +45,7 @@ def folder_of(module: Path) -> Path:
 
 def stage(module: Path) -> str:
     """Keep the present source of a module. It is on disk when this returns. Returns its version."""
-    source = module.read_bytes()
+    source = whole_source(module)
     version = version_of(source)
     place = folder_of(module) / f"{version}.py"
     if not place.exists() or place.read_bytes() != source:
@@ -63,55 +67,65 @@ def _sync(path: Path) -> None:
         os.close(descriptor)
 
 
-def last_used(module: Path, stopped_ns: int, is_later: Callable[[str], bool]) -> str:
-    """The version with which a replica was probably started last, for storage that does not record it. Replicas keep
-    each version that they are started with. So it was kept before the replica stopped, and it is none that its log puts
-    into force (*is_later*)."""
+def last_used(module: Path, started_ns: int, is_later: Callable[[str], bool]) -> str:
+    """The version with which an older Quorate was started last, at *started_ns*. Its storage does not record that, and
+    its versions have only the module's own source. It kept each version when it started with it. One that its log puts
+    into force (*is_later*) is not meant, nor one that was only staged afterwards."""
     present = version_of(module.read_bytes())
+    if module.stat().st_mtime_ns <= started_ns and not is_later(present):
+        return present
     kept = sorted((path.stat().st_mtime_ns, path.stem) for path in folder_of(module).glob("*.py"))
-    versions = [version for kept_ns, version in kept if kept_ns <= stopped_ns and not is_later(version)]
-    return present if present in versions or not versions else versions[-1]
+    known = [(kept_ns, version) for kept_ns, version in kept if not is_later(version)]
+    before = [version for kept_ns, version in known if kept_ns <= started_ns]
+    at_start = [version for kept_ns, version in known if started_ns < kept_ns <= started_ns + _START_NS]
+    # The present file was written after that start. Its version was meant only if the file was merely written again.
+    edited = [version for version in at_start if version != present]
+    return (edited[:1] or before[-1:] or at_start or [present])[0]
 
 
 def staged(module: Path) -> list[str]:
     """The versions that are kept, and the present one."""
     kept = {path.stem for path in folder_of(module).glob("*.py")}
-    return sorted(kept | {version_of(module.read_bytes())})
+    return sorted(kept | {version_of(whole_source(module))})
 
 
 class Versions:
     """The versions of one module, as a replica uses them."""
 
-    def __init__(
-        self, name: str, path: Path, kinds: dict[str, Kind], kinds_of: Callable[[ModuleType], dict[str, Kind]]
-    ) -> None:
+    def __init__(self, name: str, path: Path, kinds_of: Callable[[ModuleType], dict[str, Kind]]) -> None:
         self._name = name
         self._path = path
         self._kinds_of = kinds_of
-        self.present: Final = version_of(path.read_bytes())
-        """The version that the module had when it was imported."""
-        self._known = {self.present: kinds}
+        source = whole_source(path)
+        self.present: Final = version_of(source)
+        """The version that was on disk when the replica started."""
+        modules = Modules(name, path, source)
+        modules.adopt()
+        self._known = {self.present: (modules, kinds_of(modules.load()))}
 
     def kinds(self, version: str) -> dict[str, Kind]:
-        """The classes of a version. Raises NotReady if this machine does not have it, or cannot use it."""
-        kinds = self._known.get(version)
-        if kinds is None:
-            kinds = self._known[version] = self._load(version)
+        """The classes of a version, whose modules are used from now on. Raises NotReady if this machine does not have
+        it, or cannot use it."""
+        if version not in self._known:
+            self._known[version] = self._load(version)
+        modules, kinds = self._known[version]
+        modules.use()
         return kinds
 
-    def _load(self, version: str) -> dict[str, Kind]:
-        for path in (folder_of(self._path) / f"{version}.py", self._path):
-            if path.is_file() and version_of(path.read_bytes()) == version:
-                break
-        else:
+    def _load(self, version: str) -> tuple[Modules, dict[str, Kind]]:
+        files = [path for path in (folder_of(self._path) / f"{version}.py", self._path) if path.is_file()]
+        sources = [*map(Path.read_bytes, files), *([whole_source(self._path)] if self._path in files else [])]
+        source = next((one for one in sources if version_of(one) == version), None)
+        if source is None:
             raise NotReady(
                 f"version {version} of {self._path.name} is not here: put that file here and run `quorate stage "
-                f"{self._name}` in {self._path.parent}"
+                f"{self._name}` in {root_of(self._path)}"
             )
+        modules = Modules(self._name, self._path, source)
         try:
-            kinds = self._kinds_of(import_source(f"{self._name}@{version}", path))
+            kinds = self._kinds_of(modules.load())
             for kind in kinds.values():
                 kind.check()
         except Exception as error:
             raise NotReady(f"version {version} of {self._path.name} cannot be used: {error}") from error
-        return kinds
+        return modules, kinds

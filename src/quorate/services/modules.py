@@ -1,0 +1,87 @@
+"""Imports the modules of one version of a service from its kept source (`services.sources`).
+
+Each version is imported under the module's own name and path, as if it were the file on disk. So it behaves alike at a
+replica that was started with it and at one that changed to it. `sys.modules` has the modules of one version at a time.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Sequence
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.util import spec_from_file_location
+from pathlib import Path
+from types import CodeType, ModuleType
+from typing import ClassVar, Final
+
+from quorate.service_import import import_service
+from quorate.services.sources import name_of, root_of, split
+
+
+class _Loader(SourceFileLoader):
+    """Runs a given source. Neither the file nor its cached bytecode has to match it."""
+
+    def __init__(self, name: str, path: Path, source: bytes) -> None:
+        super().__init__(name, str(path))
+        self._source = source
+
+    def get_code(self, fullname: str) -> CodeType:
+        """The compiled source."""
+        return compile(self._source, self.path, "exec", dont_inherit=True)
+
+
+class Modules:
+    """The modules of one version. While it is in use, it is the first finder of the import system."""
+
+    _in_use: ClassVar[Modules | None] = None
+
+    def __init__(self, name: str, path: Path, source: bytes) -> None:
+        own, others = split(source)
+        root = root_of(path)
+        self._name: Final = name
+        self._files: Final = {name_of(one): (root / one, text) for one, text in others.items()} | {name: (path, own)}
+        self._unimported = dict(self._files)
+        self._imported: dict[str, ModuleType] = {}
+
+    def adopt(self) -> None:
+        """Take what the program has imported itself for this version, unless another version of it is in use."""
+        other = Modules._in_use
+        if other is None or other._files[other._name][0] != self._files[self._name][0] or other._files == self._files:
+            self._note_imported()
+
+    def use(self) -> None:
+        """From now on the names of these modules mean this version."""
+        other = Modules._in_use
+        if other is self:
+            return
+        if other is not None:
+            other._note_imported()
+            if other in sys.meta_path:
+                sys.meta_path.remove(other)
+        Modules._in_use = self
+        sys.meta_path.insert(0, self)
+        for name in self._files:
+            sys.modules.pop(name, None)
+        sys.modules.update(self._imported)
+        for name, module in self._imported.items():
+            package, _, last = name.rpartition(".")
+            if package in sys.modules and package not in self._files:  # it has no file, so all versions share it
+                setattr(sys.modules[package], last, module)
+
+    def load(self) -> ModuleType:
+        """Use this version, and import its module."""
+        self.use()
+        try:
+            return import_service(self._name)
+        finally:
+            self._unimported.pop(self._name, None)  # whoever looks for it from now on means the file on disk
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        """How one of these modules is imported. A method may do that long after the file has changed."""
+        if name not in self._unimported:
+            return None
+        file, source = self._files[name]
+        return spec_from_file_location(name, file, loader=_Loader(name, file, source))
+
+    def _note_imported(self) -> None:
+        self._imported = {name: sys.modules[name] for name in self._files if name in sys.modules}
