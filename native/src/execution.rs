@@ -3,7 +3,6 @@
 use std::sync::{Mutex, PoisonError};
 
 use pyo3::buffer::PyBuffer;
-use pyo3::exceptions::PyException;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
@@ -43,12 +42,11 @@ impl Execution {
                 self.on_trouble.bind(py).call1((&result, operation, context))?;
                 Ok(result)
             }
-            Err(error) if error.is_instance_of::<PyException>(py) => {
+            Err(error) => {
                 let error = error.into_value(py);
                 self.on_trouble.bind(py).call1((&error, operation, context))?;
                 Err(PyErr::from_value(error.into_bound(py).into_any()))
             }
-            Err(error) => Err(error),
         }
     }
 

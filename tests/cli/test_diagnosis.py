@@ -9,6 +9,9 @@ import pytest
 from cli.test_health import SILENT, answer
 from quorate.cli.diagnosis import who_lacks_format
 from quorate.cli.health import NoAnswer, assess, describe_report
+from quorate.cli.status import _print
+from quorate.cli.supervisor import describe_failed_switch
+from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folder import ClusterFolder
 
 HOUR = 3_600_000_000
@@ -126,3 +129,39 @@ def test_a_client_that_is_refused_is_not_told_that_the_cluster_has_stopped(clust
 def test_replicas_between_two_views_are_not_called_stopped(cluster_folder: ClusterFolder) -> None:
     answers = [answer(), answer(), answer(1, "view-change"), answer(1, "view-change")]
     assert "changing the view" in describe_report(assess(cluster_folder.configuration, answers))
+
+
+def test_a_replica_with_other_classes_is_named_and_not_counted(cluster_folder: ClusterFolder) -> None:
+    old, new = {"class_version": "0a"}, {"class_version": "1b"}
+    report = found(cluster_folder, old, old, old, new)
+    assert (report["healthy"], report["faults_left"], report["voting"]) == (False, 0, [0, 1, 2])
+    (problem,) = report["problems"]
+    assert "version 1b at replica 3, but 0a at replicas 0, 1 and 2" in problem
+    assert "quorate recover DIR/replica-3 --clean" in problem
+
+    report = assess(cluster_folder.configuration, [answer(**old), SILENT, answer(**old), answer(**new)])
+    assert "it has stopped" in describe_report(report)
+    report = found(cluster_folder, old, old, new, new)
+    assert report["faults_left"] == -1
+    assert "recover" not in report["problems"][0]
+
+
+def test_an_upgrade_under_way_and_an_older_replica_are_no_other_classes(cluster_folder: ClusterFolder) -> None:
+    old, new = {"class_version": "0a"}, {"class_version": "1b", "last_executed": 131}
+    assert found(cluster_folder, old, old, new, {})["healthy"]
+
+
+def test_up_does_not_say_that_a_stopped_cluster_goes_on(cluster_folder: ClusterFolder) -> None:
+    stopped = {"service_trouble": "version 0a cannot be used"}
+    said = describe_failed_switch(found(cluster_folder, stopped, stopped), RequestTimeout("late"))
+    assert said == "the cluster has stopped, and answers no client: version 0a cannot be used"
+    assert "goes on" not in describe_failed_switch(found(cluster_folder), RequestTimeout("late"))
+    assert "goes on" in describe_failed_switch(found(cluster_folder), RequestFailed("replica 3 lacks it"))
+
+
+def test_a_long_remark_keeps_its_remedy(cluster_folder: ClusterFolder, capsys: pytest.CaptureFixture[str]) -> None:
+    remedy = f"remove its /{'folder/' * 30}results"
+    _print(found(cluster_folder, {"service_trouble": "x" * 5000 + remedy}) | {"laboratory": None})
+    (line,) = [line for line in capsys.readouterr().out.splitlines() if "xxx" in line]
+    assert line.endswith(remedy)
+    assert len(line) < 1100

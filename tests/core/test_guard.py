@@ -14,6 +14,7 @@ from quorate.config import Settings
 from quorate.core.guard import NoAttempts
 from quorate.core.ports import Context
 from quorate.core.state import Mode
+from quorate.errors import NotReady
 
 SETTINGS = Settings(checkpoint_interval=4)
 
@@ -129,7 +130,7 @@ def test_a_query_that_raises_or_is_no_bytes_is_not_answered_at_once() -> None:
 # ------------------------------------------------------------------------------------------------ GUARD-2
 
 
-@pytest.mark.parametrize("error", [MemoryError(), OSError(errno.ENOSPC, "No space left on device")])
+@pytest.mark.parametrize("error", [MemoryError(), OSError(errno.ENOSPC, "No space left on device"), NotReady("a file")])
 def test_one_replicas_own_trouble_is_no_result(error: Exception) -> None:
     """It fails in the middle of a batch: what it did before is undone, and done once when there is memory again."""
     is_short = [True]
@@ -150,6 +151,7 @@ def test_one_replicas_own_trouble_is_no_result(error: Exception) -> None:
     trouble = troubles(group)[3]
     assert trouble is not None
     assert type(error).__name__ in trouble
+    assert ("quorate skip" in trouble) != isinstance(error, NotReady)
     is_short[0] = False
     group.advance(2000)
 

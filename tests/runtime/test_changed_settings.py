@@ -203,3 +203,12 @@ def test_a_file_without_durability_means_sync(folder) -> None:
     path.write_text(re.sub(r"(?m)^durability = .*\n", "", path.read_text()))
     assert "durability" not in path.read_text()
     assert load_replica(folder.path).configuration.settings.durability == "sync"
+
+
+@pytest.mark.parametrize("service", ["redis", "objects"])
+def test_a_service_with_another_kind_of_state_is_refused(folder, service) -> None:
+    history(folder, 3)
+    assert f'service is "{service}", but this replica\'s storage was written with "counter"' in refusal(
+        edited(folder, service=service)
+    )
+    start(edited(folder, service="quorate.services.counter:CounterService"))

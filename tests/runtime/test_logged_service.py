@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import Callable
 from pathlib import Path
@@ -10,11 +11,12 @@ import pytest
 
 from quorate.config import Settings
 from quorate.core.execution import run
-from quorate.core.ports import Context
+from quorate.core.ports import Context, Service
 from quorate.folder import create_cluster, load_replica
 from quorate.messages.protocol import Request
 from quorate.runtime.bootstrap import Assembly
 from quorate.runtime.logged_service import SlowCalls, WatchedService
+from quorate.runtime.service_exits import ServiceExit, WithoutExits
 from quorate.runtime.telemetry import Telemetry, TextFormatter
 from quorate.services.counter import CounterService
 
@@ -146,3 +148,57 @@ def test_what_can_wait_does_not_raise(method: str, caplog: pytest.LogCaptureFixt
     watched.release({0})
 
     assert [record.__dict__["fields"]["call"] for record in caplog.records] == [method]
+
+
+class Own(BaseException):
+    pass
+
+
+class PanicException(BaseException):
+    pass
+
+
+ENTRIES = {
+    "execute": (b"get", context_at(1)),
+    "query": (b"get", context_at(1)),
+    "only_reads": (b"get",),
+    "tick": (context_at(1),),
+    "next_deadline": (),
+    "checkpoint": (1,),
+    "digest": (1,),
+    "revert": (),
+    "install": (1, {}),
+    "release": ((),),
+    "fetch": (1, ()),
+}
+
+
+def raising(entry, kind):
+    def fail(*_):
+        raise kind("bad")
+
+    service = CounterService()
+    setattr(service, entry, fail)
+    return service
+
+
+@pytest.mark.parametrize("kind", [SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError, Own])
+def test_what_is_no_exception_reaches_the_rules_as_one(kind, caplog) -> None:
+    assert set(ENTRIES) == {name for name in vars(Service) if not name.startswith("_")}
+    for entry, arguments in ENTRIES.items():
+        caplog.clear()
+        call = getattr(WatchedService(raising(entry, kind), Telemetry(1, lambda: 0, dict)), entry)
+        if entry in ("release", "fetch"):
+            assert call(*arguments) is None
+        else:
+            with pytest.raises(ServiceExit, match=f"{kind.__name__}: bad"):
+                call(*arguments)
+        assert caplog.records[0].fields["error"] == f"{kind.__name__}: bad"
+        with pytest.raises(KeyboardInterrupt if kind is KeyboardInterrupt else ServiceExit):
+            getattr(WithoutExits(raising(entry, kind)), entry)(*arguments)
+
+
+@pytest.mark.parametrize("entry", ENTRIES)
+def test_a_panic_passes(entry) -> None:
+    with pytest.raises(PanicException):
+        getattr(WatchedService(raising(entry, PanicException), Telemetry(1, lambda: 0, dict)), entry)(*ENTRIES[entry])

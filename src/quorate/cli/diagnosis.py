@@ -97,6 +97,29 @@ def _disagreeing(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
         yield f"{describe_disagreement(found, terms.quorums)}: {describe_cause(terms.service)}"
 
 
+def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[tuple[list[int], str]]:
+    """The replicas that use another version of the replicated classes than most others do at the same sequence number,
+    and what to do. Their results may differ, and no checkpoint may have shown that yet."""
+    versions: dict[int, dict[int, str]] = {}
+    for replica in replicas:
+        if replica["class_version"] is not None:
+            versions.setdefault(replica["last_executed"], {})[replica["id"]] = replica["class_version"]
+    for number, told in versions.items():
+        (usual, most), *others = _group(told)
+        for version, group in others:
+            remedy = (
+                f"while all others run, stop replica {group[0]}, see that version {usual} is in the .versions folder "
+                f"beside its module, run `quorate recover DIR/replica-{group[0]} --clean`, and start it"
+                if len(most) >= quorums.weak and len(most) > len(group)
+                else "the answers do not show which is right"
+            )
+            yield (
+                group,
+                f"the classes have version {version} at {name_replicas(group)}, but {usual} at {name_replicas(most)}, "
+                f"at sequence number {number}, so their results may differ: {remedy}",
+            )
+
+
 def _differing_settings(settings: Sequence[Mapping[str, Any] | None]) -> Iterator[tuple[str, str]]:
     """The names of the settings that differ, and how they do."""
     told = {replica: each for replica, each in enumerate(settings) if each}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple, cast
 
-from quorate.cli.diagnosis import Terms, diagnose, format_in_use, stalled_seconds
+from quorate.cli.diagnosis import Terms, diagnose, differing_classes, format_in_use, stalled_seconds
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 
@@ -48,6 +48,7 @@ _FROM_ANSWER: Final = (
     "epoch",
     "recovery_point",
     "version",
+    "class_version",
     "core",
     "compiled_parts",
     "state_format",
@@ -69,11 +70,16 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     """
     quorums = quorums_of(configuration.replica_count)
     replicas = [_replica(configuration, index, answer) for index, answer in enumerate(answers)]
+    differing = list(differing_classes(list(filter(_may_vote, replicas)), quorums))
+    for group, _ in differing:
+        for replica_id in group:
+            replicas[replica_id]["has_other_classes"] = True
     voting = voting_replicas(replicas)
     settings = configuration.settings
     terms = Terms(quorums, settings.view_change_timeout_ms, settings.clock_skew_ms, configuration.service)
     told = [None if isinstance(answer, NoAnswer) else answer.get("settings") for answer in answers]
     found = diagnose(replicas, cast(list[Mapping[str, Any] | None], told), terms)
+    found.problems.extend(text for _, text in differing)
     silent = sum(1 for replica in replicas if replica["status"] in (LOST_VOTES, RECOVERING))
     return {
         "n": quorums.replica_count,
@@ -100,6 +106,7 @@ def _replica(configuration: ClusterConfiguration, replica_id: int, answer: Answe
         "id": replica_id,
         "address": f"{member.host}:{member.port}",
         "reachable": not isinstance(answer, NoAnswer),
+        "has_other_classes": False,
     }
     if isinstance(answer, NoAnswer):
         return row | dict.fromkeys(_FROM_ANSWER) | {"role": None, "status": UNREACHABLE, "reason": answer.reason}
@@ -113,8 +120,8 @@ def is_healthy(replica: Mapping[str, object]) -> bool:
 
 
 def _is_hindered(replica: Mapping[str, object]) -> bool:
-    """Whether the replica lacks the state, or cannot write or execute anything."""
-    return bool(replica["needs_state"] or replica["storage_trouble"] or replica["service_trouble"])
+    """Whether the replica lacks the state, cannot write or execute anything, or executes other code than the rest."""
+    return any(replica[name] for name in ("needs_state", "storage_trouble", "service_trouble", "has_other_classes"))
 
 
 def _may_vote(replica: Mapping[str, object]) -> bool:

@@ -55,7 +55,7 @@ _COLUMNS: Final = {
 _TEXTS: Final = frozenset({"address", "reachable", "role", "status", "core", "state_digest"})
 _DIGEST_SHOWN: Final = 8
 REMARKS_MAX: Final = 30
-REMARK_LETTERS_MAX: Final = 500
+REMARK_LETTERS_MAX: Final = 1000
 """A replica may lie. So only so many lines of it are shown, and only so many characters of each."""
 USUAL_MAX: Final = 100
 """So many messages may be on their way while a replica gets new keys, and are refused then."""
@@ -182,7 +182,9 @@ def _print(report: dict[str, Any]) -> None:
 
 
 def _clip(text: str) -> str:
-    return text if len(text) <= REMARK_LETTERS_MAX else f"{text[:REMARK_LETTERS_MAX]}…"
+    """Leave out the middle of a long text: the remedy is at its end."""
+    half = REMARK_LETTERS_MAX // 2
+    return text if len(text) <= REMARK_LETTERS_MAX else f"{text[:half]}…{text[-half:]}"
 
 
 def _cell(name: str, replica: Mapping[str, Any]) -> str:
@@ -218,7 +220,8 @@ def _fetching(sequence_number: int, nodes: int, size: int, outstanding: int) -> 
 def _remarks(replica: Mapping[str, Any], report: Mapping[str, Any]) -> list[str]:
     """What else an operator has to know."""
     remarks = []
-    if replica["status"] == NORMAL and replica["id"] not in report["voting"] and not replica["service_trouble"]:
+    is_explained = replica["service_trouble"] or replica["has_other_classes"]
+    if replica["status"] == NORMAL and replica["id"] not in report["voting"] and not is_explained:
         remarks.append(f"is in view {replica['view']} without the others: it does not vote with them")
     if replica["status"] == UNREACHABLE:
         remarks.append(f"is unreachable: {replica['reason']}")

@@ -6,17 +6,18 @@ import asyncio
 import shlex
 import time
 from asyncio.subprocess import PIPE
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from quorate.cli.health import LOST_VOTES, NORMAL, RECOVERING, Answer, NoAnswer, assess, entered_view
 from quorate.cli.operations import REDIS
-from quorate.cli.output import own_name, say
+from quorate.cli.output import own_name, printable, say
 from quorate.cli.status import ask_all
 from quorate.cli.versions import switch
 from quorate.client.aio import AsyncClient, connect
 from quorate.core.quorum import primary_of, quorums_of
-from quorate.errors import QuorateError
+from quorate.errors import QuorateError, RequestTimeout
 from quorate.folder import ClusterFolder
 from quorate.local.processes import Child, Children
 from quorate.runtime.durability import STORAGE_FOLDER
@@ -140,7 +141,8 @@ class Supervisor:
         try:
             switched = await switch(client, service, _SWITCH_SECONDS)
         except QuorateError as error:
-            say(f"the cluster goes on with the version of {service} that it used before: {error}")
+            answers = await ask_all(client, self._quorums.replica_count, _ANSWER_SECONDS)
+            say(describe_failed_switch(assess(client.configuration, answers), error))
             return
         if switched.is_new:
             say(f"{service}.py has changed: the cluster uses version {switched.version} now")
@@ -244,6 +246,17 @@ class Supervisor:
 
     def _gateway_command(self) -> str:
         return f"{own_name()} gateway redis {self._cluster.client()} --listen {self._gateway}"
+
+
+def describe_failed_switch(report: Mapping[str, Any], error: QuorateError) -> str:
+    """What became of a cluster that could not be switched to the present version of its classes."""
+    service = report["service"]
+    if report["faults_left"] < 0:
+        trouble = next(filter(None, (replica["service_trouble"] for replica in report["replicas"])), error)
+        return f"the cluster has stopped, and answers no client: {printable(str(trouble))}"
+    if isinstance(error, RequestTimeout):
+        return f"the cluster has not said which version of {service} it uses: `{own_name()} status` tells how it is"
+    return f"the cluster goes on with the version of {service} that it used before: {error}"
 
 
 def _stored_bytes(folder: Path) -> int:

@@ -81,6 +81,7 @@ class _Report(Struct):
     recent_view_changes: Natural | None = None
     certificate_expires: Natural | None = None
     class_versions: list[str] | None = None
+    class_version: str | None = None
 
 
 class Inspections:

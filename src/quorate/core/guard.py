@@ -207,10 +207,10 @@ def postpone_batch(core: Core, sequence_number: int, digest: bytes, error: Excep
     present = core.guard.batch
     is_known = present is not None and present[:2] == (sequence_number, digest)
     pause = min(2 * present.pause, LAST_PAUSE) if present is not None and is_known else FIRST_PAUSE
-    reason = (
-        f"the service cannot execute batch {sequence_number} at this replica: {error}. It is tried again; if it fails "
-        f"at all replicas, have it skipped with `quorate skip DIR {sequence_number}`"
-    )
+    remedy = f"if it fails at all replicas, have it skipped with `quorate skip DIR {sequence_number}`"
+    if isinstance(error.__cause__, NotReady):  # the batch is not at fault, and clients may know its results
+        remedy = "mend that, and nothing is lost"
+    reason = f"the service cannot execute batch {sequence_number} at this replica: {error}. It is tried again; {remedy}"
     core.guard.batch = Trouble(sequence_number, digest, reason, core.now + pause, pause)
     core.refuse("SERVICE", "has trouble of its own", "execute")
     if not is_known:

@@ -126,7 +126,7 @@ class Assembly:
         quorums = quorums_of(configuration.replica_count)
         self.lookout: Final = Lookout(sources, quorums, clock, self.telemetry, configuration.service)
         self.inspector: Final = Inspector(
-            Parts(folder, replica, self.authenticator, roster, refusals, driver, clock, found.votes_lost, self.lookout)
+            Parts(folder, replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
         )
         self.node: Final = Node(
             fittings.core_of(self),

@@ -26,6 +26,7 @@ from quorate.messages.records import (
     StableRecord,
     ViewRecord,
 )
+from quorate.services.loading import BUILT_IN
 
 _BY_BACKUP: Final = (
     "To change it, run `quorate backup` with the old value and without clients; then stop the replicas, edit "
@@ -36,6 +37,7 @@ _TO_MEMORY: Final = (
     "To change it and keep the data, stop one replica at a time, edit its cluster.toml, run `quorate recover {folder}` "
     "and start it. To begin empty, run `quorate init DIR --renew`"
 )
+_ANOTHER_SERVICE: Final = "For another service, make another cluster with `quorate init`"
 
 Numbered = PrePreparedRecord | PreparedRecord | DecidedRecord | CheckpointRecord
 
@@ -131,6 +133,9 @@ def refuse_unsafe_changes(folder: ReplicaFolder, before: Mapping[str, str], stor
     if folder.configuration.settings.durability == "memory" and not stored.is_empty:
         old = before.get("durability", '"sync" or "async"')
         raise _refusal(folder, "durability", old, "and what it holds would be lost", _TO_MEMORY)
+    old = before.get("service", now["service"])
+    if not stored.is_empty and len({_state_of(old), _state_of(now["service"])} - {None}) > 1:
+        raise _refusal(folder, "service", old, "whose state the other service cannot read", _ANOTHER_SERVICE)
     for name, depends in DEPENDS_ON.items():
         old = before.get(name, now[name])
         if old != now[name] and depends(stored) and not (name in MAY_GROW and int(now[name]) > int(old)):
@@ -138,6 +143,15 @@ def refuse_unsafe_changes(folder: ReplicaFolder, before: Mapping[str, str], stor
     for name, evidence in _misfits(folder.configuration.settings, stored):
         old = before.get(name, now[name])
         raise _refusal(folder, name, "another value" if old == now[name] else old, f"as {evidence}", _BY_BACKUP)
+
+
+def _state_of(shown: str) -> str | None:
+    """What kind of state a service has. Modules of replicated classes have the same, so one may be renamed. None: it is
+    a user's class, which may be derived from any other."""
+    service = shown.strip('"')
+    if ":" in service:
+        return None
+    return service if ":" in BUILT_IN.get(service, "") else "objects"
 
 
 def _misfits(settings: Settings, stored: Stored) -> Iterator[tuple[str, str]]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -12,9 +12,10 @@ from quorate import native
 from quorate.core.effects import Trace
 from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
-from quorate.errors import ConfigurationError, StorageDamaged
+from quorate.errors import ConfigurationError, InvariantViolation, StorageDamaged
 from quorate.folder import ReplicaFolder
 from quorate.messages.records import KeyRecord, Record, RecoveryRecord, StableRecord
+from quorate.messages.tree import Path as TreePath
 from quorate.runtime.changed_settings import refuse_unsafe_changes, stored_in
 from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.disk_writer import Keeper, PythonKeeper
@@ -110,8 +111,19 @@ def find(folder: ReplicaFolder) -> Found:
     stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
     loaded = states.load(stable)
     if stable:
-        kept.begin(stable, loaded.leaves)
+        _begin_with(kept, stable, loaded.leaves, keeper)
     return Found(kept, records, lost, loaded.damage if stable or lost is None else None, keeper, conditions)
+
+
+def _begin_with(kept: KeptService, stable: int, leaves: Mapping[TreePath, bytes], keeper: Keeper) -> None:
+    """Give the service its stored state. `changed_settings` cannot tell whether a user's class can read it."""
+    try:
+        kept.begin(stable, leaves)
+    except InvariantViolation as error:
+        keeper.close()
+        raise ConfigurationError(
+            f"the service cannot read the stored state ({error}): if `service` in cluster.toml was changed, set it back"
+        ) from error
 
 
 def check_settings(folder: ReplicaFolder) -> None:

@@ -47,6 +47,11 @@ class KeptService:
         self._writing: Future[list[Path]] | None = None
         self._frozen = 0
 
+    @property
+    def inner(self) -> Service:
+        """The service that is wrapped."""
+        return self._inner
+
     def begin(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Fill the inner service, which is empty, with *leaves*. They are on disk as this version."""
         self._inner.install(sequence_number, leaves)

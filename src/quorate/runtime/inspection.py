@@ -14,17 +14,21 @@ from quorate import native
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.compiled_replica import CompiledReplica
 from quorate.config import ClusterConfiguration
+from quorate.core.ports import Service
 from quorate.core.replica import Replica
 from quorate.folder import ReplicaFolder
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.net.handshake import Refusal
 from quorate.net.links import Dialer
 from quorate.runtime.driver import Outlet
+from quorate.runtime.durability import Found
+from quorate.runtime.durable_service import KeptService
 from quorate.runtime.lookout import Lookout
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
 from quorate.runtime.reception import Refusals
 from quorate.services.loading import source_of
+from quorate.services.objects import ObjectsService
 from quorate.services.versions import staged
 
 WITHOUT_VOTES: Final = frozenset({"lost-votes", "recovering"})
@@ -46,8 +50,7 @@ class Parts(NamedTuple):
     refusals: Refusals
     driver: Outlet
     clock: Clock
-    votes_lost: str | None
-    """Why the replica does not know its old votes; None: it knows them."""
+    found: Found
     lookout: Lookout
 
 
@@ -79,7 +82,7 @@ class Inspector:
 
     def report(self) -> dict[str, object]:
         """How this replica is, as a JSON object."""
-        folder, replica, _, roster, refusals, driver, clock, votes_lost, lookout = self._parts
+        folder, replica, _, roster, refusals, driver, clock, found, lookout = self._parts
         own = folder.replica_id
         member = folder.configuration.replicas[own]
         others = [other for other in range(folder.configuration.replica_count) if other != own]
@@ -97,7 +100,7 @@ class Inspector:
             "client_links": roster.client_link_count(),
             "dropped_frames": driver.dropped_frames,
             "storage_trouble": driver.trouble,
-            "votes_lost": votes_lost if told.status in WITHOUT_VOTES else None,
+            "votes_lost": found.votes_lost if told.status in WITHOUT_VOTES else None,
             "refused": refusals.rows() + self._refused_handshakes(),
             "version": quorate.__version__,
             "core": "compiled" if isinstance(replica, CompiledReplica) else "python",
@@ -109,6 +112,7 @@ class Inspector:
             "recent_view_changes": lookout.recent_view_changes,
             "certificate_expires": lookout.certificate_expires,
             "class_versions": _versions_of(folder.configuration.service),
+            "class_version": _version_in_force(found.service, replica),
         }
 
     def _link_state(self, replica_id: int) -> str:
@@ -145,6 +149,15 @@ def _versions_of(service: str) -> list[str]:
         return [] if path is None else staged(path)
     except OSError:
         return []
+
+
+def _version_in_force(service: Service, replica: Replica) -> str | None:
+    """The version of the replicated classes that executes the next call. None: the service has no versions, or a
+    tentative batch may have changed it."""
+    service = service.inner if isinstance(service, KeptService) else service
+    if not isinstance(service, ObjectsService) or replica.core.tentative is not None:
+        return None
+    return service.version_in_force or service.first_version
 
 
 def _digest_of(entries: object) -> str:

@@ -1,4 +1,5 @@
-"""Wraps a service so that its failures are logged. The rules get every exception as before.
+"""Wraps a service so that its failures are logged. The rules get every exception as before, and what is no `Exception`
+as one (`runtime.service_exits`). That includes `KeyboardInterrupt`: a replica's event loop handles SIGINT itself.
 
 A call that does not end is logged while it lasts, by a thread of its own.
 """
@@ -9,7 +10,7 @@ import logging
 import time
 import traceback
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from threading import Event, Thread
 from typing import Final, NamedTuple, ParamSpec, TypeVar
 
@@ -17,6 +18,7 @@ from quorate import native
 from quorate.core.ports import Context, Service
 from quorate.messages.tree import Path
 from quorate.runtime.attempts import note_operation, show_operation
+from quorate.runtime.service_exits import raise_as_exception
 from quorate.runtime.telemetry import Telemetry
 
 P = ParamSpec("P")
@@ -61,7 +63,7 @@ class Execution:
     """Runs operations of a service.
 
     Each operation is noted in *words* before, in case the process dies of it. *on_trouble* is told what the service
-    raises, or returns if that is not bytes."""
+    raises, or returns if that is not bytes. It may raise something else instead."""
 
     def __init__(
         self, execute: Callable[[bytes, Context], bytes], words: memoryview | None, on_trouble: OnTrouble
@@ -79,7 +81,7 @@ class Execution:
         self.present = operation, context
         try:
             result = self._execute(operation, context)
-        except Exception as error:
+        except BaseException as error:
             self._on_trouble(error, operation, context)
             raise
         finally:
@@ -104,7 +106,6 @@ class WatchedService:
         self._counts: Counter[tuple[str, str, str]] = Counter()
         self._present: Call | None = None
         self.execute = self.execution.execute
-        self.install = service.install
         self.only_reads_in = getattr(service, "only_reads_in", None)
         self.compiled = getattr(service, "compiled", None)
 
@@ -141,6 +142,10 @@ class WatchedService:
         """Go back to the newest checkpoint."""
         self._watch(Call("revert"), self._service.revert)
 
+    def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
+        """Take over a fetched state."""
+        self._watch(Call("install"), self._service.install, sequence_number, leaves)
+
     def release(self, keep: Collection[int]) -> None:
         """Forget checkpoints. What cannot be forgotten now may be forgotten the next time."""
         try:
@@ -159,8 +164,9 @@ class WatchedService:
         self._present = call
         try:
             return ask(*arguments, **named)
-        except Exception as error:
+        except BaseException as error:
             self._tell(error, call)
+            raise_as_exception(error)
             raise
         finally:
             self._present = None
@@ -168,20 +174,21 @@ class WatchedService:
     def _judge(self, result: object, operation: bytes, context: Context) -> None:
         """Log what `execute` has raised, or has returned in place of bytes."""
         call = Call("execute", operation, context)
-        if isinstance(result, Exception):
+        if isinstance(result, BaseException):
             self._tell(result, call)
+            raise_as_exception(result)
         elif not isinstance(result, bytearray | memoryview):
             name = type(result).__name__
             self._say((name, "execute", "0"), f"execute returned a {name}, not bytes", call, None)
 
-    def _tell(self, error: Exception, call: Call) -> None:
+    def _tell(self, error: BaseException, call: Call) -> None:
         """Log an exception: one line now and then for each kind, with its place. The first one has the traceback."""
         places = traceback.extract_tb(error.__traceback__)  # a service that is compiled itself has none
         place = (places[-1].filename, str(places[-1].lineno)) if places else ("", "0")
         kind = (type(error).__name__, *place)
         self._say(kind, f"{type(error).__name__}: {error}", call, error)
 
-    def _say(self, kind: tuple[str, str, str], problem: str, call: Call, error: Exception | None) -> None:
+    def _say(self, kind: tuple[str, str, str], problem: str, call: Call, error: BaseException | None) -> None:
         if kind not in self._counts and len(self._counts) >= _KINDS_MAX:
             kind = _OTHERS
         self._counts[kind] += 1

@@ -115,11 +115,11 @@ class ObjectsService(TableService):
         rows.write()
         return encode_plain(Returned(values))
 
-    @staticmethod
-    def _raised(error: Exception, index: int) -> bytes:
+    def _raised(self, error: Exception, index: int) -> bytes:
         """The result of an operation whose call with this number raised. This replica's own trouble is no result: it is
-        raised again."""
-        if isinstance(error, MemoryError | NotReady):
+        raised again. But a query that lacks memory says so. No table keeps that answer, a client believes it only from
+        a quorum, and the operation would stop all those replicas if it were ordered (GUARD-2)."""
+        if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not self.table.is_asked):
             raise error
         arguments = [part if type(part) in _TRAVELS else f"<{type(part).__name__}>" for part in error.args]
         return encode(Raised(index, type(error).__name__, arguments))

@@ -1,0 +1,42 @@
+"""A method that asks for more memory than there is."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+import quorate
+from quorate.core.ports import Context
+from quorate.objects.calls import Call, Raised, decode_answer, encode
+from quorate.objects.classes import kind_of
+from quorate.services.objects import ObjectsService
+
+CONTEXT = Context(b"c" * 32, 1, bytes(32), 1)
+
+
+@quorate.replicated
+class Book:
+    pages: int = 0
+
+    def grow(self, pages: int) -> None:
+        self.pages += pages
+
+    @quorate.reads
+    def blank(self, size: int) -> int:
+        return len([0] * size)
+
+
+def operation(method, argument):
+    return encode([Call("Book", "a", method, msgspec.Raw(encode([argument])))])
+
+
+@pytest.mark.parametrize("exists", [False, True])
+def test_a_query_says_so_and_an_ordered_call_has_no_result(exists) -> None:
+    """The extension calls the methods of an object that exists."""
+    service = ObjectsService({"Book": kind_of(Book)})
+    if exists:
+        service.execute(operation("grow", 1), CONTEXT)
+
+    assert decode_answer(service.query(operation("blank", 2**60), CONTEXT)) == Raised(0, "MemoryError", [])
+    with pytest.raises(MemoryError):
+        service.execute(operation("blank", 2**60), CONTEXT)
