@@ -120,6 +120,12 @@ def test_a_replica_without_the_version_waits_for_it(machine: Machine) -> None:
     assert machine.ask("deposit", 5) == 20
 
 
+def test_a_version_that_exits_when_it_is_imported_is_not_used(machine: Machine) -> None:
+    machine.path.write_text("raise SystemExit('no licence')\n")
+    with pytest.raises(NotReady, match="cannot be used: no licence"):
+        machine.ask(SWITCH, stage(machine.path), is_administrator=True)
+
+
 def test_a_version_that_cannot_be_used_is_not_used(machine: Machine) -> None:
     machine.path.write_text("import nothing_of_this_name\n")
     with pytest.raises(NotReady, match="cannot be used: No module named 'nothing_of_this_name'"):

@@ -126,6 +126,6 @@ class Versions:
             kinds = self._kinds_of(modules.load())
             for kind in kinds.values():
                 kind.check()
-        except Exception as error:
+        except (Exception, SystemExit) as error:  # an import may end so at this machine alone: that is no result
             raise NotReady(f"version {version} of {self._path.name} cannot be used: {error}") from error
         return modules, kinds
