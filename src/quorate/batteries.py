@@ -122,12 +122,19 @@ class Grant:
     until: datetime
 
 
+def _is_from_before_a_restore(token: int) -> bool:
+    """Then somebody else may have had a later token, in the history that was lost."""
+    return token < quorate.next_token(0)
+
+
 @quorate.replicated
 class Lock:
     """A lock that ends by itself. **Whatever it protects must refuse tokens below the highest that it has seen.**
 
     Otherwise this can happen: a client gets the lock and stands still for a minute. Its time is up, another client gets
-    the lock, and then the first one wakes up and writes too."""
+    the lock, and then the first one wakes up and writes too.
+
+    A grant from before a restore keeps others out until it is released or its time is up, but counts as ended."""
 
     token: int = 0
     until: datetime | None = None
@@ -144,6 +151,8 @@ class Lock:
         """Keep the lock for so many seconds from now; None: it has ended."""
         if token != self.token or self.until is None or quorate.now() >= self.until:
             return None
+        if _is_from_before_a_restore(token):
+            return None
         self.until = quorate.now() + timedelta(seconds=seconds)
         return Grant(token, self.until)
 
@@ -152,7 +161,7 @@ class Lock:
         is_held = token == self.token and self.until is not None and quorate.now() < self.until
         if is_held:
             self.until = None
-        return is_held
+        return is_held and not _is_from_before_a_restore(token)
 
 
 @quorate.replicated
@@ -181,7 +190,7 @@ class Semaphore:
     def release(self, token: int) -> bool:
         """Give a place back. Returns whether it was still taken with this token."""
         until = self.taken.pop(token, None)
-        return until is not None and quorate.now() < until
+        return until is not None and quorate.now() < until and not _is_from_before_a_restore(token)
 
 
 @dataclass(frozen=True)
@@ -204,12 +213,13 @@ class Election:
     def stand(self, name: str, seconds: float) -> Leader:
         """Become the leader for so many seconds, or stay it, if nobody else leads. Returns who leads now."""
         now = quorate.now()
+        if self.leader is not None and now < self.leader.until and _is_from_before_a_restore(self.terms):
+            self.terms = quorate.next_token(self.terms)
+            self.leader = Leader(self.leader.name, self.terms, self.leader.until)
         if self.leader is None or now >= self.leader.until:
             self.terms = quorate.next_token(self.terms)
         elif self.leader.name != name:
             return self.leader
-        elif self.terms < quorate.next_token(0):  # it leads since before a restore: later terms may have been lost
-            self.terms = quorate.next_token(self.terms)
         self.leader = Leader(name, self.terms, now + timedelta(seconds=seconds))
         return self.leader
 
@@ -218,7 +228,7 @@ class Election:
         is_leader = self.leader is not None and self.leader.name == name and quorate.now() < self.leader.until
         if is_leader:
             self.leader = None
-        return is_leader
+        return is_leader and not _is_from_before_a_restore(self.terms)
 
 
 @dataclass
@@ -246,8 +256,8 @@ class Queue(Generic[T]):
     returns: datetime | None = None
 
     def put(self, item: T) -> int:
-        """Add an item at the end. Returns its number."""
-        self.numbers += 1
+        """Add an item at the end. Returns its number, which no other item had, not even before a restore."""
+        self.numbers = quorate.next_token(self.numbers)
         self.waiting[self.numbers] = (item, 0)
         return self.numbers
 

@@ -111,3 +111,34 @@ def test_tokens_and_terms_leap_over_a_restore(replica_of: Callable[..., Any]) ->
     for name in ("known", "unknown"):
         assert [(way(name), way(name)) for way in ways] == [(1001, 1002)] * 3
     assert [lasting.stand("a", 60).term for _ in range(2)] == [1001, 1001]
+
+
+def test_nothing_that_was_granted_before_a_restore_is_confirmed(replica_of: Callable[..., Any]) -> None:
+    """Somebody else may have had it in the history that was lost."""
+    replica = replica_of(quorate.Lock, quorate.Semaphore, quorate.Election)
+    lock, semaphore = replica.open(quorate.Lock, "l"), replica.open(quorate.Semaphore, "s")
+    left, watched = replica.open(quorate.Election, "left"), replica.open(quorate.Election, "watched")
+    assert [lock.acquire(60).token, semaphore.acquire(60).token, left.stand("a", 60).term] == [1, 1, 1]
+    before = watched.stand("a", 60)
+
+    replica.service.raise_token_floor(1000)
+
+    assert [lock.renew(1, 60), lock.acquire(60), semaphore.acquire(60)] == [None] * 3
+    assert [lock.release(1), semaphore.release(1), left.resign("a")] == [False] * 3
+    assert [lock.acquire(60).token, semaphore.acquire(60).token, left.stand("b", 60).term] == [1001] * 3
+    assert lock.renew(1001, 60).token == 1001
+    assert [lock.release(1001), semaphore.release(1001), left.resign("b")] == [True] * 3
+    seen = watched.stand("b", 600)
+    assert (seen.name, seen.term, seen.until, watched.stand("a", 60).term) == ("a", 1001, before.until, 1001)
+
+
+def test_no_number_of_an_item_comes_again_after_a_restore(replica_of: Callable[..., Any]) -> None:
+    """A worker that finishes an item of the lost history must not remove another one."""
+    assert quorate.Queue().put("in a unit test") == 1
+    replica = replica_of(quorate.Queue)
+    queue = replica.open(quorate.Queue[str], "q")
+    assert queue.put("old") == 1
+    replica.service.raise_token_floor(1000)
+    assert queue.put("new") == 1001
+    assert [queue.take(60).item, queue.take(60).item] == ["old", "new"]
+    assert [queue.done(2), queue.done(1), queue.size()] == [False, True, 1]

@@ -101,7 +101,7 @@ def next_token(last: int) -> int:
     backup: then it leaps beyond all tokens that the lost history can have given out.
 
     Example: `self.token = quorate.next_token(self.token)`"""
-    return max(last, _ask("next_token").host.token_floor()) + 1
+    return max(last, 0 if _present is None else _present.host.token_floor()) + 1
 
 
 @contextmanager
