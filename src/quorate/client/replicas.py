@@ -41,6 +41,10 @@ _REMEDIES: Final = {
     Refusal.CERTIFICATE.text: "`quorate init DIR --renew-certificates` makes new ones; see docs/operations/cluster.md",
 }
 """What to do about refusals that do not end by themselves."""
+_ODD_REPLICA: Final = (
+    "more replicas accept this client's cluster.toml than refuse it, so a replica that refuses it probably runs from "
+    "an old folder: after a restore give it the folder that `quorate restore` made, otherwise the others' cluster.toml"
+)
 _UNKNOWN: Final = str(HandshakeRefused(Refusal.UNKNOWN_KEY, is_theirs=True))
 _KEY_BYTES: Final = 32
 
@@ -118,6 +122,9 @@ class Replicas:
         """What to do if replicas refuse this client; empty if none does."""
         asked = [self._dialers[replica_id] for replica_id in replica_ids] or self._dialers
         failures = [dialer.failure for dialer in asked if dialer.link is None]
+        strangers = sum(dialer.link is None and Refusal.CLUSTER.text in dialer.failure for dialer in self._dialers)
+        if len(self.connected) > strangers and any(Refusal.CLUSTER.text in failure for failure in failures):
+            return _ODD_REPLICA
         return next((remedy for reason, remedy in _REMEDIES.items() for failure in failures if reason in failure), "")
 
     async def until(self, holds: Callable[[list[int]], bool]) -> None:
