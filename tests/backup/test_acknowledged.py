@@ -29,8 +29,10 @@ from quorate.folder import load_replica, render_configuration
 from quorate.messages.protocol import SEPARATE_BYTES, Commit, Outcome, Prepare, PrePrepare, Request
 from quorate.messages.records import DecidedRecord, RecoveryRecord, StableRecord
 from quorate.messages.tree import NodeKind
+from quorate.runtime.attempts import Executing
 from quorate.runtime.durability import make_place, owner_of, storage_of
-from quorate.runtime.results_file import RESULTS_FILE
+from quorate.runtime.lifetime import mark_started
+from quorate.runtime.results_file import RESULTS_FILE, ResultsFile, highest_noted
 from quorate.runtime.skipped import Batch, write_skipped
 from quorate.services.counter import CounterService
 from quorate.storage.state import StateLog
@@ -53,6 +55,7 @@ def write_folders(group: Group, place: Path) -> list[Path]:
         (folder / "private.key").write_text(render_key(bytes([number + 1]) * 32, None, b""))
         (folder / "private.key").chmod(0o600)
         replica = load_replica(folder)
+        mark_started(folder, group.configuration.incarnation)
         make_place(storage_of(replica))
         journal = FileJournal(storage_of(replica), owner_of(replica), room=4096)
         journal.append(records)
@@ -293,13 +296,15 @@ def test_other_results_than_were_told_are_refused(tmp_path: Path, monkeypatch: p
     folders = write_folders(group, tmp_path)
     (storage_of(load_replica(folders[0])) / RESULTS_FILE).write_bytes(ring)
     assert total_in(restored_from(folders)[1]) == 2
-    assert total_in(restored_from(folders, Choices(skipped=(2,)))[1]) == 1
+    with pytest.raises(ConfigurationError, match=r"batches 2, 3 of the backup have other results.*without --skip"):
+        restored_from(folders, Choices(skipped=(2,)))
+    assert total_in(restored_from(folders, Choices(skipped=(2,), adopts=True))[1]) == 1
 
     execute = CounterService.execute
     monkeypatch.setattr(
         CounterService, "execute", lambda self, what, when: execute(self, what.replace(b"1", b"5"), when)
     )
-    with pytest.raises(ConfigurationError, match="batch 2 of the backup has other results"):
+    with pytest.raises(ConfigurationError, match="batches 2, 3 of the backup have other results"):
         restored_from(folders)
     assert total_in(restored_from(folders, Choices(adopts=True))[1]) == 10
 
@@ -313,3 +318,44 @@ def test_folders_that_contradict_each_other_are_refused(tmp_path: Path) -> None:
         restored_from(folders)
     with pytest.raises(ConfigurationError, match="are both of replica 0"):
         restored_from([folders[0], folders[0]])
+
+
+@pytest.mark.parametrize("file", ["results", "executing"])
+@pytest.mark.parametrize("lost", [0, 1, 2, 9])
+def test_a_log_that_has_lost_its_end_does_not_count(tmp_path: Path, file: str, lost: int) -> None:
+    """Zeros in place of its end look like room that was never used. One batch is what any crash may cost."""
+    group = Group(4, Settings(durability="sync"))
+    ring = bytearray(ring_bytes(group.configuration.settings.window))
+    group.core(1).replay = Replay(memoryview(ring))
+    session = group.open_session()
+    group.stopped.add(3)
+    logs = []
+    for timestamp in range(1, 11):
+        add(group, session, timestamp, 1)
+        logs.append(list(group.records[1]))
+    group.records[1] = logs[-1 - lost]
+    folders = write_folders(group, tmp_path)
+    if file == "results":
+        (storage_of(load_replica(folders[1])) / RESULTS_FILE).write_bytes(ring)
+    else:
+        executing = Executing(folders[1], group.configuration.incarnation)
+        executing.begin(11, bytes(32))
+        executing.end(True)
+    assert (restored_from(folders[1::2])[0].may_be_missing is not None) == (lost > 1)
+    with (tmp_path / "file").open("w+b") as out:
+        remarks = back_up_folders(folders[1::2], out, lambda step: None, str).remarks
+    assert ["executed batch 11" in remark for remark in remarks] == [True] * bool(lost)
+    summary, state = restored_from(folders[1:])
+    assert (total_in(state), summary.may_be_missing) == (10, None)
+
+
+@pytest.mark.parametrize("size", [0, 1, 31, 33, 777, 100_001])
+def test_damaged_notes_stop_nothing(without_replica_3: tuple[Group, list[Path]], size: int) -> None:
+    """Neither a backup, nor a restore, nor the replica's start."""
+    _, folders = without_replica_3
+    place = storage_of(load_replica(folders[0]))
+    (place / RESULTS_FILE).write_bytes(Random(size).randbytes(size))
+    assert total_in(restored_from(folders)[1]) == 3
+    assert highest_noted(place) == 0
+    replay = ResultsFile(place, SETTINGS.window, ()).replay
+    assert [replay.note(number, bytes(32), ()) for number in range(1, 100)] == [None] * 99

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import json
+import shutil
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from backup.making import NUMBER, Made, certificate_of, make_backup, make_cluster
 from fuzz.backups import with_checksums
@@ -14,11 +17,12 @@ from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.restore import Choices, Restorer
 from quorate.backup.supplement import Supplement, Tail
 from quorate.backup.verification import Summary, anchor_of, open_backup, verify
+from quorate.cli.backup import backup
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.folder import ClusterFolder, load_client, load_cluster, load_replica
 from quorate.messages.records import StableRecord
 from quorate.runtime.durability import owner_of, storage_of
-from quorate.runtime.lifetime import AlreadyRunning, hold_folder
+from quorate.runtime.lifetime import AlreadyRunning, forget_start, hold_folder, mark_started
 from quorate.storage.votes import FileJournal
 
 
@@ -45,7 +49,10 @@ def stopped(tmp_path: Path) -> ClusterFolder:
     with open_backup(tmp_path / "first") as reader:
         anchor = anchor_of(reader, cluster.path, None)
         Restorer(reader, anchor, lambda position: None, no_passphrase).into_cluster(cluster.path, False)
-    return load_cluster(cluster.path)
+    cluster = load_cluster(cluster.path)
+    for folder in cluster.replicas():
+        mark_started(folder, cluster.configuration.incarnation)
+    return cluster
 
 
 def contents(folder: Path) -> dict[str, bytes]:
@@ -156,3 +163,40 @@ def test_a_laggards_certificate_says_nothing_of_its_checkpoint(stopped: ClusterF
     assert (summary.signers, summary.is_certified) == ([3], False)
     with open_backup(file) as reader, pytest.raises(BackupRefused, match="nothing of it is certified"):
         Restorer(reader, anchor_of(reader, stopped.path, None), print, no_passphrase, Choices(True)).state()
+
+
+def test_a_folder_from_which_no_replica_ran_does_not_count(stopped: ClusterFolder, tmp_path: Path) -> None:
+    """Its copy may have run on another machine."""
+    file = tmp_path / "file"
+    for folder in stopped.replicas()[1:]:
+        forget_start(folder)
+    with file.open("w+b") as out:
+        remarks = back_up_folders(stopped.replicas(), out, lambda step: None, no_passphrase).remarks
+    assert ["no replica has run from it" in remark for remark in remarks] == [True] * 3
+    assert "this backup has 1" in (summary_of(file, stopped).may_be_missing or "")
+
+    mark_started(stopped.replica(0), "0" * 32)  # as after a copy over the folder of the incarnation before
+    with open_backup(file) as reader, pytest.raises(ConfigurationError, match="back up the copies that ran"):
+        Restorer(reader, anchor_of(reader, stopped.path, None), print, no_passphrase).into_cluster(stopped.path, False)
+    with file.open("w+b") as out, pytest.raises(ConfigurationError, match="from the replicas' machines"):
+        back_up_folders(stopped.replicas(), out, lambda step: None, no_passphrase)
+
+
+@pytest.mark.parametrize("name", ["cluster.toml", "replica.toml", "private.key", "votes.log", "*"])
+@pytest.mark.parametrize("trouble", ["gone", "broken", "foreign"])
+def test_a_damaged_folder_is_passed_over(stopped: ClusterFolder, tmp_path: Path, name: str, trouble: str) -> None:
+    """Also the first one that is named."""
+    first = stopped.replica(0)
+    others = make_cluster(tmp_path / "other").replica(1) if name == "cluster.toml" else stopped.replica(1)
+    for path in [path for path in first.rglob(name) if path.is_file()]:
+        if trouble == "gone":
+            path.unlink()
+        elif trouble == "broken" or name == "*":
+            path.write_text("[[")
+        else:
+            shutil.copy(others / path.relative_to(first), path)
+    done = CliRunner().invoke(backup, [*map(str, stopped.replicas()), str(tmp_path / "file"), "--json"])
+    assert done.exit_code == 0, done.exception
+    made = json.loads(done.stdout)
+    assert (made["uncertified"]["witnesses"], made["may_be_missing"]) == ([1, 2, 3], None)
+    assert [str(first) in remark for remark in made["remarks"]] == [True]

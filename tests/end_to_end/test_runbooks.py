@@ -21,6 +21,7 @@ from quorate.cli.operations import encode_words
 from quorate.config import Settings
 from quorate.folder import create_cluster, load_cluster
 from quorate.local.addresses import free_ports
+from quorate.services.versions import version_of
 
 pytestmark = pytest.mark.processes
 
@@ -133,7 +134,7 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
     operator.start("")
     operator.wait_for("shop", ["recovering", "normal", "normal", "recovering"])
     advice = operator.run("quorate status shop", code=1)
-    assert advice.index("quorate backup DIR/replica-*") < advice.index("--renew")
+    assert advice.index("quorate backup rescued/replica-*") < advice.index("--renew")
     operator.kill()
     assert "WARNING: acknowledged operations may be missing" in operator.run("quorate backup replica-[01] few.backup")
 
@@ -147,6 +148,7 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
     assert {row["name"]: bool(row["revoked_at"]) for row in rows} == {"client": False, "app": False, "gone": True}
 
     operator.kill()
+    assert "no replica has run" in operator.run("quorate backup shop/replica-* unused.backup", code=2)
     operator.run("quorate backup replica-[23] shop.backup --replace")
     assert "not all of it is certified" in operator.run("quorate verify shop.backup --keys shop --certified", code=1)
     assert "authority.pem" not in operator.follow("backup.md", "Restoring one")
@@ -208,3 +210,47 @@ def test_classes_on_a_new_machine(operator: Operator, tmp_path: Path) -> None:
     operator.run("cp new/client/authority.pem app/")
     balance, later = use("new")
     assert (balance, later > token) == (300, True)
+
+
+def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path) -> None:
+    """It was staged on the replica's machine, and the backup is made on another one."""
+    operator.replica_count = 1
+    settings = replace(SETTINGS, checkpoint_interval=128)
+    create_cluster(tmp_path / "shop", [("127.0.0.1", free_ports(1)[0])], "bank", settings)
+    (tmp_path / "bank.py").write_text(BANK)
+    (tmp_path / "use.py").write_text(USE)
+    operator.run("cp -a shop/client app && mkdir desk && cp bank.py desk/")
+    operator.start("shop/")
+    operator.wait_for("app")
+    (tmp_path / "bank.py").write_text(WITH_A_FEE)
+    operator.run("quorate stage bank && quorate upgrade shop bank && python -B use.py")
+    operator.kill()
+
+    lacks = f"WARNING: it lacks version {version_of(WITH_A_FEE.encode())}"
+    for command in ("backup ../shop/replica-0 file", "verify file --keys ../shop"):
+        printed = operator.run(f"cd desk && quorate {command}")
+        assert (lacks in printed, "complete" in printed) == (True, False)
+    restore = "cd desk && quorate restore file --keys ../shop"
+    refused = operator.run(f"{restore} new", code=2)
+    assert ("bank.versions" in refused, "--skip" in refused) == (True, False)
+    skip = f"--skip {re.findall(r'batch ([0-9]+)', refused)[0]}"
+    assert "--adopt" in operator.run(f"{restore} new {skip}", code=2)
+    printed = operator.run(f"{restore} changed {skip} --adopt")
+    assert ("other results than" in printed, "complete" in printed) == (True, False)
+
+    operator.run("cp -a bank.versions desk/")
+    printed = operator.run(f"{restore} new")
+    assert ("WARNING" in printed, "complete" in printed) == (False, True)
+
+
+def test_status_says_who_has_kept_an_old_folder(operator: Operator, tmp_path: Path) -> None:
+    create_cluster(tmp_path / "shop", [("127.0.0.1", port) for port in free_ports(4)], "counter", SETTINGS)
+    operator.run("cp -a shop old && quorate init shop --renew")
+    for folder in ("shop/replica-0", "shop/replica-1", "shop/replica-2", "old/replica-3"):
+        operator.run(f"quorate replica {folder}")
+    operator.wait_for("shop", ["normal"] * 3 + ["unreachable"])
+    operator.wait_for("old", ["unreachable"] * 3 + ["normal"])
+    for folder, is_the_replicas in (("shop", True), ("old", False)):
+        printed = operator.run(f"quorate status {folder}", code=1)
+        assert ("runs from an old folder" in printed) == is_the_replicas
+        assert ("cluster.toml is of another cluster" in printed) != is_the_replicas

@@ -12,6 +12,7 @@ import asyncio
 import secrets
 from collections import Counter
 from collections.abc import Awaitable, Callable
+from pathlib import Path as FilePath
 from typing import BinaryIO, Final, NamedTuple
 
 from quorate.auth.keys import KeyPair
@@ -72,6 +73,8 @@ class Result(NamedTuple):
     written: int
     remarks: tuple[str, ...] = ()
     """What an operator should know of the folders that were read."""
+    folder: FilePath | None = None
+    """The folder whose checkpoint was taken."""
 
 
 class LiveBackup:

@@ -19,6 +19,7 @@ from quorate.backup.supplement import Ordered, Supplement, Tail
 from quorate.backup.tail import batches_above, highest_known, highest_signed, of_kind
 from quorate.backup.trust import authorities_in
 from quorate.core.ports import Service
+from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.core.vouchers import Target
 from quorate.errors import BackupRefused, ConfigurationError, StorageDamaged
@@ -28,7 +29,7 @@ from quorate.messages.records import CheckpointRecord, Record, RecoveryRecord, S
 from quorate.runtime.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.durability import check_settings, owner_of, storage_of
 from quorate.runtime.history import first_version_of
-from quorate.runtime.lifetime import hold_folder
+from quorate.runtime.lifetime import LOCK_FILE, has_started, hold_folder
 from quorate.runtime.results_file import RESULTS_FILE
 from quorate.runtime.skipped import Batch, read_skipped
 from quorate.services.loading import load_service
@@ -41,6 +42,10 @@ class _Kept(NamedTuple):
 
     replica: ReplicaFolder
     records: list[Record]
+    notes: bytes
+    """The checksums of its results (DISK-7)."""
+    executed: int
+    """The highest batch that it executed, by the files beside its log."""
     is_outdated: bool = False
     """Whether the others hold a signature of this replica that its folder knows nothing of."""
 
@@ -50,9 +55,23 @@ class _Kept(NamedTuple):
         return max((record.sequence_number for record in of_kind(StableRecord, self.records)), default=0)
 
     @property
+    def has_run(self) -> bool:
+        """What `quorate restore` wrote has not. It says nothing of the votes of its copy on another machine."""
+        has_more = any(not isinstance(record, CheckpointRecord | StableRecord) for record in self.records)
+        return has_more or has_started(self.replica.path, self.replica.configuration.incarnation)
+
+    @property
     def has_its_votes(self) -> bool:
         """A replica that recovers has not. It knows only what the others told it since."""
-        return RecoveryRecord(False) not in self.records and not self.is_outdated
+        return self.has_run and RecoveryRecord(False) not in self.records and not self.is_outdated
+
+    def is_witness(self, checkpoint: int, last: int) -> bool:
+        """Whether it has voted for nothing that is missing in a backup from *checkpoint* to *last*.
+
+        A log whose end was zeroed looks whole, so what the replica executed is compared too. It executes a batch
+        before its vote is on disk, and answers afterwards: one batch more is usual after a crash. But all batches
+        before that one had committed (TENT-1)."""
+        return self.has_its_votes and self.stable <= checkpoint and self.executed <= last + 1
 
 
 class _Base(NamedTuple):
@@ -73,14 +92,15 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
     """Write what stopped replicas kept to *file*; their folders stay as they are. A folder that is empty or damaged is
     passed over with a remark.
 
-    Raises ConfigurationError when a replica runs or the folders do not belong together, and BackupRefused when none of
-    them has a whole state."""
-    replicas = [load_replica(folder, passphrase_of) for folder in folders]
+    Raises ConfigurationError when a replica runs, none has run or the folders do not belong together, and BackupRefused
+    when none of them has a whole state."""
+    remarks: list[str] = []
+    replicas = _load_all(folders, passphrase_of, remarks)
     _refuse_strangers(replicas)
     with ExitStack() as stack:
         for folder in folders:
-            stack.enter_context(hold_folder(folder))
-        remarks: list[str] = []
+            if (folder / LOCK_FILE).exists() or any(replica.path == folder for replica in replicas):
+                stack.enter_context(hold_folder(folder))
         kept = _read_all(replicas, remarks)
         for one in sorted(kept, key=lambda one: -one.stable):
             if not one.has_its_votes and not one.stable:
@@ -90,12 +110,24 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
             except _UnusableState as error:
                 remarks.append(f"{one.replica.path}: {error}")
             else:
-                return result._replace(remarks=(*remarks, *_deadly_batches(kept)))
+                return result._replace(remarks=(*remarks, *result.remarks, *_deadly_batches(kept)))
     raise BackupRefused(f"{'; '.join(remarks)}; take another replica's folder")
 
 
 class _UnusableState(Exception):
     """The backup cannot begin with this replica's stable checkpoint."""
+
+
+def _load_all(folders: Sequence[FilePath], passphrase_of: PassphraseSource, remarks: list[str]) -> list[ReplicaFolder]:
+    replicas: list[ReplicaFolder] = []
+    for folder in folders:
+        try:
+            replicas.append(load_replica(folder, passphrase_of))
+        except ConfigurationError as error:
+            remarks.append(f"{folder} cannot be used: {error}")
+    if not replicas:
+        raise ConfigurationError("; ".join(remarks))
+    return replicas
 
 
 def _refuse_strangers(replicas: Sequence[ReplicaFolder]) -> None:
@@ -121,19 +153,33 @@ def _read_all(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> list[_Ke
         journal = FileJournal(storage_of(replica), owner_of(replica))
         try:
             journal.load()
+            kept.append(_kept_by(replica, journal.records(), remarks))
         except FileNotFoundError:
             remarks.append(f"{journal.path} does not exist: this replica has kept nothing")
             continue
-        except (StorageDamaged, OSError) as error:
+        except (StorageDamaged, ConfigurationError, OSError) as error:
             is_damaged = True
             remarks.append(f"{replica.path}: {error}")
             continue
-        kept.append(_Kept(replica, journal.records()))
-        if not kept[-1].has_its_votes:
+        if not kept[-1].has_run:
+            remarks.append(f"{replica.path}: no replica has run from it since it was restored")
+        elif not kept[-1].has_its_votes:
             remarks.append(f"{replica.path}: this replica has lost its votes, and has not recovered yet")
-    if not kept and not is_damaged:
-        raise ConfigurationError("; ".join(remarks))
+    if (kept or not is_damaged) and not any(one.has_run for one in kept):
+        raise ConfigurationError(f"{'; '.join(remarks)}; bring the folders that ran, from the replicas' machines")
     return [_compared(one, kept, remarks) for one in kept]
+
+
+def _kept_by(replica: ReplicaFolder, records: list[Record], remarks: list[str]) -> _Kept:
+    """Without notes the batches are executed unchecked, as at a restart."""
+    path, configuration, notes = storage_of(replica) / RESULTS_FILE, replica.configuration, b""
+    read_skipped(replica.path, configuration.incarnation)  # without its list the folder is of no use
+    with suppress(OSError):
+        notes = path.read_bytes()
+    if len(notes) not in (0, ring_bytes(configuration.settings.window)):
+        remarks.append(f"{path} has a wrong size: the results that it has lost cannot be checked")
+    executed = max(Replay(memoryview(notes)).until, read_notes(replica.path, configuration.incarnation).done)
+    return _Kept(replica, records, notes, executed)
 
 
 def _compared(own: _Kept, kept: Sequence[_Kept], remarks: list[str]) -> _Kept:
@@ -156,8 +202,9 @@ def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> R
     signers = sorted(certificate)
     frames = tuple(certificate[signer] for signer in signers)
     description = describe(public_part(configuration), base.target, base.service_digest, frames)
+    tail = _tail_of(base.target.sequence_number, kept)
     supplement = Supplement(
-        _tail_of(base.target.sequence_number, kept),
+        tail,
         classes.sources_of(configuration.service),
         _first_version(owner),
         authorities_in(owner.replica.path, configuration),
@@ -172,7 +219,8 @@ def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> R
     except BackupRefused as error:
         raise _UnusableState(str(error)) from None
     writer.end()
-    return Result(base.target, signers, [], writer.written)
+    remarks = _lost_ends(base.target.sequence_number, tail, kept)
+    return Result(base.target, signers, [], writer.written, tuple(remarks), owner.replica.path)
 
 
 def _first_version(kept: _Kept) -> str | None:
@@ -217,15 +265,18 @@ def _tail_of(checkpoint: int, kept: Sequence[_Kept]) -> Tail:
         Ordered(batch.data, Batch(number, batch.digest) in skipped)
         for number, batch in enumerate(batches_above(checkpoint, records), checkpoint + 1)
     )
-    witnesses = [one.replica.replica_id for one in kept if one.has_its_votes and one.stable <= checkpoint]
-    return Tail(batches, tuple(sorted(witnesses)), highest_known(records), tuple(_notes(kept)))
+    witnesses = [one.replica.replica_id for one in kept if one.is_witness(checkpoint, checkpoint + len(batches))]
+    notes = tuple(one.notes for one in kept if one.notes)
+    return Tail(batches, tuple(sorted(witnesses)), highest_known(records), notes)
 
 
-def _notes(kept: Sequence[_Kept]) -> Iterator[bytes]:
-    """Without them the batches are executed unchecked, as at a restart."""
+def _lost_ends(checkpoint: int, tail: Tail, kept: Sequence[_Kept]) -> Iterator[str]:
+    """Remarks on replicas that executed more than the backup and their own log hold."""
+    last = checkpoint + len(tail.batches)
     for one in kept:
-        with suppress(OSError):
-            yield (storage_of(one.replica) / RESULTS_FILE).read_bytes()
+        if one.has_its_votes and one.executed > max(last, highest_known(one.records)):
+            why = "that is usual after a crash" if one.is_witness(checkpoint, last) else "the log has lost its end"
+            yield f"{one.replica.path}: this replica executed batch {one.executed}, which is not in its log: {why}"
 
 
 def _skipped(kept: Sequence[_Kept]) -> set[Batch]:

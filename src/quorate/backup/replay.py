@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.keys import SEED_BYTES, KeyPair
+from quorate.backup.classes import has_versions
 from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.supplement import Tail
 from quorate.config import ClusterConfiguration
@@ -20,9 +21,9 @@ from quorate.core.execution import run_batch
 from quorate.core.guard import NoAttempts, OwnTrouble
 from quorate.core.log import open_batch
 from quorate.core.ports import Service
-from quorate.core.replay import Replay
+from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
-from quorate.errors import ConfigurationError
+from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import NodeKind, Path
 
 
@@ -50,6 +51,11 @@ def first_tables(configuration: ClusterConfiguration) -> TablesSnapshot:
     return ReplicatedTables(access, sessions, state_format=configuration.state_format).snapshot()
 
 
+def _replay_of(ring: bytes, window: int) -> Replay:
+    """The notes that are whole in a ring, which may have been damaged to any size."""
+    return Replay(memoryview(bytearray(ring) + bytes(-len(ring) % ring_bytes(window))))
+
+
 class Executor:
     """Takes a state into a service, so that it can be changed."""
 
@@ -57,6 +63,7 @@ class Executor:
         silent = ReplicaAuthenticator(0, KeyPair(bytes(SEED_BYTES)), configuration)  # nothing is sent
         self._core = Core(0, configuration, service, silent, tracing=False)
         self._core.tables.restore(state.tables)
+        self._service_name = configuration.service
         self._number = state.sequence_number
         service.install(self._number, state.leaves)
         state.leaves.clear()  # the service needs the memory now
@@ -66,11 +73,12 @@ class Executor:
         """The agreed time."""
         return self._core.tables.time
 
-    def execute(self, tail: Tail, skipped: Collection[int], is_checked: bool, tell: Callable[[int], None]) -> None:
+    def execute(self, tail: Tail, skipped: Collection[int], tell: Callable[[int], None]) -> list[int]:
         """Execute the batches, but for the numbers *skipped*. *tell* is given each number before its turn.
 
-        If it *is_checked*, the results have to be those that the replicas noted, up to the first of these numbers."""
-        notes = [Replay(memoryview(bytearray(ring))) for ring in tail.notes if ring] if is_checked else []
+        Returns the numbers of those whose results are not the ones that the replicas noted."""
+        notes = [_replay_of(ring, self._core.settings.window) for ring in tail.notes if ring]
+        different: list[int] = []
         numbered = list(enumerate(tail.batches, self._number + 1))
         self._core.guard.attempts = _Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
         for number, one in numbered:
@@ -78,18 +86,22 @@ class Executor:
             try:
                 executions = run_batch(self._core, number, open_batch(one.batch))
             except OwnTrouble as error:
+                # The replicas had what is missing here, so they may have answered this batch.
+                is_missing = isinstance(error.__cause__, NotReady)
+                remedy = self._remedy_for_missing() if is_missing else f"mend that, or --skip {number}"
                 raise ConfigurationError(
-                    f"batch {number} of the backup cannot be executed here: {error}; mend that, or --skip {number}"
+                    f"batch {number} of the backup cannot be executed here: {error}; {remedy}"
                 ) from error
-            if number in skipped:
-                notes.clear()
             if any(noted.note(number, self._core.tables.seed, executions) for noted in notes):
-                raise ConfigurationError(
-                    f"batch {number} of the backup has other results here than its clients were told: restore it with "
-                    "the code of the service that the replicas ran, or give --adopt to accept the new results"
-                )
+                different.append(number)
             self._core.outbox.clear()
             self._number = number
+        return different
+
+    def _remedy_for_missing(self) -> str:
+        service = self._service_name
+        what = f"the folder {service}.versions" if has_versions(service) else "what is missing"
+        return f"bring {what} from a replica's machine"
 
     def state(self) -> State:
         """The state as it is now."""

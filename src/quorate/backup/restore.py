@@ -59,6 +59,7 @@ from quorate.storage.votes import FileJournal
 
 UNFINISHED_FILE: Final = "restore.unfinished"
 """Stands in a cluster's folder while its members change over to a restored state."""
+_NAMED_MAX: Final = 10
 
 
 class Wanted(NamedTuple):
@@ -98,6 +99,10 @@ class Restored(NamedTuple):
     """Whether old clients need the new `authority.pem`."""
     module: FilePath | None
     """The file of the replicated classes, if it was made from the backup."""
+    skipped: tuple[int, ...] = ()
+    """The batches that were left out at the operator's wish."""
+    different: tuple[int, ...] = ()
+    """The batches that have other results than their clients were told."""
 
 
 class Restorer:
@@ -117,6 +122,7 @@ class Restorer:
         self._passphrase_of = passphrase_of
         self._choices = choices or Choices()
         self._module: FilePath | None = None
+        self._different: tuple[int, ...] = ()
         self.on_batch: Callable[[int], None] = lambda number: None
         """Is told the number of each batch before it is executed."""
 
@@ -190,7 +196,8 @@ class Restorer:
         if isinstance(service, ObjectsService):
             classes.begin_with(service, configuration.service, summary.version, self._choices.adopts)
         if summary.tail is not None and supplement.tail is not None:
-            executor.execute(supplement.tail, self._choices.skipped, not self._choices.adopts, self.on_batch)
+            self._different = tuple(executor.execute(supplement.tail, self._choices.skipped, self.on_batch))
+            _refuse_other_results(self._different, self._choices)
         if isinstance(service, ObjectsService):
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
@@ -229,7 +236,25 @@ class Restorer:
         for replica in replicas:
             _read_back(replica, number, digest)
         begun = cluster._replace(configuration=configuration)
-        return Restored(begun, summary, digest, administrator, left_out, False, self._module)
+        skipped = tuple(sorted(set(self._choices.skipped)))
+        return Restored(begun, summary, digest, administrator, left_out, False, self._module, skipped, self._different)
+
+
+def other_results(numbers: Sequence[int]) -> str:
+    """For people: these batches have changed."""
+    named = ", ".join(map(str, numbers[:_NAMED_MAX]))
+    more = f" and {len(numbers) - _NAMED_MAX:,} more" if len(numbers) > _NAMED_MAX else ""
+    which = f"batch {named} of the backup has" if len(numbers) == 1 else f"batches {named}{more} of the backup have"
+    return f"{which} other results than clients were told"
+
+
+def _refuse_other_results(different: Sequence[int], choices: Choices) -> None:
+    if different and not choices.adopts:
+        follows_a_skip = any(number <= different[0] for number in choices.skipped)
+        how = "without --skip" if follows_a_skip else "with the code of the service that the replicas ran"
+        raise ConfigurationError(
+            f"{other_results(different)}: restore it {how}, or give --adopt to accept the new results"
+        )
 
 
 def _chosen_part(summary: Summary, choices: Choices, name: str) -> Summary:
@@ -247,8 +272,9 @@ def _chosen_part(summary: Summary, choices: Choices, name: str) -> Summary:
 def _refuse_unfit(cluster: ClusterFolder, service: str, may_replace: bool) -> None:
     if not may_replace and any(map(_has_run, cluster.replicas())):
         raise ConfigurationError(
-            f"{cluster.path} holds a cluster that has run: what it holds would be gone. Back it up first; then "
-            "--replace it, or choose another folder"
+            f"{cluster.path} holds a cluster that has run: what it holds would be gone. Back it up first; if its "
+            "replicas ran on other machines, back up the copies that ran there. Then --replace it, or choose another "
+            "folder"
         )
     if service != cluster.configuration.service:
         raise ConfigurationError(

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from quorate.backup import classes
 from quorate.backup.certificate import Epochs, Voucher, fingerprint, is_signed
 from quorate.backup.file import BackupReader
+from quorate.backup.supplement import Tail
 from quorate.backup.tail import witnesses_needed
 from quorate.config import ClusterConfiguration
 from quorate.core.access import AccessTable
@@ -23,6 +24,7 @@ from quorate.folder import CLUSTER_FILE, client_folder_of, load_configuration
 from quorate.messages.access import AccessRow, decode_rows
 from quorate.messages.tree import Path
 from quorate.services.redis.operation import DATABASES
+from quorate.services.upgrades import versions_named_in
 from quorate.services.versions import version_of
 
 
@@ -47,6 +49,8 @@ class Uncertified(NamedTuple):
     """Those of them whose votes were whole."""
     highest: int
     """The highest sequence number of which a folder knew."""
+    versions: list[str]
+    """The versions of the replicated classes that the batches put into force."""
 
 
 class Summary(NamedTuple):
@@ -83,6 +87,12 @@ class Summary(NamedTuple):
     def last(self) -> int:
         """The sequence number of the last batch."""
         return self.sequence_number + (0 if self.tail is None else self.tail.batches)
+
+    @property
+    def lacking_versions(self) -> list[str]:
+        """The versions of the replicated classes that a restore needs, and whose source is not in the backup."""
+        needed = dict.fromkeys([self.version, *([] if self.tail is None else self.tail.versions)])
+        return [version for version in needed if version is not None and version not in self.versions]
 
     @property
     def may_be_missing(self) -> str | None:
@@ -219,7 +229,16 @@ def _check_supplement(reader: BackupReader, believed: ClusterConfiguration) -> U
     except MalformedMessage as error:
         raise BackupRefused(f"one of its batches is none: {error}") from None
     witnesses = sorted(read_from.intersection(tail.witnesses))
-    return Uncertified(len(tail.batches), operations, sorted(read_from), witnesses, tail.highest)
+    versions = _versions_named(tail, reader.tables) if classes.has_versions(believed.service) else []
+    return Uncertified(len(tail.batches), operations, sorted(read_from), witnesses, tail.highest, versions)
+
+
+def _versions_named(tail: Tail, tables: TablesSnapshot) -> list[str]:
+    """In their order. Clients that are no administrators in *tables* were refused, and do not count."""
+    refused = {row.grant.public_key for row in decode_rows(tables.access) if not row.grant.is_administrator}
+    requests = (request for one in tail.batches if not one.is_skipped for request in open_batch(one.batch).requests)
+    operations = (operation for one in requests if one.client not in refused for operation in one.operations)
+    return list(dict.fromkeys(version for operation in operations for version in versions_named_in(operation)))
 
 
 def _tables_of(reader: BackupReader) -> tuple[list[AccessRow], int, Epochs]:

@@ -22,7 +22,7 @@ from quorate.backup.live import LiveBackup, Result, Tell
 from quorate.backup.live import Progress as Step
 from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.place import put_in_place, refuse_existing
-from quorate.backup.restore import Choices, Restored, Restorer, Wanted
+from quorate.backup.restore import Choices, Restored, Restorer, Wanted, other_results
 from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
@@ -40,7 +40,7 @@ _SECOND: Final = 1_000_000
 _KILOBYTE: Final = 1000
 _ONLY_STABLE: Final = (
     "what was acknowledged after this checkpoint is missing; to have it too, stop the replicas and back up their "
-    "folders: quorate backup DIR/replica-* FILE"
+    "folders, those that they ran from: quorate backup replica-* FILE"
 )
 
 _json = click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
@@ -80,8 +80,8 @@ def backup(
     whose client is one. All that was acknowledged before is in the backup. No replica is believed: what is fetched is
     verified against what a quorum signed.
 
-    Of a stopped cluster: name the folders of its replicas, as many as you have. If f + 1 of them are whole, all that
-    was acknowledged is in the backup; otherwise it says what may be missing.
+    Of a stopped cluster: name the folders that its replicas ran from, as many as you have. If f + 1 of them are whole,
+    all that was acknowledged is in the backup; otherwise it says what may be missing.
 
     For replicated classes, run it where their file is: its versions go into the backup. FILE is readable by you alone.
     No private key is in it.
@@ -95,11 +95,13 @@ def backup(
     refuse_existing(file, may_replace)
     directory = directories[0]
     is_offline = len(directories) > 1 or is_replicas_folder(directory)
-    configuration = configuration_at(directory) if is_offline else load_client(directory, ask_passphrase)[1]
     with put_in_place(file, may_replace) as out, _steps(not as_json) as tell:
         if is_offline:
             result = back_up_folders(directories, out, tell, ask_passphrase)
+            directory = result.folder or directory
+            configuration = configuration_at(directory)
         else:
+            configuration = load_client(directory, ask_passphrase)[1]
             result = asyncio.run(_back_up(directory, out, tell, timeout, stable))
         out.seek(0)
         anchor = Anchor(configuration, f"the public keys in {directory}")
@@ -109,7 +111,7 @@ def backup(
         print_json({**_summary_as_object(file, summary), "liars": result.liars, "remarks": remarks})
         return
     say(f"{file}: {_size(summary.file_bytes)}, read back and verified; {_vouchers(summary)}")
-    _print_summary(summary, anchor)
+    _print_summary(summary, anchor, not summary.lacking_versions)
     say("Note the fingerprint down: it is whom to believe should all folders of the cluster be lost.")
     if result.liars:
         say(f"  {_replicas(result.liars)} sent something else than what was signed: see `quorate status`")
@@ -162,7 +164,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
         print_json(_summary_as_object(file, summary))
         return
     say(f"{file}: whole; {_vouchers(summary)}")
-    _print_summary(summary, anchor)
+    _print_summary(summary, anchor, not summary.lacking_versions)
     _warn(summary, lacks_classes=True)
 
 
@@ -302,12 +304,13 @@ def _vouchers(summary: Summary) -> str:
 def _warn(summary: Summary, lacks_classes: bool) -> None:
     if summary.may_be_missing is not None:
         say(f"WARNING: {summary.may_be_missing}")
-    if lacks_classes and summary.version not in (None, *summary.versions):
-        service = summary.configuration.service
-        say(f"WARNING: it lacks version {summary.version} of {service}.py: keep the folder {service}.versions with it")
+    service = summary.configuration.service
+    for version in summary.lacking_versions if lacks_classes else ():
+        say(f"WARNING: it lacks version {version} of {service}.py: bring {service}.versions from a replica's machine")
 
 
-def _print_summary(summary: Summary, anchor: Anchor) -> None:
+def _print_summary(summary: Summary, anchor: Anchor, is_all_used: bool) -> None:
+    """*is_all_used*: whether each batch can be, or was, executed as the replicas did."""
     configuration = summary.configuration
     say(f"  checked with     {summary.source}")
     if anchor.configuration.incarnation != configuration.incarnation:
@@ -324,7 +327,7 @@ def _print_summary(summary: Summary, anchor: Anchor) -> None:
         batches = "1 batch" if summary.tail.batches == 1 else f"{summary.tail.batches:,} batches"
         operations = counted(summary.tail.operations, "operation")
         say(f"  after all that   {batches} with {operations}, up to sequence number {summary.last:,}; not certified")
-    if summary.tail is not None and summary.may_be_missing is None:
+    if summary.tail is not None and summary.may_be_missing is None and is_all_used:
         say(f"  complete         by the folders of {_replicas(summary.tail.witnesses)}: all that was acknowledged")
     if summary.version is not None:
         say(f"  classes          version {summary.version}; the source of {counted(len(summary.versions), 'version')}")
@@ -334,7 +337,7 @@ def _print_summary(summary: Summary, anchor: Anchor) -> None:
 def _print_restored(file: Path, restored: Restored, anchor: Anchor, is_new: bool) -> None:
     cluster = restored.cluster
     say(f"{cluster.path}: begins with {file}, which is whole; {_vouchers(restored.summary)}")
-    _print_summary(restored.summary, anchor)
+    _print_summary(restored.summary, anchor, not restored.skipped and not restored.different)
     say(f"  begins with      digest {restored.digest.hex()[:16]}…, equal at all replicas")
     if restored.administrator is not None:
         say(f"{cluster.client()} was let in as the administrator {restored.administrator}")
@@ -352,6 +355,10 @@ def _print_restored(file: Path, restored: Restored, anchor: Anchor, is_new: bool
     taken = "cluster.toml and authority.pem" if restored.has_new_authority else "cluster.toml"
     say(f"Clients and gateways keep their other files, and take the new {taken} from {cluster.client()}.")
     _warn(restored.summary, lacks_classes=False)
+    for number in restored.skipped:
+        say(f"WARNING: --skip left out batch {number}: if it was acknowledged, what it did is missing")
+    if restored.different:
+        say(f"WARNING: {other_results(restored.different)}")
 
 
 def _replicas(ids: list[int]) -> str:
@@ -432,6 +439,7 @@ def _summary_as_object(file: Path, summary: Summary) -> dict[str, object]:
         "may_be_missing": summary.may_be_missing,
         "class_version": summary.version,
         "class_sources": summary.versions,
+        "class_sources_lacking": summary.lacking_versions,
     }
 
 
@@ -444,5 +452,7 @@ def _restored_as_object(file: Path, restored: Restored) -> dict[str, object]:
         "administrator": restored.administrator,
         "left_out": restored.left_out,
         "has_new_authority": restored.has_new_authority,
+        "skipped": restored.skipped,
+        "other_results": restored.different,
         "backup": _summary_as_object(file, restored.summary),
     }

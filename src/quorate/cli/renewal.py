@@ -18,8 +18,9 @@ from quorate.runtime.durability import forget_storage
 from quorate.runtime.lifetime import forget_start, hold_folder
 
 REMEDY: Final = (
-    "keep every replica's folder as it is: the others may hold all data. Stop all replicas, run "
-    "`quorate backup DIR/replica-* FILE` and `quorate restore FILE DIR --replace` (docs/operations/trouble.md). "
+    "keep every replica's folder as it is: the others may hold all data. Stop all replicas, copy the folders that "
+    "they ran from into `rescued`, and run `quorate backup rescued/replica-* FILE` and "
+    "`quorate restore FILE DIR --replace` (docs/operations/trouble.md). "
     'Only if no folder holds anything, as with durability = "memory", start it anew, empty: '
     "run `quorate init DIR --renew` and copy the files as it says (`quorate up` does that by itself)"
 )

@@ -1,0 +1,25 @@
+"""The versions of replicated classes that an operation puts into force, found without executing it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from quorate.objects.calls import decode_calls
+from quorate.objects.classes import OF_SERVICE, SWITCH
+
+_VERSION: Final = re.compile("[0-9a-f]{16}")
+
+
+def versions_named_in(operation: bytes) -> Iterator[str]:
+    """Those that it asks for. Whether its client may do so is not checked."""
+    if SWITCH.encode() not in operation:
+        return
+    with suppress(msgspec.DecodeError, TypeError, ValueError, RecursionError):  # the service refuses it too
+        for call in decode_calls(operation):
+            if call.method == SWITCH:
+                yield from filter(_VERSION.fullmatch, OF_SERVICE[SWITCH].read_arguments(call.arguments))
