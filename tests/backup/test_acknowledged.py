@@ -359,3 +359,20 @@ def test_damaged_notes_stop_nothing(without_replica_3: tuple[Group, list[Path]],
     assert highest_noted(place) == 0
     replay = ResultsFile(place, SETTINGS.window, ()).replay
     assert [replay.note(number, bytes(32), ()) for number in range(1, 100)] == [None] * 99
+
+
+def test_an_exit_of_the_service_does_not_end_a_restore(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    group = Group(4, SETTINGS)
+    session = group.open_session()
+    for amount in (1, 2):
+        add(group, session, amount, amount)
+    folders = write_folders(group, tmp_path)
+    execute = CounterService.execute
+
+    def exit_at_one(self, operation, context):
+        if operation == b"add 1":
+            raise SystemExit
+        return execute(self, operation, context)
+
+    monkeypatch.setattr(CounterService, "execute", exit_at_one)
+    assert total_in(restored_from(folders)[1]) == 2

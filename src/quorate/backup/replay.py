@@ -7,7 +7,7 @@ cluster gets the result as a checkpoint, so it may have any other settings.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.keys import SEED_BYTES, KeyPair
@@ -25,6 +25,7 @@ from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import NodeKind, Path
+from quorate.runtime.service_exits import WithoutExits
 
 
 class State(NamedTuple):
@@ -61,7 +62,7 @@ class Executor:
 
     def __init__(self, configuration: ClusterConfiguration, service: Service, state: State) -> None:
         silent = ReplicaAuthenticator(0, KeyPair(bytes(SEED_BYTES)), configuration)  # nothing is sent
-        self._core = Core(0, configuration, service, silent, tracing=False)
+        self._core = Core(0, configuration, cast(Service, WithoutExits(service)), silent, tracing=False)
         self._core.tables.restore(state.tables)
         self._service_name = configuration.service
         self._number = state.sequence_number
