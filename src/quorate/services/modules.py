@@ -27,7 +27,7 @@ class _Loader(SourceFileLoader):
 
     def get_code(self, fullname: str) -> CodeType:
         """The compiled source."""
-        return compile(self._source, self.path, "exec", dont_inherit=True)
+        return self.source_to_code(self._source, self.path)
 
 
 class Modules:
