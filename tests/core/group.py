@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Mapping
 from hashlib import sha256
 from itertools import count
@@ -125,7 +125,7 @@ class Group:
         self.reaches: Filter = lambda sender, receiver, message: True
         self.stopped: set[int] = set()
         self.unauthentic = 0
-        self.turns = [0] * replica_count
+        self.turns: Counter[int] = Counter()
 
     def perform(self, sender: int, effects: list[Effect]) -> None:
         """Do what a replica wants done."""

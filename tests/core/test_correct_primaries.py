@@ -67,7 +67,7 @@ class Lossy(Far):
             group.run()
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in (1, 2))])
 def test_timer_7_where_one_message_of_a_hundred_is_lost_nobody_leaves(seed: int) -> None:
     """All replicas are correct, and the group goes on by STATUS."""
     lossy = Lossy(seed, 0.01)
