@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib
 import os
+import shutil
 import sys
 from pathlib import Path
 
@@ -49,6 +50,24 @@ LAYOUTS = {
         {"till/__init__.py": "FEE = <fee>", "till/main.py": till("from . import FEE")},
     ),
     "no __init__": ("till", {"till.py": till("import fees.a", "fees.a.FEE"), "fees/a.py": "FEE = <fee>"}),
+    "from no __init__": ("till", {"till.py": till("from fees import a", "a.FEE"), "fees/a.py": "FEE = <fee>"}),
+    "from no __init__, in a method": (
+        "till",
+        {"till.py": till(fee="a.FEE", lazily="from fees import a"), "fees/a.py": "FEE = <fee>"},
+    ),
+    "a star": (
+        "till",
+        {
+            "till.py": till("from fees import *", "a.FEE"),
+            "fees/__init__.py": "__all__ = ['a']",
+            "fees/a.py": "FEE = <fee>",
+        },
+    ),
+    "a name of the standard library": ("till", {"till.py": till("from wave import FEE"), "wave.py": "FEE = <fee>"}),
+    "import_module": (
+        "till",
+        {"till.py": till("import importlib", "importlib.import_module('fees').FEE"), "fees.py": "FEE = <fee>"},
+    ),
     "its own name and file": (
         "till",
         {"till.py": till(fee="<fee> * (__name__ == 'till' and __file__.endswith('/till.py'))")},
@@ -68,7 +87,7 @@ def folder(tmp_path, monkeypatch):
 
 def forget():
     """As a new process would."""
-    for name in [name for name in sys.modules if name.partition(".")[0] in ("till", "tariff", "fees")]:
+    for name in [name for name in sys.modules if name.partition(".")[0] in ("till", "tariff", "fees", "wave")]:
         del sys.modules[name]
     importlib.invalidate_caches()
 
@@ -110,20 +129,67 @@ def test_a_replay_uses_the_modules_that_answered_and_an_upgrade_the_new_ones(lay
     assert ask(restarted) == 2
 
 
-def test_a_restore_on_a_new_machine_makes_all_files():
-    name, files = LAYOUTS["two steps"]
+def test_a_module_that_is_added_later_is_not_found_by_an_earlier_version():
+    write({"till.py": till("try:\n    from tariff import FEE\nexcept ImportError:\n    FEE = 1")}, 1)
+    first = stage(source_of("till"))
+    write({"tariff.py": "FEE = <fee>"}, 2)
+    restarted = load_service("till")
+    restarted.first_version = first
+    assert ask(restarted) == 1
+    ask(restarted, SWITCH, stage(source_of("till")))
+    assert ask(restarted) == 2
+
+
+def test_a_module_that_is_added_while_a_version_runs_is_not_found_either():
+    write({"till.py": till(lazily="import tariff")}, 1)
+    running = load_service("till")
+    write({"tariff.py": ""}, 1)
+    with pytest.raises(AttributeError, match="Raised"):
+        ask(running)
+    assert "tariff" not in sys.modules
+
+
+def test_a_version_of_an_older_quorate_keeps_the_modules_that_were_found_first():
+    """Also through a backup and a restore on a new machine."""
+    name, files = LAYOUTS["a constant"]
+    write(files, 1)
+    module = source_of(name)
+    old = version_of(module.read_bytes())
+    folder_of(module).mkdir()
+    shutil.copy(module, folder_of(module) / f"{old}.py")
+    stage(module)
+    write(files, 2)
+    stage(module)
+    for is_restored in (False, True):
+        forget()
+        if is_restored:
+            sources = classes.sources_of(name)
+            empty()
+            classes.unpack(name, sources, old)
+        restarted = load_service(name)
+        restarted.first_version = old
+        assert ask(restarted) == 1
+
+
+def empty():
+    for path in Path().iterdir():
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+    forget()
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_a_restore_on_a_new_machine_makes_all_files(layout):
+    name, files = LAYOUTS[layout]
     write(files, 1)
     version, sources = classes.present_version(name), classes.sources_of(name)
-    for file in files:
-        Path(file).unlink()
-    forget()
+    empty()
     classes.unpack(name, sources, version)
     assert classes.present_version(name) == version
     assert ask(load_service(name)) == 1
 
 
 def test_libraries_are_no_part_of_a_version_and_one_file_is_its_own_source():
-    write({"till.py": till("import json, msgspec, missing"), "json.py": "", "unused.py": ""}, 1)
+    write({"till.py": till("import json, msgspec, missing"), "unused.py": ""}, 1)
     assert whole_source(Path("till.py").absolute()) == Path("till.py").read_bytes()
 
 

@@ -12,9 +12,11 @@ from msgspec.structs import replace
 from quorate.config import Settings
 from quorate.folder import create_cluster, load_replica
 from quorate.runtime.bootstrap import Assembly
-from quorate.runtime.durability import find
+from quorate.runtime.durability import find, storage_of
 from quorate.runtime.hand_over import hand_over
+from quorate.runtime.lifetime import mark_started
 from quorate.services.versions import version_of
+from quorate.storage.conditions import CONDITIONS_FILE
 
 SOURCE = "import quorate\n\n@quorate.replicated\nclass Box:\n    size: int = {}\n"
 FIRST, SECOND = (version_of(SOURCE.format(size).encode()) for size in (1, 22))
@@ -56,6 +58,20 @@ def test_it_stays_even_if_this_replica_has_executed_nothing(write) -> None:
     assert first_version(folder) == FIRST
     write("boxes", 22)
     assert first_version(folder) == FIRST
+
+
+def test_an_older_cluster_without_calls_begins_with_the_version_that_its_other_replicas_have(write) -> None:
+    """That is the digest of the module alone, whatever it imports."""
+    source = "import crates\n" + SOURCE.format(1)
+    Path("crates.py").write_text("")
+    Path("boxes.py").write_text(source)
+    Path("boxes.versions").mkdir()
+    Path(f"boxes.versions/{version_of(source.encode())}.py").write_text(source)
+    folder = folder_with("sync")
+    assert first_version(folder) != version_of(source.encode())
+    (storage_of(folder) / CONDITIONS_FILE).unlink()
+    mark_started(folder.path, folder.configuration.incarnation)
+    assert first_version(folder) == version_of(source.encode())
 
 
 def test_an_unused_cluster_may_get_another_service(write) -> None:

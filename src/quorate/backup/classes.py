@@ -12,7 +12,7 @@ from quorate.service_import import search_current_folder
 from quorate.services.loading import BUILT_IN, source_of
 from quorate.services.objects import VERSION_KEY, ObjectsService
 from quorate.services.sources import root_of, split, whole_source
-from quorate.services.versions import folder_of, staged, version_of
+from quorate.services.versions import IMPORTS, IMPORTS_END, folder_of, staged, version_of, with_imports
 
 
 def has_versions(service: str) -> bool:
@@ -38,7 +38,8 @@ def sources_of(service: str) -> tuple[bytes, ...]:
     if module is None:
         return ()
     try:
-        return tuple(sorted({whole_source(module), *map(FilePath.read_bytes, folder_of(module).glob("*.py"))}))
+        imports = [source for source in _read(module, f"*{IMPORTS}") if split(source)[1]]
+        return tuple(sorted({whole_source(module), *_read(module, "*.py"), *imports}))
     except OSError as error:
         raise ConfigurationError(f"{error.filename} cannot be read: {error.strerror}") from error
 
@@ -56,15 +57,27 @@ def unpack(service: str, sources: Sequence[bytes], version: str | None) -> FileP
     """Put the versions of a backup beside the service's module. If this machine has no such module, *version* becomes
     it, in the current folder, and its path is returned."""
     module, made = module_of(service), None
-    by_version = {version_of(source): source for source in sources}
-    if module is None and service.isidentifier() and version in by_version:
-        module = made = FilePath(f"{service}.py").absolute()
-        _spread(module, by_version[version])
+    files = {_name_of(source): source for source in sources}
+    whole = files.get(f"{version}{IMPORTS}") or files.get(f"{version}.py")
+    if module is None and whole is not None and all(map(str.isidentifier, service.split("."))):
+        stem = service.replace(".", "/")
+        is_package = any(path.startswith(f"{stem}/") for path in split(whole)[1])
+        module = made = FilePath(f"{stem}/__init__.py" if is_package else f"{stem}.py").absolute()
+        _spread(module, whole)
         invalidate_caches()
     if module is not None:
-        for name, source in by_version.items():
-            _write(folder_of(module) / f"{name}.py", source)
+        for name, source in files.items():
+            _write(folder_of(module) / name, source)
     return made
+
+
+def _name_of(source: bytes) -> str:
+    """The name under which a source is kept."""
+    return f"{version_of(split(source)[0])}{IMPORTS}" if source.endswith(IMPORTS_END) else f"{version_of(source)}.py"
+
+
+def _read(module: FilePath, pattern: str) -> list[bytes]:
+    return [path.read_bytes() for path in folder_of(module).glob(pattern)]
 
 
 def begin_with(service: ObjectsService, name: str, version: str | None, adopts: bool) -> None:
@@ -86,7 +99,7 @@ def end_with(service: ObjectsService, name: str, adopts: bool, made: FilePath | 
     Otherwise the operator may have chosen that it is put into force."""
     version, present = service.version_in_force, present_version(name)
     if made is not None and version != present:
-        _spread(made, (folder_of(made) / f"{version}.py").read_bytes())
+        _spread(made, with_imports(made, (folder_of(made) / f"{version}.py").read_bytes()))
     elif adopts and present is not None:
         service.adopt(present)
 
@@ -97,12 +110,8 @@ def _spread(module: FilePath, source: bytes) -> None:
     _write(module, own)
     for path, text in others.items():
         file = root_of(module) / path
-        if not file.exists() or file.read_bytes() in _kept_texts(module, path):
+        if not file.exists() or any(file.read_bytes() == split(kept)[1].get(path) for kept in _read(module, "*.*")):
             _write(file, text)
-
-
-def _kept_texts(module: FilePath, path: str) -> list[bytes | None]:
-    return [split(kept.read_bytes())[1].get(path) for kept in folder_of(module).glob("*.py")]
 
 
 def _write(path: FilePath, source: bytes) -> None:

@@ -12,11 +12,11 @@ from quorate.folder import ReplicaFolder
 from quorate.messages.records import BatchRecord, Record
 from quorate.runtime.changed_settings import values_of
 from quorate.runtime.environment import environment_of, with_period
-from quorate.runtime.lifetime import LOCK_FILE
+from quorate.runtime.lifetime import LOCK_FILE, has_started
 from quorate.runtime.results_file import highest_noted
 from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
-from quorate.services.versions import last_used, stage
+from quorate.services.versions import last_used, stage, staged
 from quorate.storage.conditions import CONDITIONS_FILE, Conditions, Period, read_conditions, write_conditions
 from quorate.storage.log_file import Owner
 from quorate.storage.votes import VOTES_FILE
@@ -30,11 +30,14 @@ def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[
     if recorded is not None and recorded.first_version is not None:
         is_same_service = recorded.settings.get("service") == f'"{service}"'
         return recorded.first_version if batches or is_same_service else None
-    if path is None or not batches:
+    folder = place.parent.parent
+    if path is None or not (batches or has_started(folder, place.name)):
         return None
-    lock = place.parent.parent / LOCK_FILE
+    lock = folder / LOCK_FILE
     started = (lock if lock.exists() else place / VOTES_FILE).stat().st_mtime_ns
-    return last_used(path, started, lambda version: any(version.encode() in batch for batch in batches))
+    version = last_used(path, started, lambda version: any(version.encode() in batch for batch in batches))
+    # Without batches it counts too: older replicas of this cluster will write that version into the state.
+    return version if batches or version in staged(path) else None
 
 
 def _use_first_version(service: Service, name: str, version: str | None) -> str | None:

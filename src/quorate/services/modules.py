@@ -15,7 +15,7 @@ from types import CodeType, ModuleType
 from typing import ClassVar, Final
 
 from quorate.service_import import import_service
-from quorate.services.sources import name_of, root_of, split
+from quorate.services.sources import added_since, name_of, root_of, split
 
 
 class _Loader(SourceFileLoader):
@@ -30,6 +30,15 @@ class _Loader(SourceFileLoader):
         return self.source_to_code(self._source, self.path)
 
 
+def _is_taken(name: str, root: Path) -> bool:
+    """Whether a library has this name already. Then Python would not look for the user's file either."""
+    top = name.partition(".")[0]
+    file = getattr(sys.modules.get(top), "__file__", None)
+    return top in sys.builtin_module_names or (
+        top in sys.stdlib_module_names and file is not None and not Path(file).is_relative_to(root)
+    )
+
+
 class Modules:
     """The modules of one version. While it is in use, it is the first finder of the import system."""
 
@@ -39,7 +48,10 @@ class Modules:
         own, others = split(source)
         root = root_of(path)
         self._name: Final = name
-        self._files: Final = {name_of(one): (root / one, text) for one, text in others.items()} | {name: (path, own)}
+        files = {name_of(one): (root / one, text) for one, text in others.items()}
+        self._files: Final = {one: files[one] for one in files if not _is_taken(one, root)} | {name: (path, own)}
+        self._root: Final = root
+        self._source: Final = source
         self._unimported = dict(self._files)
         self._imported: dict[str, ModuleType] = {}
 
@@ -60,13 +72,14 @@ class Modules:
                 sys.meta_path.remove(other)
         Modules._in_use = self
         sys.meta_path.insert(0, self)
-        for name in self._files:
-            sys.modules.pop(name, None)
-        sys.modules.update(self._imported)
-        for name, module in self._imported.items():
+        for name in (*self._files, *self._absent()):
             package, _, last = name.rpartition(".")
-            if package in sys.modules and package not in self._files:  # it has no file, so all versions share it
-                setattr(sys.modules[package], last, module)
+            # A package without a file of its own is shared by all versions, and knows its modules too.
+            shared = vars(sys.modules[package]) if package in sys.modules and package not in self._files else {}
+            for names, key in ((sys.modules, name), (shared, last)):
+                names.pop(key, None)
+                if name in self._imported:
+                    names[key] = self._imported[name]
 
     def load(self) -> ModuleType:
         """Use this version, and import its module."""
@@ -78,10 +91,18 @@ class Modules:
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         """How one of these modules is imported. A method may do that long after the file has changed."""
+        top = self._root / name.partition(".")[0]
+        if name not in self._files and (top.exists() or top.with_suffix(".py").exists()) and name in self._absent():
+            raise ModuleNotFoundError(f"No module named {name!r}", name=name)
         if name not in self._unimported:
             return None
         file, source = self._files[name]
         return spec_from_file_location(name, file, loader=_Loader(name, file, source))
+
+    def _absent(self) -> set[str]:
+        """The modules that are on disk now, and that this version must not find."""
+        added = added_since(self._files[self._name][0], self._source)
+        return {name for name in added - {self._name} if not _is_taken(name, self._root)}
 
     def _note_imported(self) -> None:
         self._imported = {name: sys.modules[name] for name in self._files if name in sys.modules}

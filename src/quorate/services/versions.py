@@ -26,9 +26,14 @@ from typing import Final
 from quorate.errors import NotReady
 from quorate.objects.classes import Kind
 from quorate.services.modules import Modules
-from quorate.services.sources import root_of, whole_source
+from quorate.services.sources import root_of, split, whole_source
 
 _DIGITS: Final = 16
+IMPORTS: Final = ".imports"
+"""The suffix of a file beside a version that has only the module's own source. An older Quorate kept no more, whatever
+the module imported. So this file has the whole source, with the imported modules as they were found first."""
+IMPORTS_END: Final = b"# These imports were found on disk.\n"
+"""The last line of such a file. It tells it from a version in a backup."""
 _START_NS: Final = 10 * 10**9
 """So long after its start a replica has kept its version."""
 
@@ -47,7 +52,14 @@ def stage(module: Path) -> str:
     """Keep the present source of a module. It is on disk when this returns. Returns its version."""
     source = whole_source(module)
     version = version_of(source)
-    place = folder_of(module) / f"{version}.py"
+    _keep(folder_of(module) / f"{version}.py", source)
+    for kept in folder_of(module).glob("*.py"):
+        if not kept.with_suffix(IMPORTS).exists() and not split(own := kept.read_bytes())[1]:
+            _keep(kept.with_suffix(IMPORTS), whole_source(module, own) + IMPORTS_END)
+    return version
+
+
+def _keep(place: Path, source: bytes) -> None:
     if not place.exists() or place.read_bytes() != source:
         place.parent.mkdir(exist_ok=True)
         unfinished = place.with_suffix(f".{os.getpid()}")
@@ -55,8 +67,16 @@ def stage(module: Path) -> str:
         _sync(unfinished)
         unfinished.replace(place)
         _sync(place.parent)
-        _sync(module.parent)
-    return version
+        _sync(place.parent.parent)
+
+
+def with_imports(module: Path, source: bytes) -> bytes:
+    """A kept version with the modules that it imports, also if an older Quorate has kept it."""
+    if split(source)[1]:
+        return source
+    place = folder_of(module) / f"{version_of(source)}{IMPORTS}"
+    kept = place.read_bytes().removesuffix(IMPORTS_END) if place.is_file() else b""
+    return kept if split(kept)[0] == source else whole_source(module, source)
 
 
 def _sync(path: Path) -> None:
@@ -121,11 +141,14 @@ class Versions:
                 f"version {version} of {self._path.name} is not here: put that file here and run `quorate stage "
                 f"{self._name}` in {root_of(self._path)}"
             )
-        modules = Modules(self._name, self._path, source)
+        imports = folder_of(self._path) / f"{version}{IMPORTS}"
+        mend = f". If a module that it imports was missing or newer, put that back and remove {imports}"
+        mend = mend if imports.exists() else ""
+        modules = Modules(self._name, self._path, with_imports(self._path, source))
         try:
             kinds = self._kinds_of(modules.load())
             for kind in kinds.values():
                 kind.check()
         except (Exception, SystemExit) as error:  # an import may end so at this machine alone: that is no result
-            raise NotReady(f"version {version} of {self._path.name} cannot be used: {error}") from error
+            raise NotReady(f"version {version} of {self._path.name} cannot be used: {error}{mend}") from error
         return modules, kinds
