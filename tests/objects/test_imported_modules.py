@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 import importlib
 import os
 import shutil
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import msgspec
 import pytest
 
 from quorate.backup import classes
+from quorate.cli.versions import switch
 from quorate.core.ports import Context
+from quorate.errors import ConfigurationError
 from quorate.objects.calls import Call, decode_answer, encode, encode_all
 from quorate.objects.classes import SWITCH
 from quorate.services.loading import load_service, source_of
@@ -67,6 +71,16 @@ LAYOUTS = {
     "import_module": (
         "till",
         {"till.py": till("import importlib", "importlib.import_module('fees').FEE"), "fees.py": "FEE = <fee>"},
+    ),
+    "a quoted type": (
+        "till",
+        {
+            "till.py": till(
+                "from typing import List, get_type_hints\n"
+                "class Item:\n    fee = <fee>\ndef take(items: List['Item']): ...",
+                "get_type_hints(take)['items'].__args__[0].fee",
+            )
+        },
     ),
     "its own name and file": (
         "till",
@@ -127,6 +141,48 @@ def test_a_replay_uses_the_modules_that_answered_and_an_upgrade_the_new_ones(lay
     assert ask(restarted) == 1
     ask(restarted, SWITCH, second)
     assert ask(restarted) == 2
+
+
+OPTIONAL = till("try:\n    from tariff import FEE\nexcept ImportError:\n    FEE = 2")
+MOVES = {
+    "a module is removed": ({"till.py": OPTIONAL, "tariff.py": "FEE = 1"}, {"till.py": OPTIONAL}),
+    "a folder is renamed": (
+        {"till.py": till("from fees.a import FEE"), "fees/a.py": "FEE = 1"},
+        {"till.py": till("from tariff.a import FEE"), "tariff/a.py": "FEE = 2"},
+    ),
+    "the module becomes a package": (
+        {"till.py": till(fee="1")},
+        {"till/__init__.py": till("from .tariff import FEE"), "till/tariff.py": "FEE = 2"},
+    ),
+}
+
+
+@pytest.mark.parametrize("is_restarted", [False, True], ids=["running", "restarted"])
+@pytest.mark.parametrize("move", MOVES)
+def test_files_may_go_and_move_between_versions(move, is_restarted):
+    before, after = MOVES[move]
+    write(before, 0)
+    service = load_service("till")
+    first = stage(source_of("till"))
+    for top in {Path(path).parts[0] for path in before}:
+        shutil.rmtree(top) if Path(top).is_dir() else Path(top).unlink()
+    write(after, 0)
+    second = stage(Path(next(iter(after))).absolute())
+    if is_restarted:
+        forget()
+        service = load_service("till")
+        service.first_version = first
+    assert ask(service) == 1
+    ask(service, SWITCH, second)
+    assert ask(service) == 2
+
+
+def test_an_upgrade_to_a_file_that_cannot_be_used_is_refused_before_the_cluster_hears_of_it():
+    write({"till.py": till("import nothing_of_this_name")}, 1)
+    client = SimpleNamespace(configuration=SimpleNamespace(service="till"))
+    with pytest.raises(ConfigurationError, match="nothing_of_this_name"):
+        asyncio.run(switch(client, "till", 1))
+    assert not Path("till.versions").exists()
 
 
 def test_a_module_that_is_added_later_is_not_found_by_an_earlier_version():
@@ -222,3 +278,12 @@ def test_the_version_that_an_older_quorate_was_started_with(kept, edited, used):
         path.write_text(text)
         os.utime(path, (at, at))
     assert last_used(module, 100 * 10**9, lambda version: False) == version_of(used.encode())
+
+
+def test_the_version_that_the_log_changes_to_is_not_the_first_one_whatever_the_times_of_copies_say():
+    module = Path("till.py").absolute()
+    folder_of(module).mkdir()
+    for text in ("a", "b"):
+        module.write_text(text)
+        shutil.copy(module, folder_of(module) / f"{version_of(text.encode())}.py")
+    assert last_used(module, 100 * 10**9, lambda version: version == version_of(b"b")) == version_of(b"a")

@@ -347,7 +347,7 @@ def _print_restored(file: Path, restored: Restored, anchor: Anchor, is_new: bool
         say(f"{restored.module} was made from the backup")
     if restored.summary.version is not None:
         service = cluster.configuration.service
-        say(f"Each replica needs {service}.py and the folder {service}.versions where it is started.")
+        say(f"Each replica needs the source of {service} and its folder of versions where it is started.")
     what = "folder" if is_new else "folder, with `storage` and the new `cluster.toml`,"
     say(f"Nothing of the old cluster may run. On other machines, put each {what} in the place of the old one:")
     for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):

@@ -73,7 +73,9 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
     """Let the cluster use the present version of a module, if all replicas have it."""
     if client.configuration.service != module:
         raise ConfigurationError(f"this cluster replicates {client.configuration.service}, not {module}")
-    version = _keep(path_of(module))
+    path = path_of(module)
+    load_service(module)  # a version that cannot be used would stop all replicas
+    version = _keep(path)
     try:
         async with asyncio.timeout(timeout):
             if await _ask(client, VERSION) == version:

@@ -7,8 +7,9 @@ replica that was started with it and at one that changed to it. `sys.modules` ha
 from __future__ import annotations
 
 import sys
+import typing
 from collections.abc import Sequence
-from importlib.machinery import ModuleSpec, SourceFileLoader
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import spec_from_file_location
 from pathlib import Path
 from types import CodeType, ModuleType
@@ -49,6 +50,8 @@ class Modules:
         root = root_of(path)
         self._name: Final = name
         files = {name_of(one): (root / one, text) for one, text in others.items()}
+        if any(one.startswith(f"{name}.") for one in files):  # it was a package, whatever it is on disk now
+            path = root.joinpath(*name.split("."), "__init__.py")
         self._files: Final = {one: files[one] for one in files if not _is_taken(one, root)} | {name: (path, own)}
         self._root: Final = root
         self._source: Final = source
@@ -72,7 +75,8 @@ class Modules:
                 sys.meta_path.remove(other)
         Modules._in_use = self
         sys.meta_path.insert(0, self)
-        for name in (*self._files, *self._absent()):
+        earlier = other._files if other is not None and other._root == self._root and other._name == self._name else ()
+        for name in (*self._files, *self._absent(), *earlier):
             package, _, last = name.rpartition(".")
             # A package without a file of its own is shared by all versions, and knows its modules too.
             shared = vars(sys.modules[package]) if package in sys.modules and package not in self._files else {}
@@ -84,6 +88,8 @@ class Modules:
     def load(self) -> ModuleType:
         """Use this version, and import its module."""
         self.use()
+        for clear in getattr(typing, "_cleanups", ()):  # else `List["Item"]` keeps meaning another version's class
+            clear()
         try:
             return import_service(self._name)
         finally:
@@ -91,6 +97,10 @@ class Modules:
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         """How one of these modules is imported. A method may do that long after the file has changed."""
+        if name not in self._files and any(one.startswith(f"{name}.") for one in self._files):
+            # A package without a file of its own. By now its folder may be gone, or have one.
+            found = PathFinder.find_spec(name, path)
+            return found if found is not None and found.origin is None else ModuleSpec(name, None, is_package=True)
         top = self._root / name.partition(".")[0]
         if name not in self._files and (top.exists() or top.with_suffix(".py").exists()) and name in self._absent():
             raise ModuleNotFoundError(f"No module named {name!r}", name=name)

@@ -44,8 +44,9 @@ def version_of(source: bytes) -> str:
 
 
 def folder_of(module: Path) -> Path:
-    """Where the versions of a module are kept."""
-    return module.with_suffix(".versions")
+    """Where the versions of a module are kept. They stay in their place when `bank.py` becomes `bank/__init__.py`."""
+    before = module.parent.with_name(f"{module.parent.name}.versions") if module.stem == "__init__" else None
+    return before if before is not None and before.is_dir() else module.with_suffix(".versions")
 
 
 def stage(module: Path) -> str:
@@ -100,7 +101,8 @@ def last_used(module: Path, started_ns: int, is_later: Callable[[str], bool]) ->
     at_start = [version for kept_ns, version in known if started_ns < kept_ns <= started_ns + _START_NS]
     # The present file was written after that start. Its version was meant only if the file was merely written again.
     edited = [version for version in at_start if version != present]
-    return (edited[:1] or before[-1:] or at_start or [present])[0]
+    # The last resort before the present file is for copies, whose times say nothing.
+    return (edited[:1] or before[-1:] or at_start or [version for _, version in known] or [present])[0]
 
 
 def staged(module: Path) -> list[str]:
