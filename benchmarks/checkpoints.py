@@ -33,9 +33,9 @@ from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.core.replica import Replica
 from quorate.folder import create_cluster, load_client, load_replica
+from quorate.redis.engine.operation import Pipeline, encode_operation
 from quorate.runtime.durability import find
 from quorate.runtime.open_links import Roster
-from quorate.services.redis.operation import Pipeline, encode_operation
 
 Durability = Literal["sync", "async", "memory"]
 _VALUE_BYTES: Final = 100

@@ -23,8 +23,8 @@ from quorate.client.session import Completed, SendRequest, Session
 from quorate.compiled_replica import replica_for
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.core.effects import Broadcast, Send, SendReply
+from quorate.redis.engine.operation import Pipeline, encode_operation
 from quorate.services.loading import load_service
-from quorate.services.redis.operation import Pipeline, encode_operation
 
 RequestAuthentication = Literal["signature", "mac"]
 

@@ -21,7 +21,7 @@ from benchmarks.processes import Processes
 from benchmarks.systems.quorate import start_replicas, status_of
 from quorate.client.aio import AsyncClient, connect
 from quorate.config import Settings
-from quorate.services.redis.operation import Pipeline, encode_operation
+from quorate.redis.engine.operation import Pipeline, encode_operation
 
 _SEED: Final = 7
 _PATIENCE_SECONDS: Final = 120.0

@@ -29,12 +29,12 @@ from benchmarks.plan import DEFAULT_OPERATIONS
 from quorate.core.ports import Context, Service
 from quorate.objects.calls import Call, encode
 from quorate.objects.classes import kind_of
+from quorate.redis.engine import Pipeline, RedisService, encode_operation
+from quorate.redis.engine.operation import encode_command
 from quorate.runtime.attempts import Executing
 from quorate.runtime.logged_service import WatchedService
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.objects import ObjectsService
-from quorate.services.redis import Pipeline, RedisService, encode_operation
-from quorate.services.redis.operation import encode_command
 
 OPERATIONS: Final = 8192
 """So many are executed between two checkpoints."""

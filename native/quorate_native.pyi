@@ -387,7 +387,7 @@ class DirectCalls:
         """Call these methods from now on, by the names of their classes and their own."""
 
 class Clock:
-    """`quorate.services.redis.clock.Clock`."""
+    """`quorate.redis.engine.clock.Clock`."""
 
     milliseconds: int
     version: int
@@ -397,7 +397,7 @@ class Clock:
     watcher: Any
 
 class HotCommands:
-    """Executes operations for a `quorate.services.redis.keyspace.Keyspace`."""
+    """Executes operations for a `quorate.redis.engine.keyspace.Keyspace`."""
 
     def __new__(
         cls,

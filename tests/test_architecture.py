@@ -22,7 +22,6 @@ MAY_IMPORT: dict[str, set[str]] = {
     "core": {"config", "errors", "messages", "nesting"},
     "generals": set(),
     "native": set(),
-    "rdb": set(),
     "service_import": set(),
     "objects": {"core", "errors"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
@@ -31,9 +30,11 @@ MAY_IMPORT: dict[str, set[str]] = {
     "net": {"auth", "config", "core", "errors", "messages", "native"},
     "state": {"errors", "messages", "native"},
     "storage": {"config", "errors", "messages", "native"},
-    "services": {
-        *("config", "core", "errors", "messages", "native", "nesting", "objects", "rdb", "service_import", "state"),
-    },
+    "services": {"config", "core", "errors", "messages", "native", "nesting", "objects", "service_import", "state"},
+    # Each service has a package. Its engine runs in the replicas.
+    "redis": set(),
+    "redis.rdb": set(),
+    "redis.engine": {"config", "core", "errors", "messages", "native", "nesting", "redis.rdb", "state"},
     "client": {"auth", "config", "core", "errors", "folder", "messages", "native", "net", "objects", "service_import"},
     "runtime": {
         *("auth", "compiled_replica", "config", "core", "errors", "folder", "messages", "native", "net", "services"),
@@ -46,7 +47,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
     "lab.sim": {
         *("auth", "client", "compiled_replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
-        *("net", "services", "state"),
+        *("net", "redis.engine", "services", "state"),
     },
     "lab.run_file": {"core", "errors", "lab.sim", "messages"},
     "lab.page": {
@@ -71,18 +72,19 @@ MAY_IMPORT: dict[str, set[str]] = {
             "messages",
             "net",
         ),
-        *("runtime", "services"),
+        *("redis.engine", "runtime", "services"),
     },
     "lab.chaos": {
         *("client", "config", "core", "errors", "folder", "lab.attack", "lab.sim", "local", "objects", "runtime"),
-        *("services", "storage"),
+        *("redis.engine", "services", "storage"),
     },
     # Outermost: nothing but the command line imports them.
-    "gateways": {"client", "config", "errors", "folder", "messages", "native", "services"},
-    "moving": {"errors", "gateways", "rdb", "services"},
+    "gateways": set(),
+    "redis.gateway": {"client", "config", "errors", "folder", "gateways", "messages", "native", "redis.engine"},
+    "redis.migration": {"errors", "gateways", "redis.engine", "redis.gateway", "redis.rdb"},
     "backup": {
         *("auth", "client", "config", "core", "errors", "folder", "messages", "runtime", "service_import"),
-        *("services", "storage"),
+        *("redis.engine", "services", "storage"),
     },
     "cli": {
         *("auth", "backup", "client", "config", "core", "errors", "folder", "gateways", "generals", "local"),
@@ -93,10 +95,12 @@ MAY_IMPORT: dict[str, set[str]] = {
             "lab.small_worlds",
             "lab.twins",
             "messages",
-            "moving",
             "native",
             "net",
             "objects",
+            "redis.engine",
+            "redis.gateway",
+            "redis.migration",
             "runtime",
             "service_import",
             "services",
@@ -122,6 +126,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "auth": CORE_PORTS,
     "net": CORE_PORTS,
     "services": CORE_PORTS,
+    "redis.engine": CORE_PORTS,
     "client": CORE_PORTS,
     "objects": CORE_PORTS,
     "cli": CORE_PORTS,
@@ -174,8 +179,9 @@ def part_of(path: Path) -> str:
 
 
 def part_named(names: Sequence[str]) -> str:
-    """The part of a module: `core`, or one of the laboratory's, as `lab.sim`."""
-    return ".".join(names[:2]) if names[0] == "lab" and names[1:2] not in ([], ("__init__",)) else names[0]
+    """The part of a module: `core`, or one of the laboratory's or a service's, as `lab.sim`."""
+    is_divided = names[0] in ("lab", "redis") and names[1:2] not in ([], ("__init__",))
+    return ".".join(names[:2]) if is_divided else names[0]
 
 
 @cache
@@ -191,7 +197,7 @@ def _imports_of(path: Path) -> Iterator[str]:
         elif isinstance(node, ast.ImportFrom):
             assert node.level == 0, f"{name_of(path)}: imports are absolute"
             assert node.module is not None
-            if node.module in ("quorate", "quorate.core", "quorate.core.suspicion", "quorate.lab"):
+            if node.module in ("quorate", "quorate.core", "quorate.core.suspicion", "quorate.lab", "quorate.redis"):
                 yield from (f"{node.module}.{alias.name}" for alias in node.names)
             else:
                 yield node.module
@@ -224,6 +230,14 @@ def test_no_arrow_between_the_parts_leads_back() -> None:
         free = {part for part, needed in left.items() if not needed & set(left)}
         assert free, f"a circle among {sorted(left)}"
         left = {part: needed for part, needed in left.items() if part not in free}
+
+
+def test_an_engine_knows_no_client_and_no_gateway() -> None:
+    """What replicas execute must not depend on how it reached them."""
+    engines = [part for part in MAY_IMPORT if part.endswith(".engine")]
+    assert engines
+    for engine in engines:
+        assert not {part for part in MAY_IMPORT[engine] if part in ("client", "net") or "gateway" in part}, engine
 
 
 @pytest.mark.parametrize("part", MAY_IMPORT_OF_CORE)

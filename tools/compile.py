@@ -24,7 +24,7 @@ PURE: Final = (
     "messages/digests.py",
     "messages/tree.py",
     *(
-        f"services/redis/{name}.py"
+        f"redis/engine/{name}.py"
         for name in ("glob", "keyspace", "numbers", "parser", "reply", "service", "sorted_set")
     ),
     "lab/sim/*.py",

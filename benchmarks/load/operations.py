@@ -49,7 +49,7 @@ def answer_to(operations: Operations) -> bytes:
 
 def quorate_operation(operations: Operations, key: bytes) -> bytes:
     """What is done to a key, as the Redis gateway has it ordered."""
-    from quorate.services.redis import Pipeline, encode_operation
+    from quorate.redis.engine import Pipeline, encode_operation
 
     return encode_operation(Pipeline(0, 2, redis_command(operations, key)))
 

@@ -16,7 +16,7 @@ import uvloop
 
 from quorate.core.ports import Context
 from quorate.net.framing import FrameBuffer, frame
-from quorate.services.redis import RedisService
+from quorate.redis.engine import RedisService
 
 _REQUEST_BYTES_MAX = 1 << 24
 _encode = msgspec.msgpack.Encoder().encode

@@ -1,4 +1,4 @@
-//! What a run of plain commands of the Redis protocol looks like: `gateways.resp.scanner`, for the usual case.
+//! What a run of plain commands of the Redis protocol looks like: `redis.gateway.scanner`, for the usual case.
 
 use std::collections::HashMap;
 

@@ -1,5 +1,5 @@
 //! The usual traffic of a gateway for Redis clients: whole plain commands of clients that want nothing special. Here they
-//! are read, counted and answered. With anything else a client goes back to `gateways.resp.client`.
+//! are read, counted and answered. With anything else a client goes back to `redis.gateway.client`.
 
 use std::collections::HashMap;
 use std::io::{ErrorKind, Read, Write};

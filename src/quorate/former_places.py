@@ -1,6 +1,6 @@
-"""Modules that have moved, under the names that they had in version 0.1.
+"""Modules that have moved, under the names that they had in earlier releases.
 
-The laboratory was four packages and is one now, `quorate.lab`. Programs that import the old names get the same modules:
+Programs that import the old names get the same modules:
 
     from quorate.sim.world import World    # is quorate.lab.sim.world
 """
@@ -20,6 +20,11 @@ _ATTACK: Final = (
     *("turncoat", "verdict", "workload"),
 )
 PLACES: Final = {
+    "quorate.services.redis": "quorate.redis.engine",
+    "quorate.gateways.resp": "quorate.redis.gateway",
+    "quorate.gateways.large": "quorate.redis.gateway.large",
+    "quorate.rdb": "quorate.redis.rdb",
+    "quorate.moving": "quorate.redis.migration",
     "quorate.sim": "quorate.lab.sim",
     "quorate.sim.large": "quorate.lab.sim.large_values",
     "quorate.sim.reading": "quorate.lab.sim.reads",
@@ -39,7 +44,7 @@ PLACES: Final = {
 
 
 def present_name(name: str) -> str | None:
-    """What a module of version 0.1 is called now; None if it has not moved."""
+    """What a module of an earlier release is called now; None if it has not moved."""
     package, rest = name, ""
     while package not in PLACES:
         package, dot, last = package.rpartition(".")

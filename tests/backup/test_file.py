@@ -19,8 +19,8 @@ from quorate.core.ports import Context
 from quorate.errors import BackupRefused, ConfigurationError, QuorateError
 from quorate.folder import ClusterFolder
 from quorate.messages.tree import Path as TreePath
-from quorate.services.redis import RedisService
-from quorate.services.redis.operation import Pipeline, encode_operation
+from quorate.redis.engine import RedisService
+from quorate.redis.engine.operation import Pipeline, encode_operation
 
 
 def check(path: Path, keys: Path | None = None, wanted: str | None = None) -> tuple[Summary, dict[TreePath, bytes]]:

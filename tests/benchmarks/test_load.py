@@ -33,7 +33,7 @@ from benchmarks.plan import DEFAULT_OPERATIONS, KEYS, Operations
 from benchmarks.redis_benchmark import parse
 
 from quorate.core.ports import Context
-from quorate.services.redis import RedisService
+from quorate.redis.engine import RedisService
 
 CSV = (
     '"test","rps","avg_latency_ms","min_latency_ms","p50_latency_ms","p95_latency_ms","p99_latency_ms","max_latency_ms"'

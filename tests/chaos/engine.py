@@ -8,8 +8,8 @@ from random import Random
 
 from quorate.core.ports import Context
 from quorate.errors import RequestTimeout
-from quorate.services.redis import RedisService
-from quorate.services.redis.operation import Transaction, decode_operation
+from quorate.redis.engine import RedisService
+from quorate.redis.engine.operation import Transaction, decode_operation
 
 
 class Engine:

@@ -8,11 +8,11 @@ import asyncio
 import pytest
 
 from chaos.engine import Engine
-from quorate.gateways.resp import serve_redis
 from quorate.lab.chaos import waiting_callers
 from quorate.lab.chaos.deliveries import wrong_with_messages, wrong_with_queue
 from quorate.lab.chaos.history import Deed
 from quorate.lab.chaos.waiting_callers import WaitingCallers
+from quorate.redis.gateway import serve_redis
 
 LOOPBACK = "127.0.0.1"
 

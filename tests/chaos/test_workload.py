@@ -12,11 +12,11 @@ import pytest
 from chaos.engine import Engine
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed
-from quorate.gateways.resp import serve_redis
 from quorate.lab.chaos import workload as workload_module
 from quorate.lab.chaos.judge import final_values, wrong_in
 from quorate.lab.chaos.redis_clients import DirectDoor, Door, GatewayDoor, ScriptDoor, Unreached, read_reply
 from quorate.lab.chaos.workload import Workload
+from quorate.redis.gateway import serve_redis
 
 LOOPBACK = "127.0.0.1"
 DEEDS = 400

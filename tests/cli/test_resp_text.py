@@ -7,7 +7,7 @@ import pytest
 from quorate.cli.operations import encode_words, has_failed, redis_operation
 from quorate.cli.resp_text import format_replies, is_error, raw_replies
 from quorate.errors import RequestFailed
-from quorate.services.redis.operation import Pipeline, decode_operation
+from quorate.redis.engine.operation import Pipeline, decode_operation
 
 
 @pytest.mark.parametrize(

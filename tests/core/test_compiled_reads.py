@@ -9,8 +9,8 @@ from peak_memory import megabytes_needed_by
 from quorate import native
 from quorate.core.replica import Replica
 from quorate.messages.reads import READ_OPERATIONS_MAX, Read
-from quorate.services.redis.operation import Pipeline, encode_command, encode_operation
-from quorate.services.redis.service import RedisService
+from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
+from quorate.redis.engine.service import RedisService
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
 

@@ -18,8 +18,8 @@ from quorate.lab.sim.register import RegisterService
 from quorate.messages.protocol import StatePieces
 from quorate.messages.tree import PART_BYTES, PARTS, list_of_parts, part_of, parted_node_of
 from quorate.net.framing import frame_bytes_max_of
+from quorate.redis.engine import Pipeline, encode_operation
 from quorate.services.loading import load_service
-from quorate.services.redis import Pipeline, encode_operation
 
 Lie = Callable[[StatePieces, tuple[bytes, ...]], tuple[StatePieces, tuple[bytes, ...]]]
 

@@ -10,7 +10,7 @@ import pytest
 
 from core.group import Group
 from quorate.config import Settings
-from quorate.services.redis import Pipeline, RedisService, encode_operation
+from quorate.redis.engine import Pipeline, RedisService, encode_operation
 from services.redis.conftest import command
 from services.redis.kinds import python_service
 

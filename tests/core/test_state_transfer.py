@@ -8,8 +8,8 @@ from core.group import Group
 from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.messages.protocol import StatePieces
-from quorate.services.redis import Pipeline, RedisService, encode_command, encode_operation
-from quorate.services.redis.pieces import Forget, Piece, encode_part
+from quorate.redis.engine import Pipeline, RedisService, encode_command, encode_operation
+from quorate.redis.engine.pieces import Forget, Piece, encode_part
 
 SETTINGS = Settings(checkpoint_interval=8)
 

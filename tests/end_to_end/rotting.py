@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 from quorate.core.ports import Context
-from quorate.services.redis import RedisService
+from quorate.redis.engine import RedisService
 
 ROT = "QUORATE_TEST_ROT"
 """The environment variable that names a file; in that stands the id of the process that is to rot, and what key."""

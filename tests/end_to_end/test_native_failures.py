@@ -16,8 +16,8 @@ SERVICE = """
 import gc
 from quorate import native
 from quorate.core.context import Core
-from quorate.services.redis.operation import Pipeline, encode_command, encode_operation
-from quorate.services.redis.service import RedisService
+from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
+from quorate.redis.engine.service import RedisService
 
 def panic():
     import quorate_native

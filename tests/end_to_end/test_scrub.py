@@ -13,8 +13,8 @@ from quorate import connect_sync
 from quorate.config import Settings
 from quorate.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
+from quorate.redis.engine.operation import Pipeline, encode_operation
 from quorate.runtime.durability import storage_of
-from quorate.services.redis.operation import Pipeline, encode_operation
 
 pytestmark = pytest.mark.processes
 

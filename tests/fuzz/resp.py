@@ -12,19 +12,19 @@ from fuzz.source import Source
 from quorate import native
 from quorate.core.ports import Context
 from quorate.errors import MalformedMessage, OperationFailed
-from quorate.gateways.resp.connection import PIPELINE_BYTES_MAX, Connection
-from quorate.gateways.resp.express import plain_traffic
-from quorate.gateways.resp.forms import SPECIAL_NAMES
-from quorate.gateways.resp.limits import LINE_BYTES_MAX, ScanLimits
-from quorate.gateways.resp.reading import only_reads
-from quorate.gateways.resp.scanner import Scanner, split_commands
-from quorate.gateways.resp.session import Roster
-from quorate.gateways.resp.users import DEFAULT, User, Users
-from quorate.services.redis import Pipeline, RedisService, Transaction, Versions, Watched, decode_operation
-from quorate.services.redis.catalogue import COMMANDS
-from quorate.services.redis.errors import CommandError
-from quorate.services.redis.operation import encode_command, encode_operation
-from quorate.services.redis.parser import CommandParser
+from quorate.redis.engine import Pipeline, RedisService, Transaction, Versions, Watched, decode_operation
+from quorate.redis.engine.catalogue import COMMANDS
+from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.operation import encode_command, encode_operation
+from quorate.redis.engine.parser import CommandParser
+from quorate.redis.gateway.connection import PIPELINE_BYTES_MAX, Connection
+from quorate.redis.gateway.express import plain_traffic
+from quorate.redis.gateway.forms import SPECIAL_NAMES
+from quorate.redis.gateway.limits import LINE_BYTES_MAX, ScanLimits
+from quorate.redis.gateway.reading import only_reads
+from quorate.redis.gateway.scanner import Scanner, split_commands
+from quorate.redis.gateway.session import Roster
+from quorate.redis.gateway.users import DEFAULT, User, Users
 from services.redis.kinds import python_service
 
 

@@ -15,8 +15,8 @@ from quorate.cli.gateway import follow_passwords, other_users, read_password
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
 from quorate.folder import ClusterFolder, create_client, create_cluster
-from quorate.gateways.resp import User
-from quorate.gateways.resp.users import DEFAULT, Users
+from quorate.redis.gateway import User
+from quorate.redis.gateway.users import DEFAULT, Users
 
 
 def gateway(*arguments: str) -> Result:

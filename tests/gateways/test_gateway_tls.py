@@ -24,8 +24,8 @@ from redis.retry import Retry
 from quorate.cli.gateway_tls import GatewayCertificate, certificate_of
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError
-from quorate.gateways.resp import serve_redis
-from quorate.services.redis import RedisService
+from quorate.redis.engine import RedisService
+from quorate.redis.gateway import serve_redis
 
 LOOPBACK = "127.0.0.1"
 PATIENCE = 30.0

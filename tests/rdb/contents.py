@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf
 
-from quorate.rdb import Group, Hash, List, Pending, Set, SortedSet, Stream, Value
+from quorate.redis.rdb import Group, Hash, List, Pending, Set, SortedSet, Stream, Value
 
 _NUMBERS = [0, 1, 12, 13, 127, 128, 4095, 4096, 32767, 32768, 8388607, 8388608, 2**31 - 1, 2**31, 2**63 - 1]
 _INTEGERS = sorted({sign * number for number in _NUMBERS for sign in (1, -1)})

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.rdb import Key, MalformedData, SnapshotWriter, Source, Value, dump, read_snapshot, restore
-from quorate.rdb.checksum import checksum
-from quorate.rdb.packed import read_listpack, write_listpack
+from quorate.redis.rdb import Key, MalformedData, SnapshotWriter, Source, Value, dump, read_snapshot, restore
+from quorate.redis.rdb.checksum import checksum
+from quorate.redis.rdb.packed import read_listpack, write_listpack
 from rdb.contents import VALUES, comparable
 
 FILES = ["redis-6.2.rdb", "redis-7.2.rdb"]

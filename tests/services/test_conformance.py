@@ -62,7 +62,7 @@ def test_the_first_operation_that_differs_is_named() -> None:
 
 def test_time_passes_as_the_steps_say() -> None:
     """Steps carry agreed time to the service: a key of the Redis service is gone after its time."""
-    from quorate.services.redis import Pipeline, encode_operation
+    from quorate.redis.engine import Pipeline, encode_operation
 
     def pipeline(commands: bytes) -> bytes:
         return encode_operation(Pipeline(0, 2, commands))
@@ -70,7 +70,7 @@ def test_time_passes_as_the_steps_say() -> None:
     set_with_deadline = pipeline(b"*5\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n$2\r\nPX\r\n$2\r\n50\r\n")
     get = pipeline(b"*2\r\n$3\r\nGET\r\n$1\r\na\r\n")
 
-    assert_conforms("quorate.services.redis:RedisService", [set_with_deadline, Step(get, 10_000), Step(get, 60_000)])
+    assert_conforms("quorate.redis.engine:RedisService", [set_with_deadline, Step(get, 10_000), Step(get, 60_000)])
 
 
 def test_a_place_without_a_service_is_an_error_of_the_caller() -> None:

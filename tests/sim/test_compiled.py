@@ -30,7 +30,7 @@ REDIS = """
 import json
 from quorate.cli.operations import redis_operation
 from quorate.core.ports import Context
-from quorate.services.redis import RedisService, keyspace, service
+from quorate.redis.engine import RedisService, keyspace, service
 words = [
     "SET a 1 EX 5", "INCRBYFLOAT a 1.5", "APPEND a x", "INCR a", "HSET h f 1 g 2", "HINCRBY h f 9", "HGETALL h",
     "RPUSH l c b a", "LSET l 1 z", "SORT l", "SADD s 1 2 3", "SPOP s", "ZADD z 1 a 2 b 2.5 c",

@@ -11,8 +11,8 @@ import pytest
 
 from quorate import native
 from quorate.messages.tree import Path
-from quorate.services.redis.sorted_set import SortedSet
-from quorate.services.redis.values import Entry, EntryCodec, MemberSet
+from quorate.redis.engine.sorted_set import SortedSet
+from quorate.redis.engine.values import Entry, EntryCodec, MemberSet
 from quorate.state import HASHED_A_CALL, ImmutableCodec, PlainCodec, Shape, Table
 from quorate.state.table import Table as PythonTable
 

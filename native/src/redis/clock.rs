@@ -1,4 +1,4 @@
-//! `quorate.services.redis.clock.Clock`.
+//! `quorate.redis.engine.clock.Clock`.
 
 use pyo3::prelude::*;
 

@@ -1,4 +1,4 @@
-//! What the hot commands do. Each is as its handler in `quorate.services.redis`, for the usual case.
+//! What the hot commands do. Each is as its handler in `quorate.redis.engine`, for the usual case.
 
 use std::io::Write;
 
@@ -34,7 +34,7 @@ pub struct Classes {
 
 impl Classes {
     pub fn new(py: Python<'_>) -> PyResult<Self> {
-        let values = py.import("quorate.services.redis.values")?;
+        let values = py.import("quorate.redis.engine.values")?;
         Ok(Classes {
             entry: values.getattr("Entry")?.unbind(),
             hash: py.get_type::<PyDict>().into_any().unbind(),

@@ -1,4 +1,4 @@
-//! Finds the commands in an operation: `quorate.services.redis.operation.Pipeline`.
+//! Finds the commands in an operation: `quorate.redis.engine.operation.Pipeline`.
 
 use crate::state::msgpack::{Plain, Reader};
 

@@ -1,4 +1,4 @@
-//! `quorate.services.redis.service.RedisService`, for operations of nothing but hot commands.
+//! `quorate.redis.engine.service.RedisService`, for operations of nothing but hot commands.
 
 use std::sync::{Mutex, PoisonError};
 

@@ -23,7 +23,7 @@ from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
 from quorate.folder import CLUSTER_FILE, client_folder_of, load_configuration
 from quorate.messages.access import AccessRow, decode_rows
 from quorate.messages.tree import Path
-from quorate.services.redis.operation import DATABASES
+from quorate.redis.engine.operation import DATABASES
 from quorate.services.upgrades import versions_named_in
 from quorate.services.versions import version_of
 

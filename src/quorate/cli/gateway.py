@@ -25,15 +25,15 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.folder import CLIENT_FOLDER, CLUSTER_FILE, load_client
-from quorate.gateways.resp import ClusterFacts, GatewayLimits, RespServer, ScanLimits, User, serve_redis
-from quorate.gateways.resp.limits import SHORT_COMMAND_BYTES
-from quorate.gateways.resp.scanner import split_arguments
-from quorate.gateways.resp.users import DEFAULT, Users
 from quorate.local.addresses import LOOPBACK, parse_address
+from quorate.redis.engine.limits import limits_for
+from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
+from quorate.redis.engine.settings import LONGEST
+from quorate.redis.gateway import ClusterFacts, GatewayLimits, RespServer, ScanLimits, User, serve_redis
+from quorate.redis.gateway.limits import SHORT_COMMAND_BYTES
+from quorate.redis.gateway.scanner import split_arguments
+from quorate.redis.gateway.users import DEFAULT, Users
 from quorate.runtime.telemetry import configure_logging
-from quorate.services.redis.limits import limits_for
-from quorate.services.redis.operation import Pipeline, encode_command, encode_operation
-from quorate.services.redis.settings import LONGEST
 
 REDIS: Final = "redis"
 PASSWORD_FILE: Final = "redis.password"

@@ -6,7 +6,7 @@ import os
 from collections.abc import Sequence
 
 from quorate.cli.resp_text import format_replies, is_error, raw_replies
-from quorate.services.redis.operation import Pipeline, encode_command, encode_operation
+from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
 
 REDIS = "redis"
 

@@ -21,12 +21,12 @@ from quorate.client.aio import connect
 from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folder import load_client
-from quorate.moving.comparing import Comparison, compare_all
-from quorate.moving.file import write_file
-from quorate.moving.place import ClusterPlace, Place, refuse_old_format, sizes
-from quorate.moving.reading import Reading, libraries_of
-from quorate.moving.server import SCHEMES, ServerPlace, TlsFiles, parse_url
-from quorate.moving.writing import write_all
+from quorate.redis.migration.comparing import Comparison, compare_all
+from quorate.redis.migration.file import write_file
+from quorate.redis.migration.place import ClusterPlace, Place, refuse_old_format, sizes
+from quorate.redis.migration.reading import Reading, libraries_of
+from quorate.redis.migration.server import SCHEMES, ServerPlace, TlsFiles, parse_url
+from quorate.redis.migration.writing import write_all
 
 _REDIS: Final = "redis"
 

@@ -19,7 +19,7 @@ from quorate.services.objects import ObjectsService, service_of
 from quorate.services.versions import Versions
 
 BUILT_IN: Final = {
-    "redis": "quorate.services.redis:RedisService",
+    "redis": "quorate.redis.engine:RedisService",
     "counter": "quorate.services.counter:CounterService",
     "objects": "quorate.batteries",
 }

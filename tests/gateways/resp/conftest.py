@@ -18,9 +18,9 @@ import uvloop
 
 from quorate.core.ports import Context
 from quorate.errors import RequestFailed
-from quorate.gateways.resp import GatewayLimits, RespServer, User, serve_redis
 from quorate.local.addresses import free_ports
-from quorate.services.redis import RedisService
+from quorate.redis.engine import RedisService
+from quorate.redis.gateway import GatewayLimits, RespServer, User, serve_redis
 
 LOOPBACK = "127.0.0.1"
 PATIENCE = 30.0

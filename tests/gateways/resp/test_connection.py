@@ -8,13 +8,13 @@ import re
 import pytest
 
 from quorate.errors import OperationFailed, PermissionDenied, RequestFailed, RequestRefused, RequestTimeout
-from quorate.gateways.resp.connection import OUTPUT_BYTES_MAX, PIPELINE_BYTES_MAX, Connection
-from quorate.gateways.resp.limits import ScanLimits
-from quorate.gateways.resp.replies import bulk
-from quorate.gateways.resp.session import Roster
-from quorate.gateways.resp.users import DEFAULT, User, Users
-from quorate.services.redis import Pipeline, Transaction, Versions, Watched, decode_operation
-from quorate.services.redis.operation import encode_command, encode_versions
+from quorate.redis.engine import Pipeline, Transaction, Versions, Watched, decode_operation
+from quorate.redis.engine.operation import encode_command, encode_versions
+from quorate.redis.gateway.connection import OUTPUT_BYTES_MAX, PIPELINE_BYTES_MAX, Connection
+from quorate.redis.gateway.limits import ScanLimits
+from quorate.redis.gateway.replies import bulk
+from quorate.redis.gateway.session import Roster
+from quorate.redis.gateway.users import DEFAULT, User, Users
 
 SET = encode_command([b"SET", b"key", b"value"])
 GET = encode_command([b"GET", b"key"])

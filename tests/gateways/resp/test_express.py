@@ -17,8 +17,8 @@ from redis.retry import Retry
 from fuzz.resp import plain_run
 from quorate import native
 from quorate.errors import PermissionDenied, RequestTimeout
-from quorate.gateways.resp import client, express
-from quorate.services.redis.operation import encode_command
+from quorate.redis.engine.operation import encode_command
+from quorate.redis.gateway import client, express
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-from quorate.gateways.resp.feed import Feed
-from quorate.gateways.resp.listening import CHANNEL, Audience, Topic
-from quorate.gateways.resp.session import Roster, Session
-from quorate.gateways.resp.users import DEFAULT, User, Users
-from quorate.services.redis.operation import Heard, Message, encode_heard
+from quorate.redis.engine.operation import Heard, Message, encode_heard
+from quorate.redis.gateway.feed import Feed
+from quorate.redis.gateway.listening import CHANNEL, Audience, Topic
+from quorate.redis.gateway.session import Roster, Session
+from quorate.redis.gateway.users import DEFAULT, User, Users
 
 
 class Cluster:

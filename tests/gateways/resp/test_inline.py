@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.gateways.resp.inline import split_inline
+from quorate.redis.gateway.inline import split_inline
 
 
 @pytest.mark.parametrize(

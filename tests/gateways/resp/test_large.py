@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 import redis
 
-from quorate.gateways.resp import GatewayLimits, ScanLimits
-from quorate.services.redis import RedisService
-from quorate.services.redis.limits import Limits
+from quorate.redis.engine import RedisService
+from quorate.redis.engine.limits import Limits
+from quorate.redis.gateway import GatewayLimits, ScanLimits
 
 MESSAGE_BYTES = 5000
 VALUE = bytes(range(256)) * 200

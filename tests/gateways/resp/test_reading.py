@@ -15,17 +15,17 @@ from hypothesis import strategies as st
 
 from quorate.core.ports import Context
 from quorate.errors import PermissionDenied
-from quorate.gateways.resp import ScanLimits, serve_redis
-from quorate.gateways.resp.connection import Connection
-from quorate.gateways.resp.forms import SPECIAL_NAMES
-from quorate.gateways.resp.reading import only_reads
-from quorate.gateways.resp.scanner import Scanner, encode_command
-from quorate.gateways.resp.session import Roster
-from quorate.gateways.resp.users import DEFAULT, User, Users
 from quorate.lab.sim.linearizability import Call, is_linearizable, unexplained_prefix
 from quorate.lab.sim.register import ABSENT, DONE
-from quorate.services.redis import Pipeline, RedisService, decode_operation
-from quorate.services.redis.catalogue import COMMANDS
+from quorate.redis.engine import Pipeline, RedisService, decode_operation
+from quorate.redis.engine.catalogue import COMMANDS
+from quorate.redis.gateway import ScanLimits, serve_redis
+from quorate.redis.gateway.connection import Connection
+from quorate.redis.gateway.forms import SPECIAL_NAMES
+from quorate.redis.gateway.reading import only_reads
+from quorate.redis.gateway.scanner import Scanner, encode_command
+from quorate.redis.gateway.session import Roster
+from quorate.redis.gateway.users import DEFAULT, User, Users
 
 StartGateway = Callable[..., AbstractContextManager[Any]]
 GET = encode_command([b"GET", b"key"])

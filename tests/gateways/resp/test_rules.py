@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.gateways.resp.tools.command_facts import known_facts
-from quorate.gateways.resp.tools.rules import Rules
+from quorate.redis.gateway.tools.command_facts import known_facts
+from quorate.redis.gateway.tools.rules import Rules
 
 EVERYTHING = b"on nopass allcommands allchannels"
 

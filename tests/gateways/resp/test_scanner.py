@@ -10,19 +10,19 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.errors import ConfigurationError
-from quorate.gateways.resp.forms import SPECIAL_NAMES
-from quorate.gateways.resp.limits import (
+from quorate.redis.engine.errors import string_too_long
+from quorate.redis.engine.operation import encode_command
+from quorate.redis.gateway.forms import SPECIAL_NAMES
+from quorate.redis.gateway.limits import (
     LINE_BYTES_MAX,
     SHORT_ARGUMENT_BYTES,
     SHORT_ARGUMENTS,
     SHORT_COMMAND_BYTES,
     ScanLimits,
 )
-from quorate.gateways.resp.plain import NAME_BYTES_MAX, compile_plain_run
-from quorate.gateways.resp.scanner import Scanner, split_arguments
-from quorate.gateways.resp.scanner import split_commands as split_canonical
-from quorate.services.redis.errors import string_too_long
-from quorate.services.redis.operation import encode_command
+from quorate.redis.gateway.plain import NAME_BYTES_MAX, compile_plain_run
+from quorate.redis.gateway.scanner import Scanner, split_arguments
+from quorate.redis.gateway.scanner import split_commands as split_canonical
 
 TOO_LONG = string_too_long(4985).text
 SMALL = ScanLimits(command_bytes=5000, argument_bytes=4985, arguments=40)

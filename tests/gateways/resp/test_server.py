@@ -14,11 +14,11 @@ import redis
 import uvloop
 
 from quorate.errors import ConfigurationError, RequestRefused, RequestTimeout
-from quorate.gateways.resp import GatewayLimits, RespServer, ScanLimits, serve_redis
-from quorate.gateways.resp.client import BUFFERED_BYTES_MAX
-from quorate.services.redis import Pipeline, decode_operation
-from quorate.services.redis.errors import string_too_long
-from quorate.services.redis.operation import encode_command
+from quorate.redis.engine import Pipeline, decode_operation
+from quorate.redis.engine.errors import string_too_long
+from quorate.redis.engine.operation import encode_command
+from quorate.redis.gateway import GatewayLimits, RespServer, ScanLimits, serve_redis
+from quorate.redis.gateway.client import BUFFERED_BYTES_MAX
 
 LOOPBACK = "127.0.0.1"
 TOO_LONG = string_too_long(300).reply

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 import redis
 
-from quorate.gateways.resp.forms import ATTACKS, SPECIAL_NAMES
-from quorate.gateways.resp.tools.command_facts import KNOWN, known_facts
+from quorate.redis.gateway.forms import ATTACKS, SPECIAL_NAMES
+from quorate.redis.gateway.tools.command_facts import KNOWN, known_facts
 
 Talk = Callable[[int, bytes], bytes]
 PATIENCE = 30.0

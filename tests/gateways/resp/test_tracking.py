@@ -9,7 +9,7 @@ from typing import Any
 import hiredis
 import pytest
 
-from quorate.gateways.resp import tracking
+from quorate.redis.gateway import tracking
 
 PATIENCE = 30.0
 FORGOTTEN = [b"invalidate", None]

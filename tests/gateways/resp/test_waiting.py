@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 import redis
 
-from quorate.services.redis import Pipeline, encode_operation
-from quorate.services.redis.operation import encode_command
+from quorate.redis.engine import Pipeline, encode_operation
+from quorate.redis.engine.operation import encode_command
 
 PATIENCE = 30.0
 

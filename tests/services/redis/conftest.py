@@ -14,8 +14,8 @@ import pytest
 
 from quorate.core.ports import Context
 from quorate.local.addresses import free_ports
+from quorate.redis.engine import Pipeline, RedisService, encode_operation
 from quorate.services.conformance import leaves_of
-from quorate.services.redis import Pipeline, RedisService, encode_operation
 
 AGREED_TIME = 1_700_000_000_000_000
 

@@ -7,7 +7,7 @@ from typing import Any
 import hiredis
 import pytest
 
-from quorate.services.redis.choice import Choices
+from quorate.redis.engine.choice import Choices
 
 _MEMBERS = {f"m{number}".encode() for number in range(20)}
 

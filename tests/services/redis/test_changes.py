@@ -8,8 +8,8 @@ import pytest
 
 from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
-from quorate.services.redis import Pipeline, RedisService, Versions, changes, decode_versions, encode_operation
-from quorate.services.redis.operation import (
+from quorate.redis.engine import Pipeline, RedisService, Versions, changes, decode_versions, encode_operation
+from quorate.redis.engine.operation import (
     Change,
     Changed,
     Changes,

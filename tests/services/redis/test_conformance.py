@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import random
 
+from quorate.redis.engine import Pipeline, Transaction, Versions, encode_operation
 from quorate.services.conformance import Step, assert_conforms
-from quorate.services.redis import Pipeline, Transaction, Versions, encode_operation
 
 _SHAPES = """
 SET {k} {v}
@@ -86,4 +86,4 @@ def _operations(count: int) -> list[Step]:
 
 def test_the_redis_service_conforms() -> None:
     """Pipelines of all families in two processes, with time, chance, deadlines, transactions and versions."""
-    assert_conforms("quorate.services.redis:RedisService", _operations(600), checkpoint_interval=100)
+    assert_conforms("quorate.redis.engine:RedisService", _operations(600), checkpoint_interval=100)

@@ -7,11 +7,11 @@ from typing import Any
 import hiredis
 import pytest
 
-from quorate import rdb
-from quorate.rdb.packed import write_listpack
-from quorate.rdb.payload import seal
-from quorate.rdb.writing import write_string
-from quorate.services.redis.limits import LONGEST_STRING
+from quorate.redis import rdb
+from quorate.redis.engine.limits import LONGEST_STRING
+from quorate.redis.rdb.packed import write_listpack
+from quorate.redis.rdb.payload import seal
+from quorate.redis.rdb.writing import write_string
 from rdb.contents import VALUES, commands_for, comparable
 
 PAYLOAD = rdb.dump(b"value")

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from quorate.services.redis import Pipeline, Versions, decode_versions, encode_operation
-from quorate.services.redis.limits import EXPIRED_KEYS_A_LOOK, EXPIRED_KEYS_A_STEP
+from quorate.redis.engine import Pipeline, Versions, decode_versions, encode_operation
+from quorate.redis.engine.limits import EXPIRED_KEYS_A_LOOK, EXPIRED_KEYS_A_STEP
 
 _MILLISECOND = 1000
 

@@ -10,8 +10,8 @@ import pytest
 
 from quorate import native, state
 from quorate.core.ports import Context
-from quorate.services.redis.operation import Pipeline, encode_command, encode_operation
-from quorate.services.redis.service import RedisService
+from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
+from quorate.redis.engine.service import RedisService
 from quorate.state import table
 from services.redis.kinds import python_service
 

@@ -13,8 +13,7 @@ from random import Random
 import pytest
 
 from quorate.core.ports import Context
-from quorate.services.conformance import leaves_of
-from quorate.services.redis import (
+from quorate.redis.engine import (
     Pipeline,
     RedisService,
     Transaction,
@@ -24,6 +23,7 @@ from quorate.services.redis import (
     encode_command,
     encode_operation,
 )
+from quorate.services.conformance import leaves_of
 
 _OPERATIONS = 400
 """In one chapter; each has one to twelve commands."""

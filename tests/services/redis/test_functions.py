@@ -8,7 +8,7 @@ import hiredis
 import pytest
 
 from quorate.core.ports import Context
-from quorate.services.redis import Pipeline, encode_operation, libraries
+from quorate.redis.engine import Pipeline, encode_operation, libraries
 from services.redis.conftest import Subject, command
 
 PLAIN = "function() return 1 end"

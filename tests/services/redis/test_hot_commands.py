@@ -9,9 +9,9 @@ import pytest
 
 from quorate import native
 from quorate.core.ports import Context
-from quorate.services.redis import Pipeline, RedisService, encode_operation
-from quorate.services.redis.keyspace import Keyspace
-from quorate.services.redis.limits import Limits
+from quorate.redis.engine import Pipeline, RedisService, encode_operation
+from quorate.redis.engine.keyspace import Keyspace
+from quorate.redis.engine.limits import Limits
 from services.redis.conftest import command
 from services.redis.kinds import python_service
 from services.redis.random_commands import random_command

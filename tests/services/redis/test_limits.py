@@ -8,10 +8,10 @@ import pytest
 
 from quorate.config import Settings
 from quorate.core.ports import Context
-from quorate.services.redis import Pipeline, RedisService, encode_operation
-from quorate.services.redis.errors import string_too_long
-from quorate.services.redis.limits import LARGEST_REPLY, LONGEST_STRING, MOST_RANDOM_ELEMENTS, Limits, limits_for
-from quorate.services.redis.operation import encode_command
+from quorate.redis.engine import Pipeline, RedisService, encode_operation
+from quorate.redis.engine.errors import string_too_long
+from quorate.redis.engine.limits import LARGEST_REPLY, LONGEST_STRING, MOST_RANDOM_ELEMENTS, Limits, limits_for
+from quorate.redis.engine.operation import encode_command
 
 _TOO_LONG = string_too_long(LONGEST_STRING).reply
 _TOO_MUCH = b"-ERR the replies of one operation exceed the limit of this service, ask for less at once\r\n"

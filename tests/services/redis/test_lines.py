@@ -7,8 +7,8 @@ from itertools import count
 import pytest
 
 from quorate.core.ports import Context
-from quorate.services.redis import Pipeline, RedisService, encode_operation, lines
-from quorate.services.redis.operation import Leave, Turn, Waiting, encode_command
+from quorate.redis.engine import Pipeline, RedisService, encode_operation, lines
+from quorate.redis.engine.operation import Leave, Turn, Waiting, encode_command
 
 NOTHING = b"*-1\r\n"
 SECOND = 1_000_000

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from quorate.services.redis import Transaction, encode_operation
-from quorate.services.redis.memory import size_of
+from quorate.redis.engine import Transaction, encode_operation
+from quorate.redis.engine.memory import size_of
 from services.redis.conftest import Subject, command
 from services.redis.random_commands import TEMPLATES, random_command
 
@@ -148,7 +148,7 @@ def test_a_transaction_is_refused_whole(subject: Subject) -> None:
 
 def test_a_much_lower_limit_is_reached_bit_by_bit(subject: Subject, monkeypatch: pytest.MonkeyPatch) -> None:
     """Ticks go on with it, also when nobody sends anything."""
-    monkeypatch.setattr("quorate.services.redis.memory.REMOVED_AN_OPERATION", 10)
+    monkeypatch.setattr("quorate.redis.engine.memory.REMOVED_AN_OPERATION", 10)
     _fill(subject, "allkeys-random")
     subject.ask("CONFIG", "SET", "maxmemory", _used(subject) // 2)
     ticks = 0

@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 
 from quorate.errors import ConfigurationError
-from quorate.moving.comparing import Comparison, compare_all
-from quorate.moving.file import write_file
-from quorate.moving.place import ClusterPlace, MovingFailed, refuse_old_format, sizes
-from quorate.moving.reading import Reading
-from quorate.moving.server import PASSWORD_VARIABLE, ServerPlace, TlsFiles, parse_url
-from quorate.moving.writing import write_all
+from quorate.redis.migration.comparing import Comparison, compare_all
+from quorate.redis.migration.file import write_file
+from quorate.redis.migration.place import ClusterPlace, MovingFailed, refuse_old_format, sizes
+from quorate.redis.migration.reading import Reading
+from quorate.redis.migration.server import PASSWORD_VARIABLE, ServerPlace, TlsFiles, parse_url
+from quorate.redis.migration.writing import write_all
 from rdb.contents import VALUES, commands_for
 
 CODE = "#!lua name=mine\nredis.register_function('seven', function() return 7 end)"

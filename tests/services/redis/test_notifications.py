@@ -8,8 +8,8 @@ from random import Random
 import hiredis
 import pytest
 
-from quorate.services.redis import encode_operation
-from quorate.services.redis.operation import Messages, decode_heard
+from quorate.redis.engine import encode_operation
+from quorate.redis.engine.operation import Messages, decode_heard
 from services.redis.conftest import Oracle, Subject, command
 from services.redis.random_commands import TEMPLATES, random_command
 

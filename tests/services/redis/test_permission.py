@@ -10,12 +10,12 @@ import pytest
 
 from quorate.core.execution import only_reads
 from quorate.core.ports import Context
+from quorate.redis.engine import RedisService
+from quorate.redis.engine.catalogue import COMMANDS
+from quorate.redis.engine.command import NO_KEYS
+from quorate.redis.engine.operation import Pipeline, Transaction, Versions, Watched, encode_operation
+from quorate.redis.engine.permission import COUNTED_KEYS, OF_ALL_KEYS, SUBCOMMANDS_ON_KEYS, keys_of
 from quorate.runtime.durable_service import KeptService
-from quorate.services.redis import RedisService
-from quorate.services.redis.catalogue import COMMANDS
-from quorate.services.redis.command import NO_KEYS
-from quorate.services.redis.operation import Pipeline, Transaction, Versions, Watched, encode_operation
-from quorate.services.redis.permission import COUNTED_KEYS, OF_ALL_KEYS, SUBCOMMANDS_ON_KEYS, keys_of
 
 WITHOUT_KEYS = {
     *("command", "config", "dbsize", "echo", "function", "info", "ping", "publish", "role", "script", "select", "time"),

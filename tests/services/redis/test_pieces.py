@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from quorate.core.ports import Context
-from quorate.services.redis import Pipeline, RedisService, encode_operation
-from quorate.services.redis.errors import REPLY_HAS_NO_ROOM, CommandError, string_too_long
-from quorate.services.redis.limits import AROUND_A_STRING, Limits
-from quorate.services.redis.operation import encode_command
-from quorate.services.redis.pieces import (
+from quorate.redis.engine import Pipeline, RedisService, encode_operation
+from quorate.redis.engine.errors import REPLY_HAS_NO_ROOM, CommandError, string_too_long
+from quorate.redis.engine.limits import AROUND_A_STRING, Limits
+from quorate.redis.engine.operation import encode_command
+from quorate.redis.engine.pieces import (
     GONE,
     KEPT_MILLISECONDS,
     Fetch,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.ports import Context
-from quorate.services.redis import Pipeline, RedisService, encode_operation, publications
-from quorate.services.redis.operation import Heard, Messages, decode_heard, encode_command
+from quorate.redis.engine import Pipeline, RedisService, encode_operation, publications
+from quorate.redis.engine.operation import Heard, Messages, decode_heard, encode_command
 
 EVERYBODY = Context(b"c" * 32, 1_700_000_000_000_000, b"s" * 32, 1)
 

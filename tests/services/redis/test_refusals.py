@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from quorate.services.redis import RedisService
-from quorate.services.redis.limits import Limits
+from quorate.redis.engine import RedisService
+from quorate.redis.engine.limits import Limits
 from services.redis.random_commands import TEMPLATES, random_command
 
 ROOM = 48
@@ -30,7 +30,7 @@ def test_a_command_that_is_refused_has_changed_nothing(
     family: str, new_subject: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whether its arguments are wrong, or its reply has no room."""
-    monkeypatch.setattr("quorate.services.redis.service.LONGEST_NUMBER", 0)
+    monkeypatch.setattr("quorate.redis.engine.service.LONGEST_NUMBER", 0)
     choose = Random(family).choice
     subject = new_subject()
     subject.service = RedisService(Limits(largest_reply=ROOM))

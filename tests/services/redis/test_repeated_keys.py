@@ -6,8 +6,8 @@ import pytest
 
 from peak_memory import megabytes_needed_by
 from quorate import Context
-from quorate.services.redis.operation import Pipeline, encode_command, encode_operation
-from quorate.services.redis.service import RedisService
+from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
+from quorate.redis.engine.service import RedisService
 
 LARGE = "x" * 1_000_000
 MEMBERS = " ".join(map(str, range(11_000)))

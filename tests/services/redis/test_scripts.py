@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from lupa import lua51
 
 from quorate.core.ports import Context
-from quorate.services.redis import Pipeline, RedisService, Transaction, encode_operation, script_cache
-from quorate.services.redis.lua_script import LuaScript
-from quorate.services.redis.lua_source import translate
+from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation, script_cache
+from quorate.redis.engine.lua_script import LuaScript
+from quorate.redis.engine.lua_source import translate
 from services.redis.conftest import Subject, command
 
 SCRIPTS = [

@@ -6,7 +6,7 @@ from typing import Any
 
 import hiredis
 
-from quorate.services.redis.catalogue import COMMANDS
+from quorate.redis.engine.catalogue import COMMANDS
 
 
 def _parsed(reply: bytes) -> Any:

@@ -10,8 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.errors import MalformedMessage
-from quorate.services.conformance import leaves_of
-from quorate.services.redis import (
+from quorate.redis.engine import (
     Pipeline,
     RedisService,
     Transaction,
@@ -21,6 +20,7 @@ from quorate.services.redis import (
     decode_versions,
     encode_operation,
 )
+from quorate.services.conformance import leaves_of
 
 _PING = b"*1\r\n$4\r\nPING\r\n"
 _GARBAGE_IN = b"-ERR Protocol error: an operation holds RESP arrays of bulk strings, whole ones, and nothing else\r\n"

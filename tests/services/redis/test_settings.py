@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from quorate.core.ports import Context
-from quorate.services.redis import Pipeline, encode_operation
-from quorate.services.redis.settings import LONGEST, NAMES
+from quorate.redis.engine import Pipeline, encode_operation
+from quorate.redis.engine.settings import LONGEST, NAMES
 from services.redis.conftest import command
 
 SETTINGS = [

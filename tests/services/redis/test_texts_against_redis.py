@@ -244,8 +244,8 @@ def test_bits_are_counted_alike(oracle: Any, new_subject: Any) -> None:
 
 def test_doubles_survive_their_text() -> None:
     """The digits of a score are enough to find the double again, so clients and Redis agree on it."""
-    from quorate.services.redis.numbers import parse_double
-    from quorate.services.redis.reply import double_text
+    from quorate.redis.engine.numbers import parse_double
+    from quorate.redis.engine.reply import double_text
 
     for bits in range(0, 1 << 62, (1 << 62) // 1000):
         value: float = struct.unpack(">d", struct.pack(">Q", bits))[0]

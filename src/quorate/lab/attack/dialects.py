@@ -11,7 +11,7 @@ from typing import Final, Protocol
 
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.lab.sim.register import ABSENT, DONE, REFUSED
-from quorate.services.redis.operation import (
+from quorate.redis.engine.operation import (
     Pipeline,
     Transaction,
     Versions,

@@ -8,7 +8,7 @@ from typing import Final, Protocol, TypeAlias, TypeVar
 
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed
-from quorate.services.redis.operation import (
+from quorate.redis.engine.operation import (
     Pipeline,
     Transaction,
     Versions,

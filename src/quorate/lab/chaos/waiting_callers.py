@@ -15,7 +15,7 @@ from quorate.lab.chaos.deliveries import wrong_with_messages, wrong_with_queue
 from quorate.lab.chaos.history import Deed
 from quorate.lab.chaos.redis_clients import GatewayDoor, Reply, Unreached, as_list, read_reply
 from quorate.lab.chaos.workload import PATIENCE_SECONDS, CallersAtWork
-from quorate.services.redis.operation import encode_command
+from quorate.redis.engine.operation import encode_command
 
 _QUEUE: Final = "queue"
 _CHANNEL: Final = "news"

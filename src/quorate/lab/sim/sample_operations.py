@@ -8,9 +8,9 @@ from typing import Final
 
 from quorate.errors import ConfigurationError
 from quorate.lab.sim.plan import ClientPlan
+from quorate.redis.engine import Pipeline, Transaction, Versions, encode_command, encode_operation
+from quorate.redis.engine.operation import Changes, Messages, Question, Tails, Track
 from quorate.services.loading import load_service
-from quorate.services.redis import Pipeline, Transaction, Versions, encode_command, encode_operation
-from quorate.services.redis.operation import Changes, Messages, Question, Tails, Track
 
 Sampler = Callable[[Random], bytes]
 """Draws one operation."""

@@ -1,0 +1,34 @@
+"""What runs at the moment: the agreed time, and the number of the operation."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from quorate import native
+
+if TYPE_CHECKING:
+    from quorate.redis.engine.watcher import Watcher
+
+
+class Clock:
+    """What all databases have to know about the operation that runs."""
+
+    __slots__ = ("is_watching", "milliseconds", "querying", "state_format", "version", "watcher")
+
+    def __init__(self) -> None:
+        self.milliseconds = 0
+        """The agreed time."""
+        self.version = 0
+        """The number of the operation. The keys that it changes get this version."""
+        self.querying = False
+        """Whether the operation is a query, which has no time and changes nothing."""
+        self.state_format = 1
+        """The format of the replicated state. With format 1 everything has to be as in version 0.1 of Quorate."""
+        self.is_watching = False
+        """Whether a setting needs to know of all changes."""
+        self.watcher: Watcher | None = None
+        """Who is told which keys the operation changes. None: nobody wants to know."""
+
+
+if native.is_used:
+    from quorate_native import Clock as Clock  # type: ignore[assignment]

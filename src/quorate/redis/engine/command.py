@@ -1,0 +1,164 @@
+"""What a command is, and what its handler is given."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from enum import Flag, auto
+from typing import NamedTuple, Protocol
+
+from quorate.redis.engine.choice import Choices
+from quorate.redis.engine.errors import (
+    REPLY_TOO_LARGE,
+    STRING_TOO_LONG,
+    CommandError,
+    string_too_long,
+    unknown_subcommand,
+    wrong_arity,
+)
+from quorate.redis.engine.keyspace import Database, Keyspace
+from quorate.redis.engine.limits import LONGEST_STRING, SCRIPT_STEPS_AN_OPERATION, Limits
+from quorate.redis.engine.operation import Pipeline, Transaction
+from quorate.redis.engine.reply import RESP2, RESP3, Dialect
+
+
+class Interpreter(Protocol):
+    """Finds and runs commands, for scripts."""
+
+    def find(self, call: Call, name: bytes) -> Command | None:
+        """The command of this name; None: there is none."""
+
+    def check(self, call: Call, command: Command, arguments: list[bytes]) -> None:
+        """Raise CommandError unless the client may run the command."""
+
+    def run(self, call: Call, arguments: list[bytes]) -> bytes:
+        """The reply to a command. Raises CommandError."""
+
+
+class Call:
+    """One operation while it runs: everything that the handlers of its commands may use."""
+
+    __slots__ = (
+        *("_choices", "_seed", "database", "dialect", "interpreter", "keyspace", "limits"),
+        *("longest_string", "microseconds"),
+        *("prefixes", "room", "script_steps"),
+    )
+
+    def __init__(
+        self,
+        keyspace: Keyspace,
+        limits: Limits,
+        operation: Pipeline | Transaction,
+        microseconds: int,
+        seed: bytes,
+        prefixes: tuple[bytes, ...],
+        interpreter: Interpreter,
+    ) -> None:
+        self.interpreter = interpreter
+        self.keyspace = keyspace
+        self.limits = limits
+        self.database: Database = keyspace.databases[operation.database]
+        self.dialect: Dialect = RESP2 if operation.protocol == 2 else RESP3
+        self.microseconds = microseconds
+        """The agreed time. It is 0 in a query, which never runs a command that needs the time."""
+        self.prefixes = prefixes
+        """The keys that the client may use begin with one of these. Empty: it may use all keys."""
+        self.longest_string = LONGEST_STRING if keyspace.clock.state_format < 2 else keyspace.longest_string
+        """The most bytes of a string."""
+        self.room = limits.largest_reply
+        """So many bytes may still be added to the replies of the operation."""
+        self.script_steps = SCRIPT_STEPS_AN_OPERATION
+        """So many steps are left for the scripts of the operation."""
+        self._seed = seed
+        self._choices: Choices | None = None
+
+    @property
+    def choices(self) -> Choices:
+        """Random choices, one stream for the whole operation."""
+        if self._choices is None:
+            self._choices = Choices(self._seed, self.keyspace.clock.version)
+        return self._choices
+
+    def check_length(self, size: int) -> None:
+        """Raise CommandError if a string may not have so many bytes."""
+        if size > self.longest_string:
+            is_old = self.keyspace.clock.state_format < 2
+            raise CommandError(STRING_TOO_LONG) if is_old else string_too_long(self.longest_string)
+
+    def check_room(self, reply: bytes) -> None:
+        """Raise CommandError if there is no room for a reply. A command that changes something, and whose reply is more
+        than a number or an id, calls this before it changes anything."""
+        if len(reply) > self.room and self.keyspace.clock.state_format >= 2:
+            self.room = 0  # what follows was meant for a client that has this reply
+            raise CommandError(REPLY_TOO_LARGE)
+
+
+Handler = Callable[[Call, list[bytes]], bytes]
+"""Takes the arguments of a command, its name first, and returns the reply. It raises CommandError before it changes
+anything."""
+
+
+class Kind(Flag):
+    """What a command does. This decides whether it has to be ordered."""
+
+    READ = auto()
+    """It changes nothing."""
+    WRITE = auto()
+    """It may change keys."""
+    UNSTEADY = auto()
+    """Its answer depends on the agreed time or on chance, so it is ordered although it only reads."""
+
+
+class Keys(NamedTuple):
+    """Which arguments are keys, as COMMAND INFO says it: the first one, the last one (negative: counted from the end),
+    and the step."""
+
+    first: int = 0
+    last: int = 0
+    step: int = 0
+
+
+ONE_KEY = Keys(1, 1, 1)
+TWO_KEYS = Keys(1, 2, 1)
+ALL_KEYS = Keys(1, -1, 1)
+NO_KEYS = Keys()
+
+
+def is_arity_right(arity: int, argument_count: int) -> bool:
+    """Whether a command of this arity takes so many arguments, its name included. A negative arity means at least so
+    many."""
+    return argument_count == arity or 0 < -arity <= argument_count
+
+
+def subcommand_of(arguments: list[bytes], arities: Mapping[bytes, int]) -> bytes:
+    """The subcommand in small letters. Raises CommandError if there is none of this name, or with so many arguments."""
+    subcommand, name = arguments[1].lower(), arguments[0].lower().decode()
+    if subcommand not in arities:
+        raise unknown_subcommand(name, arguments[1])
+    if not is_arity_right(arities[subcommand], len(arguments)):
+        raise wrong_arity(f"{name}|{subcommand.decode()}")
+    return subcommand
+
+
+class Command(NamedTuple):
+    """A row of the command table."""
+
+    name: str
+    handler: Handler
+    arity: int
+    """How many arguments it takes, its name included. Negative: at least so many."""
+    kind: Kind
+    keys: Keys = ONE_KEY
+    state_format: int = 1
+    """The first format of the replicated state in which the command exists. In older formats, replicas of version 0.1
+    may take part."""
+    subcommands: Mapping[bytes, Command] | None = None
+    """Subcommands that have a row of their own: they write and the others do not, or the other way round."""
+
+    def accepts(self, count: int) -> bool:
+        """Whether it takes so many arguments, its name included."""
+        return is_arity_right(self.arity, count)
+
+    @property
+    def is_query(self) -> bool:
+        """Whether it can be answered without being ordered, as long as no key expires."""
+        return self.kind == Kind.READ

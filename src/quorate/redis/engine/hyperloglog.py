@@ -1,0 +1,164 @@
+"""HyperLogLog: about how many different elements were added, in 12 KiB however many there were.
+
+Each element sets one of 16,384 registers to the length of a run of zeros in its hash, if that is longer than before.
+The estimate follows from how many registers have which value (Ertl 2017). Hash and estimate are those of redis-server,
+and so is the string in which the registers are kept. For few elements Redis has a shorter form, which is not made here.
+"""
+
+from __future__ import annotations
+
+from math import inf, sqrt
+from typing import Final
+
+from quorate.redis.engine.command import ALL_KEYS, ONE_KEY, Call, Command, Kind
+from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.reply import OK, ONE, ZERO, integer
+
+_REGISTERS: Final = 16384
+_INDEX_BITS: Final = 14
+_LONGEST_RUN: Final = 50
+_HEADER: Final = b"HYLL" + bytes(11) + b"\x80"
+"""The mark, the form (0: all registers), and the place for a remembered estimate, which is marked as outdated."""
+_SIZE: Final = len(_HEADER) + _REGISTERS * 6 // 8
+_ALPHA: Final = 0.721347520444481703680
+_SEED: Final = 0xADC83B19
+_FACTOR: Final = 0xC6A4A7935BD1E995
+_MASK: Final = 2**64 - 1
+
+
+def _hash(element: bytes) -> int:
+    """MurmurHash64A."""
+    result = _SEED ^ (len(element) * _FACTOR & _MASK)
+    whole = len(element) // 8 * 8
+    for place in range(0, whole, 8):
+        block = int.from_bytes(element[place : place + 8], "little") * _FACTOR & _MASK
+        block = (block ^ block >> 47) * _FACTOR & _MASK
+        result = (result ^ block) * _FACTOR & _MASK
+    if whole < len(element):
+        result = (result ^ int.from_bytes(element[whole:], "little")) * _FACTOR & _MASK
+    result = (result ^ result >> 47) * _FACTOR & _MASK
+    return result ^ result >> 47
+
+
+def _register_of(element: bytes) -> tuple[int, int]:
+    """Which register an element sets, and to which value."""
+    hashed = _hash(element)
+    rest = hashed >> _INDEX_BITS | 1 << _LONGEST_RUN
+    return hashed % _REGISTERS, (rest & -rest).bit_length()
+
+
+def _read(call: Call, key: bytes) -> bytes | None:
+    value = call.database.read(key, bytes)
+    if value is not None and (len(value) != _SIZE or not value.startswith(b"HYLL\0")):
+        raise CommandError("WRONGTYPE Key is not a valid HyperLogLog string value.")
+    return value
+
+
+# Tables for `bytes.translate`, which changes all registers at once.
+_AND = {mask: bytes(byte & mask for byte in range(256)) for mask in (3, 15, 63)}
+_RIGHT = {bits: bytes(byte >> bits for byte in range(256)) for bits in (2, 4, 6)}
+_LEFT = {bits: bytes(byte << bits & 255 for byte in range(256)) for bits in (2, 4, 6)}
+
+
+def _either(one: bytes, other: bytes) -> bytes:
+    """Bit by bit."""
+    return (int.from_bytes(one) | int.from_bytes(other)).to_bytes(len(one))
+
+
+def _registers(value: bytes) -> bytes:
+    """All registers, a byte each. Four are in three bytes, the lowest bits first. All first ones come first here."""
+    one, two, three = (value[len(_HEADER) + place :: 3] for place in range(3))
+    return b"".join(
+        (
+            one.translate(_AND[63]),
+            _either(one.translate(_RIGHT[6]), two.translate(_AND[15]).translate(_LEFT[2])),
+            _either(two.translate(_RIGHT[4]), three.translate(_AND[3]).translate(_LEFT[4])),
+            three.translate(_RIGHT[2]),
+        )
+    )
+
+
+def _packed(registers: bytes) -> bytes:
+    """The string for these registers."""
+    quarter = _REGISTERS // 4
+    one, two, three, four = (registers[place : place + quarter] for place in range(0, _REGISTERS, quarter))
+    contents = bytearray(_SIZE - len(_HEADER))
+    contents[::3] = _either(one, two.translate(_LEFT[6]))
+    contents[1::3] = _either(two.translate(_RIGHT[2]), three.translate(_LEFT[4]))
+    contents[2::3] = _either(three.translate(_RIGHT[4]), four.translate(_LEFT[2]))
+    return _HEADER + bytes(contents)
+
+
+def _estimate(registers: bytes) -> int:
+    counts = [registers.count(length) for length in range(_LONGEST_RUN + 2)]
+    total = float(_REGISTERS)
+    result = total * _tau((total - counts[_LONGEST_RUN + 1]) / total)
+    for length in range(_LONGEST_RUN, 0, -1):
+        result = (result + counts[length]) * 0.5
+    result += total * _sigma(counts[0] / total)
+    return int(_ALPHA * total * total / result + 0.5)
+
+
+def _tau(share: float) -> float:
+    if share in (0.0, 1.0):
+        return 0.0
+    result, before, weight = 1 - share, inf, 1.0
+    while result != before:
+        share = sqrt(share)
+        weight *= 0.5
+        before, result = result, result - (1 - share) * (1 - share) * weight
+    return result / 3
+
+
+def _sigma(share: float) -> float:
+    if share == 1.0:
+        return inf
+    result, before, weight = share, inf, 1.0
+    while result != before:
+        share *= share
+        before, result = result, result + share * weight
+        weight += weight
+    return result
+
+
+def pfadd(call: Call, arguments: list[bytes]) -> bytes:
+    """PFADD key [element [element ...]]"""
+    key = arguments[1]
+    present = _read(call, key)
+    value = bytearray(_packed(bytes(_REGISTERS)) if present is None else present)
+    is_changed = present is None
+    for number, length in map(_register_of, arguments[2:]):
+        place, shift = len(_HEADER) + number * 6 // 8, number * 6 % 8
+        pair = int.from_bytes(value[place : place + 2], "little")
+        if length > pair >> shift & 63:
+            pair = pair & ~(63 << shift) | length << shift
+            value[place : place + 2] = pair.to_bytes(2, "little")[: len(value) - place]
+            is_changed = True
+    if not is_changed:
+        return ZERO
+    call.database.replace(key, bytes(value))
+    return ONE
+
+
+def _union(call: Call, keys: list[bytes]) -> bytes:
+    """For each register the highest value that it has under these keys."""
+    found = [_registers(value) for key in dict.fromkeys(keys) if (value := _read(call, key)) is not None]
+    return bytes(map(max, *found)) if len(found) > 1 else found[0] if found else bytes(_REGISTERS)
+
+
+def pfcount(call: Call, arguments: list[bytes]) -> bytes:
+    """PFCOUNT key [key ...]"""
+    return integer(_estimate(_union(call, arguments[1:])))
+
+
+def pfmerge(call: Call, arguments: list[bytes]) -> bytes:
+    """PFMERGE destkey [sourcekey [sourcekey ...]]"""
+    call.database.replace(arguments[1], _packed(_union(call, arguments[1:])))
+    return OK
+
+
+COMMANDS: list[Command] = [
+    Command("pfadd", pfadd, -2, Kind.WRITE, ONE_KEY, 2),
+    Command("pfcount", pfcount, -2, Kind.READ, ALL_KEYS, 2),
+    Command("pfmerge", pfmerge, -2, Kind.WRITE, ALL_KEYS, 2),
+]

@@ -1,0 +1,433 @@
+"""The databases: keys with their values, versions and deadlines, on checkpointable tables."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sized
+from heapq import heapify, heappop, heappush
+from typing import Any, TypeVar
+
+from quorate.messages.tree import Path
+from quorate.redis.engine.changes import Changes
+from quorate.redis.engine.clock import Clock
+from quorate.redis.engine.errors import WRONG_TYPE, CommandError, NeedsOrder
+from quorate.redis.engine.events import EVICTED, EXPIRED
+from quorate.redis.engine.libraries import Libraries
+from quorate.redis.engine.limits import EXPIRED_KEYS_A_LOOK, EXPIRED_KEYS_A_STEP, LONGEST_STRING_BY_DEFAULT
+from quorate.redis.engine.lines import Lines
+from quorate.redis.engine.memory import Memory
+from quorate.redis.engine.operation import DATABASES
+from quorate.redis.engine.pieces import Pieces
+from quorate.redis.engine.publications import Publications
+from quorate.redis.engine.removals import Removals
+from quorate.redis.engine.script_cache import ScriptCache
+from quorate.redis.engine.settings import EVENTS, LONGEST, SharedSettings
+from quorate.redis.engine.values import Entry, EntryCodec
+from quorate.redis.engine.watcher import Watcher, wanted_events
+from quorate.state import Forest, PlainCodec, Shape, Table
+
+Kind = TypeVar("Kind")
+
+_VOID_DEADLINES = 1000
+"""The heap may hold so many outdated deadlines, and as many more as there are valid ones."""
+
+
+class Database:
+    """One database. Once the deadline of a key has passed, no command sees the key, whether it is removed or not.
+
+    *number* is that of its table. After SWAPDB clients know it by another one.
+
+    `read` gives a value to look at. `change` gives one that may be changed in place, and gives the key a new version.
+    """
+
+    def __init__(self, number: int, clock: Clock, deadlines: Deadlines, removals: Removals) -> None:
+        self.number = number
+        self.table: Table[Entry] = Table(EntryCodec(), prefix=(number,))
+        self.deadlines: dict[bytes, int] = {}
+        """The deadlines of all keys that have one. They follow from the table, and are kept here so that nobody has to
+        search for them."""
+        self._clock = clock
+        self._schedule = deadlines
+        self._removals = removals
+        self._get = self.table.get
+
+    def find(self, key: bytes) -> Entry | None:
+        """The entry of a key, to look at. None: there is no such key."""
+        entry = self._get(key)
+        if entry is None or not entry.deadline:
+            return entry
+        if self._clock.querying:
+            raise NeedsOrder
+        if self._clock.milliseconds <= entry.deadline:
+            return entry
+        self.expire(key)
+        return None
+
+    def version(self, key: bytes) -> int:
+        """The version that WATCH compares. It is another one after every change of the key, also if the key came and
+        went."""
+        entry = self.find(key)
+        if self._clock.state_format < 2:
+            return 0 if entry is None else entry.version
+        version = self._removals.version(self.number, key) if entry is None else entry.version
+        return max(version, self._removals.exchange(self.number))
+
+    def read(self, key: bytes, kind: type[Kind]) -> Kind | None:
+        """The value of a key, to look at. None: there is no such key. Raises CommandError if the value has another
+        type."""
+        entry = self.find(key)
+        if entry is None:
+            return None
+        if type(entry.value) is not kind:
+            raise CommandError(WRONG_TYPE)
+        value: Kind = entry.value
+        return value
+
+    def change(self, key: bytes, kind: type[Kind]) -> Kind | None:
+        """The value of a key, to be changed in place. Call this only if you really change it. The deadline stays. None:
+        there is no such key."""
+        if self.read(key, kind) is None:
+            return None
+        value: Kind = self._own(key).value
+        return value
+
+    def change_or_create(self, key: bytes, kind: type[Kind]) -> Kind:
+        """The value of a key, to be changed in place. If there is no such key, it gets a new empty value."""
+        value = self.change(key, kind)
+        if value is None:
+            value = kind()
+            self.put(key, value)
+        return value
+
+    def take(self, key: bytes) -> Entry | None:
+        """Remove a key and return its entry, for another key."""
+        if self.find(key) is None:
+            return None
+        # One's own copy: checkpoints may hold the value, and its next key would change it in place.
+        entry = self._own(key)
+        self.delete(key)
+        return entry
+
+    def put(self, key: bytes, value: object, deadline: int = 0) -> None:
+        """Set the value of a key, and its deadline."""
+        if deadline:
+            self.note_deadline(key, deadline)
+        elif self.deadlines:
+            self.deadlines.pop(key, None)
+        if self._clock.watcher is not None:
+            self._clock.watcher.note(self, key)
+        self.table.put(key, Entry(value, self._clock.version, deadline))
+
+    def replace(self, key: bytes, value: object) -> None:
+        """Set the value of a key. If it has a deadline, that stays."""
+        if self._clock.watcher is not None:
+            self._clock.watcher.note(self, key)
+        self.table.put(key, Entry(value, self._clock.version, self.deadlines.get(key, 0)))
+
+    def set_deadline(self, key: bytes, deadline: int) -> None:
+        """Give an existing key another deadline. 0: it has none any more."""
+        self._own(key).deadline = deadline
+        if deadline:
+            self.note_deadline(key, deadline)
+        else:
+            self.deadlines.pop(key, None)
+
+    def note_deadline(self, key: bytes, deadline: int) -> None:
+        """Note when a key expires."""
+        self.deadlines[key] = deadline
+        self._schedule.add(deadline, self.number, key)
+
+    def delete(self, key: bytes) -> bool:
+        """Remove a key. Returns whether the table held it, even if it had expired. To tell a client, look with `find`
+        first."""
+        if self._clock.watcher is not None and key in self.table:
+            self._clock.watcher.note(self, key)
+        return self._remove(key)
+
+    def expire(self, key: bytes) -> None:
+        """Remove a key whose deadline has passed."""
+        if self._clock.watcher is not None:
+            self._clock.watcher.note_end(self, key, EXPIRED)
+        self._remove(key)
+
+    def evict(self, key: bytes) -> None:
+        """Remove a key because there is too little memory."""
+        if self._clock.watcher is not None:
+            self._clock.watcher.note_end(self, key, EVICTED)
+        self._remove(key)
+
+    def _remove(self, key: bytes) -> bool:
+        if self.deadlines:
+            self.deadlines.pop(key, None)
+        is_removed = self.table.delete(key)
+        if is_removed and self._clock.state_format >= 2:
+            self.note_removal(key)
+        return is_removed
+
+    def note_removal(self, key: bytes) -> None:
+        """Note that the present operation has removed a key, for WATCH."""
+        self._removals.note(self.number, key, self._clock.version)
+
+    def delete_if_empty(self, key: bytes, value: Sized) -> None:
+        """Remove a key whose last element is gone: Redis has no empty containers."""
+        if not value:
+            self.delete(key)
+
+    def clear(self) -> None:
+        """Remove all keys."""
+        if self.deadlines:
+            self.deadlines.clear()
+            self._schedule.rebuild()
+        if len(self.table) and self._clock.watcher is not None:
+            self._clock.watcher.note_all(self)
+        if len(self.table) and self._clock.state_format >= 2:
+            self._removals.note_all(self.number, self._clock.version)
+        self.table.clear()
+
+    def settle(self) -> None:
+        """Prepare for a command that looks at all keys. In a query, have it ordered if some keys expire.
+
+        With format 1 of the state, all expired keys are removed. That takes 1.5 seconds for 500,000 keys. So with
+        format 2 only some are removed, and `visible` and `count` ignore the others.
+        """
+        if self.deadlines:
+            if self._clock.querying:
+                raise NeedsOrder
+            if self._clock.state_format < 2:
+                self._schedule.settle()
+            else:
+                self._schedule.purge(EXPIRED_KEYS_A_LOOK)
+
+    def visible(self, keys: list[bytes]) -> list[bytes]:
+        """Those of *keys* that have not expired. The table has to hold all of them."""
+        if not self._schedule.is_behind:
+            return keys
+        deadline_of, now = self.deadlines.get, self._clock.milliseconds
+        return [key for key in keys if deadline_of(key, now) >= now]
+
+    def count(self) -> tuple[int, int]:
+        """How many keys there are, and how many of them expire later."""
+        expired = 0
+        if self._schedule.is_behind:
+            expired = sum(map(self._clock.milliseconds.__gt__, self.deadlines.values()))
+        return len(self.table) - expired, len(self.deadlines) - expired
+
+    def _own(self, key: bytes) -> Entry:
+        """The entry of an existing key, to be changed in place. It gets its new version here."""
+        if self._clock.watcher is not None:
+            self._clock.watcher.note(self, key)
+        entry = self.table.modify(key)
+        if entry is None:
+            raise KeyError(key)
+        entry.version = self._clock.version
+        return entry
+
+    def revert(self) -> None:
+        """Go back to the newest checkpoint."""
+        for key in self.table.revert():
+            entry = self.table.get(key)
+            if entry is not None and entry.deadline:
+                self.note_deadline(key, entry.deadline)
+            else:
+                self.deadlines.pop(key, None)
+
+    def learn_deadlines(self) -> None:
+        """Read all deadlines again, after a table was installed."""
+        self.deadlines.clear()
+        for key in self.table:
+            entry = self.table.get(key)
+            if entry is not None and entry.deadline:
+                self.deadlines[key] = entry.deadline
+
+
+class Deadlines:
+    """All keys that expire, in the order of their deadlines. They are the same at all replicas."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._databases: list[Database] = []
+        self._heap: list[tuple[int, int, bytes]] = []
+        """The deadlines. Some may be outdated: the database knows the valid one."""
+        self._most = _VOID_DEADLINES
+        """The heap is cleaned once it is larger than this."""
+
+    def __bool__(self) -> bool:
+        return bool(self._heap)
+
+    def watch(self, databases: list[Database]) -> None:
+        """Read the deadlines of these databases, and forget all others."""
+        self._databases = databases
+        self.rebuild()
+
+    def add(self, deadline: int, database: int, key: bytes) -> None:
+        """Note that a key expires."""
+        heappush(self._heap, (deadline, database, key))
+        if len(self._heap) > self._most:
+            self.rebuild()
+
+    def next(self) -> int | None:
+        """The earliest deadline in milliseconds."""
+        heap = self._heap
+        while heap and not self._holds(*heap[0]):
+            heappop(heap)
+        return heap[0][0] if heap else None
+
+    def first(self) -> tuple[int, bytes]:
+        """The key that expires next, and the number of its table. There has to be one."""
+        self.next()
+        _, database, key = self._heap[0]
+        return database, key
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether some keys have expired and are not removed yet."""
+        deadline = self.next()
+        return deadline is not None and deadline < self._clock.milliseconds
+
+    def purge(self, most: int) -> None:
+        """Remove up to so many expired keys, those first that expired first."""
+        for _ in range(most):
+            deadline = self.next()
+            if deadline is None or deadline >= self._clock.milliseconds:
+                return
+            _, database, key = heappop(self._heap)
+            self._databases[database].expire(key)
+
+    def settle(self) -> None:
+        """Remove all keys that expired."""
+        self.purge(len(self._heap))
+
+    def _holds(self, deadline: int, database: int, key: bytes) -> bool:
+        return self._databases[database].deadlines.get(key) == deadline
+
+    def rebuild(self) -> None:
+        """Remove outdated deadlines from the heap."""
+        self._heap = [
+            (deadline, database.number, key)
+            for database in self._databases
+            for key, deadline in database.deadlines.items()
+        ]
+        heapify(self._heap)
+        self._most = 2 * len(self._heap) + _VOID_DEADLINES
+
+
+class Keyspace:
+    """All databases under one checkpoint tree. Each has a table, and there is one more for what concerns all of
+    them."""
+
+    _VERSION = b"version"
+    _ORDER = b"databases"
+    _MEMORY = b"memory"
+
+    def __init__(self) -> None:
+        self.clock = Clock()
+        self.deadlines = Deadlines(self.clock)
+        self.whole: Table[Any] = Table(PlainCodec(), Shape(bits=1, levels=1), prefix=(DATABASES,))
+        """What concerns all databases."""
+        self._removals = Removals(self.whole)
+        self.scripts = ScriptCache(self.whole)
+        self.publications = Publications(self.whole)
+        self.changes = Changes(self.whole)
+        self.lines = Lines(self.whole)
+        self.libraries = Libraries(self.whole)
+        self.settings = SharedSettings(self.whole)
+        self.events: frozenset[int] = frozenset()
+        """The events that clients want messages about (`notify-keyspace-events`)."""
+        self.longest_string = LONGEST_STRING_BY_DEFAULT
+        """The most bytes of a string since format 2 of the state (`proto-max-bulk-len`)."""
+        self._tables = [Database(number, self.clock, self.deadlines, self._removals) for number in range(DATABASES)]
+        """The databases in the order of their tables."""
+        self.databases = self._tables.copy()
+        """The databases by the numbers that clients know. SWAPDB exchanges two."""
+        self.deadlines.watch(self._tables)
+        self.memory = Memory(self._tables, self.deadlines)
+        self._large: Table[Any] = Table(PlainCodec(), prefix=(DATABASES + 1,))
+        self.pieces = Pieces(self._large)
+        self._forest = Forest([*(database.table for database in self._tables), self.whole, self._large], later=1)
+        self.digest = self._forest.digest
+        self.release = self._forest.release
+        self.fetch = self._forest.fetch
+        self.record_changes = self._forest.record_changes
+
+    def begin(self, microseconds: int, state_format: int) -> None:
+        """Begin a new operation at an agreed time. It gets the next version."""
+        self.clock.milliseconds = microseconds // 1000
+        self.clock.version += 1
+        self.clock.state_format = state_format
+        if state_format < 2:
+            self.purge(EXPIRED_KEYS_A_STEP)
+        elif self.clock.is_watching or self.changes.are_tracked(self.clock.milliseconds):
+            self.clock.watcher = Watcher(self)
+
+    def end(self, source: bytes, seed: bytes) -> None:
+        """The operation of this source is over. Remove keys if there are too many now, and note what has changed, if
+        somebody wants to know."""
+        watcher = self.clock.watcher
+        if watcher is None:
+            return
+        self.memory.make_room(seed, self.clock.version)
+        self.clock.watcher = None
+        if not self.changes.are_tracked(self.clock.milliseconds):
+            return
+        if watcher.keys or watcher.are_all_changed:
+            self.changes.add(source, None if watcher.are_all_changed else sorted(watcher.keys))
+
+    def purge(self, most: int) -> None:
+        """Remove up to so many expired keys."""
+        if self.deadlines:
+            self.deadlines.purge(most)
+
+    def freeze(self, sequence_number: int) -> None:
+        """Hold the present contents as a checkpoint. `digest` computes its digest."""
+        self.whole.put(self._VERSION, self.clock.version)
+        if self.memory.limit:
+            self.whole.put(self._MEMORY, self.memory.plain)
+        else:
+            self.whole.delete(self._MEMORY)
+        self._forest.freeze(sequence_number)
+
+    def revert(self) -> None:
+        """Go back to the newest checkpoint."""
+        for database in self._tables:
+            database.revert()
+        self.whole.revert()
+        self._large.revert()
+        self._learn_whole()
+
+    def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
+        """Replace the contents of the given leaves and hold the result as the checkpoint *sequence_number*."""
+        self.whole.put(self._VERSION, self.clock.version)
+        self._forest.install(sequence_number, leaves)
+        self._learn_whole()
+        for database in self._tables:
+            database.learn_deadlines()
+        self.deadlines.watch(self._tables)
+
+    def _learn_whole(self) -> None:
+        """Read again what is kept outside of the table for all databases."""
+        self.clock.version = self.whole.get(self._VERSION) or 0
+        self.databases[:] = [self._tables[number] for number in self.whole.get(self._ORDER) or range(DATABASES)]
+        self.memory.restore(self.whole.get(self._MEMORY))
+        self._apply_settings()
+
+    def change_settings(self, values: Mapping[bytes, bytes]) -> None:
+        """Give settings other values, which count from the next command on."""
+        self.settings.change(values)
+        self._apply_settings()
+        if self.clock.is_watching and self.clock.watcher is None:
+            self.clock.watcher = Watcher(self)
+
+    def _apply_settings(self) -> None:
+        self.events = wanted_events(self.settings.get(EVENTS))
+        self.longest_string = int(self.settings.get(LONGEST))
+        self.memory.apply(self.settings)
+        self.clock.is_watching = bool(self.events or self.memory.limit)
+
+    def exchange(self, one: int, other: int) -> None:
+        """Exchange the numbers of two databases. That takes a moment, however much they hold."""
+        databases = self.databases
+        databases[one], databases[other] = databases[other], databases[one]
+        for number in (one, other):
+            self._removals.note_exchange(databases[number].number, self.clock.version)
+        if self.clock.watcher is not None:
+            self.clock.watcher.note_all()
+        self.whole.put(self._ORDER, bytes(database.number for database in databases))

@@ -1,0 +1,130 @@
+"""The libraries of functions that clients have loaded. FCALL finds a function by its name, at whatever replica it is
+executed. They are part of the checkpointed state, with a bound."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from quorate.redis.engine.errors import CommandError
+from quorate.state import Table
+
+LIBRARIES_MAX: Final = 100
+FUNCTIONS_MAX: Final = 4096
+BYTES_MAX: Final = 4 << 20
+"""How many libraries there may be, and how many functions and bytes of code they may have together."""
+TOO_MANY: Final = (
+    f"ERR quorate: there may be {LIBRARIES_MAX} libraries, with {FUNCTIONS_MAX} functions and {BYTES_MAX} bytes of code"
+)
+_LIBRARY: Final = b"library "
+_FUNCTION: Final = b"function "
+
+_encode: Final = msgspec.msgpack.Encoder().encode
+
+
+def already_exists(name: bytes) -> CommandError:
+    """There is a library of this name."""
+    return CommandError(b"ERR Library '%b' already exists" % name)
+
+
+class Function(msgspec.Struct, array_like=True, frozen=True):
+    """What a library says about one of its functions."""
+
+    name: bytes
+    description: bytes | None
+    flags: list[bytes]
+
+
+class Library(msgspec.Struct, array_like=True, frozen=True):
+    """A library: its code with the first line, and its functions."""
+
+    name: bytes
+    code: bytes
+    functions: list[Function]
+
+
+class Found(NamedTuple):
+    """A function, and where it is."""
+
+    function: Function
+    library: Library
+
+
+_decode: Final = msgspec.msgpack.Decoder(Library).decode
+
+
+class Libraries:
+    """Kept in a table of the checkpointed state: a row for each library, and one for each function with the name of its
+    library. The names of functions are equal whether they have small or capital letters."""
+
+    __slots__ = ("_table",)
+
+    def __init__(self, table: Table[Any]) -> None:
+        self._table = table
+
+    def get(self, name: bytes) -> Library | None:
+        """The library of this name."""
+        row: bytes | None = self._table.get(_LIBRARY + name)
+        return None if row is None else _decode(row)
+
+    def find(self, name: bytes) -> Found | None:
+        """The function of this name."""
+        owner: bytes | None = self._table.get(_FUNCTION + name.lower())
+        library = None if owner is None else self.get(owner)
+        if library is None:
+            return None
+        return Found(next(each for each in library.functions if each.name.lower() == name.lower()), library)
+
+    def all(self) -> list[Library]:
+        """All libraries, by name."""
+        rows = sorted(self._table.select(lambda key: key.startswith(_LIBRARY)))
+        return [_decode(self._table.get(row) or b"") for row in rows]
+
+    def put(self, libraries: Iterable[Library], policy: bytes) -> None:
+        """Add libraries. Raises CommandError, and changes nothing, if a name is taken or there are too many.
+
+        With the policy APPEND the names have to be new, with REPLACE libraries take the place of those with the same
+        name, and with FLUSH of all that were there."""
+        new: dict[bytes, Library] = {}
+        for library in libraries:
+            if library.name in new:
+                raise already_exists(library.name)
+            new[library.name] = library
+        present = {} if policy == b"FLUSH" else {library.name: library for library in self.all()}
+        if policy == b"APPEND":
+            for name in sorted(new.keys() & present.keys()):
+                raise CommandError(b"ERR Library %b already exists" % name)
+        staying = [library for name, library in present.items() if name not in new]
+        taken = {function.name.lower() for library in staying for function in library.functions}
+        for library in new.values():
+            for function in library.functions:
+                if function.name.lower() in taken:
+                    raise CommandError(b"ERR Function %b already exists" % function.name)
+                taken.add(function.name.lower())
+        everything = [*staying, *new.values()]
+        size = sum(len(library.code) for library in everything)
+        if len(everything) > LIBRARIES_MAX or len(taken) > FUNCTIONS_MAX or size > BYTES_MAX:
+            raise CommandError(TOO_MANY)
+        if policy == b"FLUSH":
+            self.clear()
+        for library in new.values():
+            self.delete(library.name)
+            self._table.put(_LIBRARY + library.name, _encode(library))
+            for function in library.functions:
+                self._table.put(_FUNCTION + function.name.lower(), library.name)
+
+    def delete(self, name: bytes) -> bool:
+        """Remove a library. Returns whether it was there."""
+        library = self.get(name)
+        if library is None:
+            return False
+        for function in library.functions:
+            self._table.delete(_FUNCTION + function.name.lower())
+        return self._table.delete(_LIBRARY + name)
+
+    def clear(self) -> None:
+        """Remove all libraries."""
+        for library in self.all():
+            self.delete(library.name)

@@ -1,0 +1,213 @@
+"""How much memory the keys take, and which of them have to go when it is too much (`maxmemory`).
+
+Replicas differ in the memory that they really use, and have to remove the same keys. So the size of a key is an
+estimate that follows from its contents alone. The sum is kept up to date with each change, as long as there is a limit.
+
+`lru` and `lfu` go by changes. A read is answered by some replicas without an order, so they could not agree on when a
+key was read last.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import TYPE_CHECKING, Any, Final
+
+from quorate.redis.engine.choice import Choices
+from quorate.redis.engine.frequency import Frequencies
+from quorate.redis.engine.settings import MEMORY, POLICY, SAMPLES, SharedSettings
+from quorate.redis.engine.sorted_set import SortedSet
+from quorate.redis.engine.stream import Stream
+from quorate.redis.engine.values import MemberSet
+
+if TYPE_CHECKING:
+    from quorate.redis.engine.keyspace import Database, Deadlines
+
+OUT_OF_MEMORY: Final = "OOM command not allowed when used memory > 'maxmemory'."
+GROWING: Final = frozenset(
+    {
+        *("append", "bitfield", "bitop", "blmove", "brpoplpush", "copy", "decr", "decrby", "function|load"),
+        *("function|restore", "geoadd", "georadius", "georadiusbymember", "geosearchstore", "getset", "hincrby"),
+        *("hincrbyfloat", "hmset", "hset", "hsetnx", "incr", "incrby", "incrbyfloat", "linsert", "lmove", "lpush"),
+        *("lpushx", "lset", "mset", "msetnx", "pfadd", "pfmerge", "psetex", "restore", "rpoplpush", "rpush", "rpushx"),
+        *("sadd", "sdiffstore", "set", "setbit", "setex", "setnx", "setrange", "sinterstore", "sort", "sunionstore"),
+        *("xadd", "xsetid", "zadd", "zdiffstore", "zincrby", "zinterstore", "zrangestore", "zunionstore"),
+    }
+)
+"""The commands that may need more memory. They are refused when there is none."""
+
+_KEY: Final = 350
+_CONTAINER: Final = 450
+_ELEMENTS: Final[dict[type, int]] = {deque: 80, MemberSet: 120, dict: 180, SortedSet: 250, Stream: 450}
+"""What a key, a container and an element take besides their bytes, as measured with replicas written in Python."""
+_LOOKED_AT: Final = 5
+"""The bytes of so many elements stand for those of all, as with MEMORY USAGE in redis-server."""
+
+_LOOKED_AT_IN_ALL: Final = 256
+"""Without a limit, so many keys stand for all keys of a database."""
+
+REMOVED_AN_OPERATION: Final = 10_000
+"""So many keys are removed behind an operation at most, which takes a tenth of a second. The next one goes on."""
+REMOVED_AT_ONCE: Final = 64
+MOST_SAMPLES: Final = 64
+"""`maxmemory-samples` may be larger, and counts as this."""
+_SEARCHED: Final = 16
+"""To find keys that expire, so many neighbours are looked at for each that is wanted. If none expires, the key that
+expires next has to go."""
+
+
+def size_of(key: bytes, value: Any) -> int:
+    """About how many bytes a key and its value take."""
+    if type(value) is bytes:
+        return _KEY + len(key) + len(value)
+    count = len(value)
+    seen = [sum(map(len, element)) for element in islice(_elements(value), _LOOKED_AT)]
+    return _KEY + _CONTAINER + len(key) + count * _ELEMENTS[type(value)] + count * sum(seen) // max(len(seen), 1)
+
+
+def _elements(value: Any) -> Iterable[Iterable[bytes]]:
+    """The strings of each element."""
+    match value:
+        case dict():
+            return value.items()
+        case SortedSet():
+            return ((member,) for _, member in value.ordered)
+        case Stream():
+            return (value.entries[identity] for identity in value.ids)
+        case MemberSet():
+            return ((member,) for member in value.members)
+    return ((element,) for element in value)
+
+
+def _estimate(database: Database) -> int:
+    seen = database.table.sample(0, _LOOKED_AT_IN_ALL)
+    sizes = [size_of(key, entry.value) for key in seen if (entry := database.table.get(key)) is not None]
+    return len(database.table) * sum(sizes) // max(len(sizes), 1)
+
+
+class Memory:
+    """The memory that all databases take, and the limit. Without a limit nothing is counted."""
+
+    def __init__(self, tables: list[Database], deadlines: Deadlines) -> None:
+        self._tables = tables
+        self._deadlines = deadlines
+        self.limit = 0
+        """In bytes. 0: there is none."""
+        self._policy = b"noeviction"
+        self._samples = 0
+        self._sizes = [0] * len(tables)
+        """What the keys of each table take."""
+        self.frequencies: Frequencies | None = None
+        """How often keys were changed lately, if the policy asks for it."""
+
+    def apply(self, settings: SharedSettings) -> None:
+        """Take over the present settings."""
+        had_limit, self.limit = bool(self.limit), int(settings.get(MEMORY))
+        self._policy = settings.get(POLICY)
+        self._samples = min(int(settings.get(SAMPLES)), MOST_SAMPLES)
+        if self.limit and not had_limit:
+            self._sizes = [sum(self._sizes_in(database)) for database in self._tables]
+        if not (self.limit and self._policy.endswith(b"lfu")):
+            self.frequencies = None
+        elif self.frequencies is None:
+            self.frequencies = Frequencies()
+
+    def _sizes_in(self, database: Database) -> Iterator[int]:
+        get = database.table.get
+        return (size_of(key, entry.value) for key in database.table if (entry := get(key)) is not None)
+
+    @property
+    def plain(self) -> list[Any] | None:
+        """What a checkpoint has to hold of this."""
+        frequencies = None if self.frequencies is None else self.frequencies.plain
+        return [self._sizes.copy(), frequencies] if self.limit else None
+
+    def restore(self, plain: list[Any] | None) -> None:
+        """Take over what a checkpoint holds."""
+        sizes, frequencies = plain or ([0] * len(self._tables), None)
+        self.limit = int(plain is not None)  # `apply` knows the right one
+        self._sizes = list(sizes)
+        self.frequencies = None if frequencies is None else Frequencies(frequencies)
+
+    @property
+    def used(self) -> int:
+        """The memory that all keys take. Only known if there is a limit."""
+        return sum(self._sizes)
+
+    def estimate(self) -> int:
+        """About the memory that all keys take. Without a limit some keys of each database stand for all."""
+        return self.used if self.limit else sum(map(_estimate, self._tables))
+
+    @property
+    def is_full(self) -> bool:
+        """Whether the limit is passed, and no key may be removed for others."""
+        return 0 < self.limit < self.used and not self._may_remove
+
+    @property
+    def has_to_remove(self) -> bool:
+        """Whether keys have to go."""
+        return 0 < self.limit < self.used and self._may_remove
+
+    @property
+    def _may_remove(self) -> bool:
+        if self._policy.startswith(b"allkeys"):
+            return any(len(database.table) for database in self._tables)
+        return self._policy != b"noeviction" and any(database.deadlines for database in self._tables)
+
+    def count(self, database: Database, difference: int) -> None:
+        """The keys of a database take so much more, or less."""
+        self._sizes[database.number] += difference
+
+    def forget(self, database: Database) -> None:
+        """A database is empty now."""
+        self._sizes[database.number] = 0
+
+    def make_room(self, seed: bytes, operation: int) -> None:
+        """Remove keys until the limit holds, or until there have been many."""
+        choices = Choices(seed + b"memory", operation)
+        left = REMOVED_AN_OPERATION
+        while left > 0 and self.has_to_remove:
+            average = self.used // sum(len(database.table) for database in self._tables)
+            excess = self.used - self.limit
+            doomed = self._choose(choices, min(excess // average + 1, REMOVED_AT_ONCE, left))
+            for database, key in doomed:
+                database.evict(key)
+            left -= len(doomed)
+
+    def _choose(self, choices: Choices, wanted: int) -> list[tuple[Database, bytes]]:
+        """The keys that go next: one, or up to as many as are wanted."""
+        if self._policy == b"volatile-ttl":
+            return [self._expiring_next()]
+        is_random, needs_deadline = self._policy.endswith(b"random"), self._policy.startswith(b"volatile")
+        samples = 1 if is_random else self._samples
+        database = self._choose_database(choices, needs_deadline)
+        neighbours = wanted * samples * (_SEARCHED if needs_deadline else 1)
+        found = database.table.sample(choices.below(1 << 64), neighbours)
+        if needs_deadline:
+            found = [key for key in found if key in database.deadlines]
+        if not found:
+            return [self._expiring_next()]
+        if not is_random:
+            found.sort(key=lambda key: self._use_of(database, key))
+        return [(database, key) for key in found[: min(len(found) // samples + 1, wanted)]]
+
+    def _choose_database(self, choices: Choices, needs_deadline: bool) -> Database:
+        """The one that holds a random key."""
+        counts = [len(each.deadlines if needs_deadline else each.table) for each in self._tables]
+        place = choices.below(sum(counts))
+        for database, count in zip(self._tables, counts, strict=True):
+            if place < count:
+                return database
+            place -= count
+        return self._tables[0]
+
+    def _use_of(self, database: Database, key: bytes) -> tuple[int, int, bytes]:
+        """What keys are sorted by. Those that were used least come first."""
+        entry = database.table.get(key)
+        frequency = 0 if self.frequencies is None else self.frequencies.of(key)
+        return frequency, 0 if entry is None else entry.version, key
+
+    def _expiring_next(self) -> tuple[Database, bytes]:
+        number, key = self._deadlines.first()
+        return self._tables[number], key

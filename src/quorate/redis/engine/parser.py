@@ -1,0 +1,102 @@
+"""Finds the commands in the bytes of an operation."""
+
+from __future__ import annotations
+
+import re
+
+import hiredis
+
+from quorate.redis.engine.errors import PROTOCOL_ERROR, CommandError
+
+_NOTHING = object()
+_join = b"".join
+
+# hiredis makes room for as many elements as a header announces, before it sees one. Headers of seven digits or more
+# are looked at one by one; others ask for a few megabytes at most. A header stands at the start or after a line.
+_large_header = re.compile(rb"\n[*%~>|][0-9+-]{7}").search
+_SHORT_HEADER = len(b"*123456\r\n")
+_header = re.compile(rb"\*(\d{1,9})\r\n|\$(\d{1,9})\r\n")
+_SHORTEST_ARGUMENT = len(b"$0\r\n\r\n")
+
+_LARGE = 1 << 20
+_LARGE_ARGUMENT = 1 << 10
+_array_header = re.compile(rb"\*([1-9][0-9]{0,8})\r\n").match
+_bulk_header = re.compile(rb"\$(0|[1-9][0-9]{0,8})\r\n").match
+
+
+class CommandParser:
+    """Splits operations into commands with hiredis."""
+
+    __slots__ = ("_reader",)
+
+    def __init__(self) -> None:
+        self._reader = hiredis.Reader(notEnoughData=_NOTHING)
+
+    def parse(self, data: bytes) -> list[list[bytes]]:
+        """All commands of an operation. Each has at least one argument. Raises CommandError if the operation holds
+        anything else."""
+        if len(data) > _LARGE and (cut := _cut(data)) is not None:
+            return cut
+        if data.find(b"\r\n", 0, _SHORT_HEADER) < 0 or _large_header(data):
+            _check_headers(data)
+        try:
+            return self._parse(data)
+        except (hiredis.HiredisError, TypeError, ValueError):
+            self._reader = hiredis.Reader(notEnoughData=_NOTHING)
+            raise CommandError(PROTOCOL_ERROR) from None
+
+    def _parse(self, data: bytes) -> list[list[bytes]]:
+        if not data:
+            return []
+        reader = self._reader
+        reader.feed(data)
+        commands: list[list[bytes]] = []
+        while True:
+            command = reader.gets()
+            # Joining is the cheapest way to have a TypeError when not all of it is bytes.
+            if type(command) is not list or not command or _join(command) is None:
+                raise ValueError("not commands only, or not the whole of one")
+            commands.append(command)
+            if not reader.has_data():
+                return commands
+
+
+def _cut(data: bytes) -> list[list[bytes]] | None:
+    """The commands, if they consist of a few large arguments. These are copied once, where hiredis needs four times as
+    long and three times the memory. None: there are many arguments, or something is unusual."""
+    room = len(data) // _LARGE_ARGUMENT
+    commands, place = [], 0
+    while place < len(data):
+        header = _array_header(data, place)
+        if header is None or int(header[1]) > room:
+            return None
+        room -= int(header[1])
+        place, arguments = header.end(), []
+        for _ in range(int(header[1])):
+            header = _bulk_header(data, place)
+            if header is None:
+                return None
+            start, end = header.end(), header.end() + int(header[1])
+            place = end + 2
+            if data[end:place] != b"\r\n":
+                return None
+            arguments.append(data[start:end])
+        commands.append(arguments)
+    return commands
+
+
+def _check_headers(data: bytes) -> None:
+    """Raise CommandError unless the bytes are complete arrays of bulk strings."""
+    place, elements = 0, 0
+    while place < len(data):
+        header = _header.match(data, place)
+        if header is None or (header[1] is None) != (elements > 0):
+            raise CommandError(PROTOCOL_ERROR)
+        place = header.end()
+        if elements:
+            elements -= 1
+            place += int(header[2]) + len(b"\r\n")
+        else:
+            elements = int(header[1])
+            if elements * _SHORTEST_ARGUMENT > len(data) - place:
+                raise CommandError(PROTOCOL_ERROR)

@@ -1,0 +1,138 @@
+"""Places on the earth as scores of a sorted set, as in Redis.
+
+A score has 26 bits each of the latitude and of the longitude, one by one in turn. So places that are near each other
+mostly have similar scores, and a search looks at a few ranges of scores only.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator
+from math import asin, cos, degrees, pi, sin, sqrt
+from typing import Final, NamedTuple
+
+from quorate.redis.engine.sorted_set import SortedSet
+
+EARTH_RADIUS: Final = 6372797.560856
+"""In metres, as Redis has it."""
+LONGITUDE_MAX: Final = 180.0
+LATITUDE_MAX: Final = 85.05112878
+"""Places nearer to a pole cannot be stored."""
+_STEPS: Final = 26
+_RADIAN: Final = pi / 180.0
+_MARGIN: Final = 1e-6
+"""Degrees that a search looks further, so that rounding leaves nothing out."""
+_spread: Final = [sum((number >> bit & 1) << 2 * bit for bit in range(8)) for number in range(256)]
+"""The bits of a byte with a zero before each."""
+
+
+class Place(NamedTuple):
+    """Degrees."""
+
+    longitude: float
+    latitude: float
+
+
+def _interleave(even: int, odd: int) -> int:
+    """One number of the bits of two."""
+    result = 0
+    for byte in range(4):
+        pair = _spread[even >> 8 * byte & 255] | _spread[odd >> 8 * byte & 255] << 1
+        result |= pair << 16 * byte
+    return result
+
+
+def score_of(place: Place, latitude_max: float = LATITUDE_MAX) -> int:
+    """The number that stands for a place."""
+    latitude = (place.latitude + latitude_max) / (2 * latitude_max) * (1 << _STEPS)
+    longitude = (place.longitude + LONGITUDE_MAX) / (2 * LONGITUDE_MAX) * (1 << _STEPS)
+    return _interleave(int(latitude), int(longitude))
+
+
+def place_of(score: float) -> Place:
+    """The middle of the small area that a number stands for. ZADD can give a member any number, also infinity."""
+    bits = f"{int(min(max(score, 0), 2**64 - 1)):064b}"
+    longitude, latitude = _middle(int(bits[::2], 2), LONGITUDE_MAX), _middle(int(bits[1::2], 2), LATITUDE_MAX)
+    return Place(longitude, latitude)
+
+
+def _middle(number: int, most: float) -> float:
+    low, high = (-most + each * 1.0 / (1 << _STEPS) * (2 * most) for each in (number, number + 1))
+    return max(min((low + high) / 2, most), -most)
+
+
+def distance(one: Place, other: Place) -> float:
+    """Metres between two places."""
+    across = sin((other.longitude * _RADIAN - one.longitude * _RADIAN) / 2)
+    if across == 0.0:
+        return EARTH_RADIUS * abs(other.latitude * _RADIAN - one.latitude * _RADIAN)
+    latitudes = one.latitude * _RADIAN, other.latitude * _RADIAN
+    along = sin((latitudes[1] - latitudes[0]) / 2)
+    return 2.0 * EARTH_RADIUS * asin(sqrt(along * along + cos(latitudes[0]) * cos(latitudes[1]) * across * across))
+
+
+class Area(NamedTuple):
+    """What a search looks for: a circle, or a rectangle whose sides are as long as a circle's diameter."""
+
+    centre: Place
+    width: float
+    """Metres. Of a circle it is the diameter."""
+    height: float
+    is_circle: bool
+
+    def distance_of(self, place: Place) -> float | None:
+        """How far a place is from the centre. None: it is outside."""
+        if self.is_circle:
+            metres = distance(self.centre, place)
+            return metres if metres <= self.width / 2 else None
+        if EARTH_RADIUS * abs(place.latitude * _RADIAN - self.centre.latitude * _RADIAN) > self.height / 2:
+            return None
+        if distance(place, Place(self.centre.longitude, place.latitude)) > self.width / 2:
+            return None
+        return distance(self.centre, place)
+
+    def members(self, members: SortedSet) -> Iterator[tuple[float, bytes, float]]:
+        """The members inside: their scores, their names, and how far they are from the centre."""
+        for start, stop in self._ranges():
+            first, last = (bisect_left(members.ordered, (float(end), b"")) for end in (start, stop))
+            for score, member in members.ordered[first:last]:
+                metres = self.distance_of(place_of(score))
+                if metres is not None:
+                    yield score, member, metres
+
+    def _ranges(self) -> list[tuple[int, int]]:
+        """Ranges of scores in which all places of the area are, in order."""
+        high = degrees(self.height / 2 / EARTH_RADIUS) + _MARGIN
+        south, north = self.centre.latitude - high, self.centre.latitude + high
+        wide = 180.0
+        if max(-south, north) < 90:
+            part = sin(min(self.width / 4 / EARTH_RADIUS, pi / 2)) / cos(max(-south, north) * _RADIAN)
+            wide = 2 * degrees(asin(part)) + _MARGIN if part < 1 else 180.0
+        west, east = self.centre.longitude - wide, self.centre.longitude + wide
+        ranges = _ranges_between(west, min(east, 180.0), south, north)
+        if west < -180:  # the area lies on both sides of the date line
+            ranges |= _ranges_between(west + 360, 180.0, south, north)
+        if east > 180:
+            ranges |= _ranges_between(-180.0, east - 360, south, north)
+        apart: list[tuple[int, int]] = []
+        for start, stop in sorted(ranges, key=lambda each: (each[0], -each[1])):
+            if not apart or start >= apart[-1][1]:  # else a larger cell holds this one
+                apart.append((start, stop))
+        return apart
+
+
+def _ranges_between(west: float, east: float, south: float, north: float) -> set[tuple[int, int]]:
+    """The ranges of the cells in which a rectangle lies. As it is not larger than a cell, these are four at most."""
+    west, south, north = max(west, -180.0), max(south, -LATITUDE_MAX), min(north, LATITUDE_MAX)
+    steps = _STEPS
+    while steps and (360 / (1 << steps) < east - west or 2 * LATITUDE_MAX / (1 << steps) < north - south):
+        steps -= 1
+    columns = {_cell((longitude + 180) / 360, steps) for longitude in (west, east)}
+    rows = {_cell((latitude + LATITUDE_MAX) / (2 * LATITUDE_MAX), steps) for latitude in (south, north)}
+    unused = 2 * (_STEPS - steps)
+    starts = {_interleave(row, column) << unused for row in rows for column in columns}
+    return {(start, start + (1 << unused)) for start in starts}
+
+
+def _cell(share: float, steps: int) -> int:
+    return min(max(int(share * (1 << steps)), 0), (1 << steps) - 1)

@@ -1,0 +1,32 @@
+"""PUBLISH and SPUBLISH: messages to whoever subscribed to their channel."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.redis.engine.command import NO_KEYS, ONE_KEY, Call, Command, Handler, Kind
+from quorate.redis.engine.errors import NO_PERMISSION_FOR_CHANNEL, REPLY_TOO_LARGE, CommandError
+from quorate.redis.engine.reply import ZERO
+
+_OVERHEAD: Final = 64
+"""More than a message costs in an answer, besides its channel and its text."""
+
+
+def _publish(is_sharded: bool) -> Handler:
+    def publish(call: Call, arguments: list[bytes]) -> bytes:
+        """Send a message to whoever subscribed to the channel. Replies with 0: no replica knows who did."""
+        _, channel, text = arguments
+        if call.prefixes and not channel.startswith(call.prefixes):
+            raise CommandError(NO_PERMISSION_FOR_CHANNEL)
+        if len(channel) + len(text) + _OVERHEAD > call.limits.largest_reply:
+            raise CommandError(REPLY_TOO_LARGE)
+        call.keyspace.publications.add(is_sharded, channel, text)
+        return ZERO
+
+    return publish
+
+
+COMMANDS: list[Command] = [
+    Command("publish", _publish(is_sharded=False), 3, Kind.WRITE, NO_KEYS, 2),
+    Command("spublish", _publish(is_sharded=True), 3, Kind.WRITE, ONE_KEY, 2),
+]

@@ -1,0 +1,162 @@
+"""RESP replies as bytes, in the two versions of the protocol."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from math import isinf
+
+from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError
+from quorate.redis.engine.limits import LARGEST_REPLY
+
+OK = b"+OK\r\n"
+EMPTY_ARRAY = b"*0\r\n"
+_BYTES_AROUND_A_BULK = 16
+_SMALL = [b":%d\r\n" % number for number in range(1024)]
+ZERO, ONE = _SMALL[:2]
+
+
+def integer(number: int) -> bytes:
+    """An integer reply."""
+    return _SMALL[number] if 0 <= number < 1024 else b":%d\r\n" % number
+
+
+def bulk(value: bytes) -> bytes:
+    """A bulk string."""
+    return b"$%d\r\n%b\r\n" % (len(value), value)
+
+
+class _Room:
+    """How large an array may be. Operations run one at a time, so one place for all is enough."""
+
+    largest = LARGEST_REPLY
+
+
+@contextmanager
+def room_for(size: int) -> Iterator[None]:
+    """Allow larger arrays for a while."""
+    _Room.largest = max(LARGEST_REPLY, size)
+    try:
+        yield
+    finally:
+        _Room.largest = LARGEST_REPLY
+
+
+def check_room(values: int, their_bytes: int = 0) -> None:
+    """Raise CommandError if a reply of so many bulk strings would be too large, before it is built."""
+    if their_bytes + _BYTES_AROUND_A_BULK * values > _Room.largest:
+        raise CommandError(REPLY_TOO_LARGE)
+
+
+def concatenated_bulks(values: Sequence[bytes]) -> bytes:
+    """Bulk strings one after the other."""
+    check_room(len(values), sum(map(len, values)))
+    return b"".join([b"$%d\r\n%b\r\n" % (len(value), value) for value in values])
+
+
+def bulks(values: Sequence[bytes]) -> bytes:
+    """An array of bulk strings."""
+    return b"*%d\r\n" % len(values) + concatenated_bulks(values)
+
+
+def array(replies: Iterable[bytes]) -> bytes:
+    """An array of replies that are written already. Give a generator if they may be large: it is not asked for more
+    replies than have room."""
+    items, room = [], _Room.largest
+    for reply in replies:
+        room -= len(reply)
+        if room < 0:
+            raise CommandError(REPLY_TOO_LARGE)
+        items.append(reply)
+    return b"*%d\r\n" % len(items) + b"".join(items)
+
+
+def lines(texts: Iterable[bytes]) -> bytes:
+    """An array of short texts, as the subcommand HELP has it."""
+    return array(b"+%b\r\n" % text for text in texts)
+
+
+def integers(numbers: Iterable[int]) -> bytes:
+    """An array of integers."""
+    return array(map(integer, numbers))
+
+
+def double_text(value: float) -> bytes:
+    """A double as redis-server 7.0 writes it: 17 significant digits, `inf` and `-inf`."""
+    if isinf(value):
+        return b"inf" if value > 0 else b"-inf"
+    return b"%.17g" % value
+
+
+class Dialect:
+    """What differs between RESP2 and RESP3. This is RESP2."""
+
+    version = 2
+    null = b"$-1\r\n"
+    null_array = b"*-1\r\n"
+
+    def double(self, value: float) -> bytes:
+        """A floating-point number."""
+        return bulk(double_text(value))
+
+    def set(self, values: Sequence[bytes]) -> bytes:
+        """Bulk strings that are a set."""
+        return bulks(values)
+
+    def map(self, fields: Sequence[bytes]) -> bytes:
+        """Bulk strings: each key, followed by its value."""
+        return bulks(fields)
+
+    def map_of_replies(self, replies: Sequence[bytes]) -> bytes:
+        """Replies that are written already: each key, followed by its value."""
+        return array(replies)
+
+    def set_of_replies(self, replies: Sequence[bytes]) -> bytes:
+        """Replies that are written already, and are a set."""
+        return array(replies)
+
+    def pairs(self, values: Sequence[bytes]) -> bytes:
+        """Bulk strings that belong together in pairs."""
+        return bulks(values)
+
+    def scored(self, members: Sequence[tuple[float, bytes]]) -> bytes:
+        """Members of a sorted set with their scores."""
+        return bulks([part for score, member in members for part in (member, double_text(score))])
+
+    def text(self, value: bytes) -> bytes:
+        """Text for people."""
+        return bulk(value)
+
+
+class _Resp3(Dialect):
+    version = 3
+    null = b"_\r\n"
+    null_array = b"_\r\n"
+
+    def double(self, value: float) -> bytes:
+        return b",%b\r\n" % double_text(value)
+
+    def set(self, values: Sequence[bytes]) -> bytes:
+        return b"~%d\r\n" % len(values) + concatenated_bulks(values)
+
+    def map(self, fields: Sequence[bytes]) -> bytes:
+        return b"%%%d\r\n" % (len(fields) // 2) + concatenated_bulks(fields)
+
+    def map_of_replies(self, replies: Sequence[bytes]) -> bytes:
+        return b"%%%d\r\n" % (len(replies) // 2) + array(replies).partition(b"\r\n")[2]
+
+    def set_of_replies(self, replies: Sequence[bytes]) -> bytes:
+        return b"~%d\r\n" % len(replies) + array(replies).partition(b"\r\n")[2]
+
+    def pairs(self, values: Sequence[bytes]) -> bytes:
+        return array(bulks(values[start : start + 2]) for start in range(0, len(values), 2))
+
+    def scored(self, members: Sequence[tuple[float, bytes]]) -> bytes:
+        return array(b"*2\r\n" + bulk(member) + self.double(score) for score, member in members)
+
+    def text(self, value: bytes) -> bytes:
+        return b"=%d\r\ntxt:%b\r\n" % (len(value) + 4, value)
+
+
+RESP2 = Dialect()
+RESP3 = _Resp3()

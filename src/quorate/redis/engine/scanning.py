@@ -1,0 +1,188 @@
+"""KEYS and the SCAN family.
+
+SCAN follows the order of the table, which never changes. A cursor is the number of the leaf with which to continue. The
+elements of a hash or a set are scanned from the last to the first: elements move only towards the front, and only if
+others are removed, so none is missed. The members of a sorted set may move both ways, so they are scanned in the order
+of a checksum of their names. With format 1 of the state, a sorted set is returned as a whole.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+from zlib import crc32
+
+from quorate.redis.engine.arguments import integer_argument
+from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
+from quorate.redis.engine.errors import SYNTAX, CommandError
+from quorate.redis.engine.glob import Matcher, matcher
+from quorate.redis.engine.keyspace import Database
+from quorate.redis.engine.limits import LONGEST_SCAN_COUNT
+from quorate.redis.engine.reply import array, bulk, bulks, check_room, double_text
+from quorate.redis.engine.sorted_set import SortedSet
+from quorate.redis.engine.values import MemberSet, between, type_name
+
+_DEFAULT_COUNT = 10
+_GIVEN_WHOLE = 512
+"""Hashes and sets up to this size are returned in one step, as Redis does with small ones."""
+_STEPS_OF_A_HASH = 1024
+"""The most steps through a hash. Each step has to pass over what is behind its place, which takes 3 ms for a million
+fields."""
+_STEPS_OF_A_SORTED_SET = 64
+"""The most steps through a sorted set. Each step looks at all members, which takes 0.1 seconds for a million."""
+_CHECKSUMS = 1 << 32
+_STEPS_OVER_EXPIRED_KEYS = 8
+"""If many keys have expired and are not removed yet, one SCAN goes on for up to so many steps to find others."""
+_LARGEST_CURSOR = (1 << 64) - 1
+_is_number = re.compile(rb"[+-]?[0-9]{1,40}").fullmatch
+
+
+class _Options(NamedTuple):
+    cursor: int
+    wanted: int = _DEFAULT_COUNT
+    matches: Matcher | None = None
+    type_name: bytes | None = None
+
+    def selected(self, names: list[bytes]) -> list[bytes]:
+        """The elements that match."""
+        matches = self.matches
+        return names if matches is None else [name for name in names if matches(name)]
+
+
+def _cursor_argument(text: bytes) -> int:
+    """A cursor, read as C's strtoul does: it may have a sign, it is taken modulo 2**64, and text without a number is
+    0."""
+    if not text:
+        return 0
+    if not _is_number(text) or abs(cursor := int(text)) > _LARGEST_CURSOR:
+        raise CommandError("ERR invalid cursor")
+    return cursor & _LARGEST_CURSOR
+
+
+def _options(cursor: int, arguments: list[bytes], allow_type: bool = False) -> _Options:
+    options = _Options(cursor)
+    for name, value in zip(arguments[::2], [*arguments[1::2], None], strict=False):
+        match name.upper(), value:
+            case b"COUNT", bytes():
+                count = integer_argument(value)
+                if count < 1:
+                    raise CommandError(SYNTAX)
+                options = options._replace(wanted=min(count, LONGEST_SCAN_COUNT))
+            case b"MATCH", bytes():
+                options = options._replace(matches=None if value == b"*" else matcher(value))
+            case b"TYPE", bytes() if allow_type:
+                options = options._replace(type_name=value.lower())
+            case _:
+                raise CommandError(SYNTAX)
+    return options
+
+
+def _step(cursor: int, elements: list[bytes]) -> bytes:
+    return array([bulk(b"%d" % cursor), bulks(elements)])
+
+
+def keys(call: Call, arguments: list[bytes]) -> bytes:
+    """KEYS pattern"""
+    database, pattern = call.database, arguments[1]
+    database.settle()
+    if pattern != b"*":
+        return bulks(database.visible(database.table.select(matcher(pattern))))
+    check_room(database.count()[0])
+    return bulks(database.visible(list(database.table)))
+
+
+def scan(call: Call, arguments: list[bytes]) -> bytes:
+    """SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]"""
+    options = _options(_cursor_argument(arguments[1]), arguments[2:], allow_type=True)
+    database = call.database
+    database.settle()
+    cursor, found = database.table.scan(options.cursor, options.wanted)
+    found = database.visible(found)
+    for _ in range(_STEPS_OVER_EXPIRED_KEYS):
+        if not cursor or len(found) >= options.wanted:
+            break
+        cursor, more = database.table.scan(cursor, max(options.wanted, _DEFAULT_COUNT * 10))
+        found += database.visible(more)
+    found = options.selected(found)
+    if options.type_name is not None:
+        found = [key for key in found if _type_of(database, key) == options.type_name]
+    return _step(cursor, found)
+
+
+def _type_of(database: Database, key: bytes) -> bytes:
+    entry = database.find(key)
+    return type_name(entry.value) if entry else b"none"
+
+
+def _wanted(call: Call, size: int, options: _Options, steps: int) -> int:
+    """How many elements one step returns of a collection in which each step has to look for its place. It is large
+    enough that *steps* of them go through everything. Steps of ten through a million elements would keep every replica
+    busy for hours."""
+    return max(options.wanted, size // steps) if call.keyspace.clock.state_format >= 2 else options.wanted
+
+
+def _backward(size: int, wanted: int, options: _Options) -> tuple[int, int]:
+    """Where one step from the last element to the first starts and stops. The start is also the next cursor."""
+    if size <= _GIVEN_WHOLE:
+        return 0, size
+    stop = min(options.cursor or size, size)
+    return max(stop - wanted, 0), stop
+
+
+def hscan(call: Call, arguments: list[bytes]) -> bytes:
+    """HSCAN key cursor [MATCH pattern] [COUNT count]"""
+    cursor = _cursor_argument(arguments[2])
+    value = call.database.read(arguments[1], dict)
+    if value is None:
+        return _step(0, [])
+    options = _options(cursor, arguments[3:])
+    start, stop = _backward(len(value), _wanted(call, len(value), options, _STEPS_OF_A_HASH), options)
+    fields = between(value, start, stop)
+    return _step(start, [part for field in options.selected(fields) for part in (field, value[field])])
+
+
+def sscan(call: Call, arguments: list[bytes]) -> bytes:
+    """SSCAN key cursor [MATCH pattern] [COUNT count]"""
+    cursor = _cursor_argument(arguments[2])
+    value = call.database.read(arguments[1], MemberSet)
+    if value is None:
+        return _step(0, [])
+    options = _options(cursor, arguments[3:])
+    start, stop = _backward(len(value), options.wanted, options)
+    return _step(start, options.selected(value.members[start:stop]))
+
+
+def zscan(call: Call, arguments: list[bytes]) -> bytes:
+    """ZSCAN key cursor [MATCH pattern] [COUNT count]"""
+    cursor = _cursor_argument(arguments[2])
+    value = call.database.read(arguments[1], SortedSet)
+    if value is None:
+        return _step(0, [])
+    options = _options(cursor, arguments[3:])
+    cursor, members = 0, value.ordered
+    if call.keyspace.clock.state_format >= 2 and len(members) > _GIVEN_WHOLE:
+        cursor, members = _by_checksum(members, _wanted(call, len(members), options, _STEPS_OF_A_SORTED_SET), options)
+    elif options.matches is None:
+        check_room(2 * len(members))
+    chosen = options.selected([member for _, member in members])
+    return _step(cursor, [part for member in chosen for part in (member, double_text(value.scores[member]))])
+
+
+def _by_checksum(
+    members: list[tuple[float, bytes]], wanted: int, options: _Options
+) -> tuple[int, list[tuple[float, bytes]]]:
+    """The members whose checksums are in the next part of all checksums, and where the part after it begins. If members
+    come and go, or scores change, no other member moves to another part."""
+    first = options.cursor
+    stop = first + max(_CHECKSUMS * wanted // len(members), 1)
+    chosen = [pair for pair in members if first <= crc32(pair[1]) < stop]
+    return stop if stop < _CHECKSUMS else 0, chosen
+
+
+COMMANDS: list[Command] = [
+    Command("hscan", hscan, -3, Kind.READ),
+    Command("keys", keys, 2, Kind.READ, NO_KEYS),
+    Command("scan", scan, -2, Kind.READ, NO_KEYS),
+    Command("sscan", sscan, -3, Kind.READ),
+    Command("zscan", zscan, -3, Kind.READ),
+]

@@ -1,0 +1,409 @@
+"""The Redis service: it executes operations on its databases, and returns RESP replies. The databases are tables with
+checkpoints."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Self
+
+from quorate.config import Settings
+from quorate.core.ports import Context
+from quorate.errors import MalformedMessage
+from quorate.messages.tree import Path
+from quorate.redis.engine.catalogue import command_for, command_named
+from quorate.redis.engine.command import Call, Command, Kind
+from quorate.redis.engine.errors import (
+    ARGUMENT_TOO_LARGE,
+    REPLY_HAS_NO_ROOM,
+    REPLY_TOO_LARGE,
+    CommandError,
+    NeedsOrder,
+    string_too_long,
+    unknown_command,
+)
+from quorate.redis.engine.hot import ALL, Begun, new_hot_commands
+from quorate.redis.engine.keyspace import Keyspace
+from quorate.redis.engine.limits import (
+    AROUND_A_STRING,
+    EXPIRED_KEYS_A_COMMAND,
+    EXPIRED_KEYS_A_STEP,
+    LONGEST_NUMBER,
+    LONGEST_STRING,
+    Limits,
+    limits_for,
+)
+from quorate.redis.engine.operation import (
+    Changes,
+    Leave,
+    Messages,
+    Operation,
+    Pipeline,
+    Question,
+    Tails,
+    Track,
+    Transaction,
+    Turn,
+    Waiting,
+    decode_operation,
+    decode_sourced,
+    encode_changed,
+    encode_heard,
+    encode_position,
+    encode_tails,
+    encode_versions,
+)
+from quorate.redis.engine.parser import CommandParser
+from quorate.redis.engine.permission import check_command, check_keys
+from quorate.redis.engine.pieces import Fetch, Forget, Generous, Piece, Whole, decode_part, is_part
+from quorate.redis.engine.reply import room_for
+from quorate.redis.engine.stream import ZERO, Stream, text_of
+from quorate.redis.engine.turns import answer_turn, take_in_turn
+from quorate.state import HASHED_A_CALL
+
+_MICROSECONDS = 1000
+_ASKED = ("execute", "query", "only_reads")
+"""The methods whose work the compiled part does."""
+_TOO_LARGE = REPLY_TOO_LARGE.encode()
+
+
+class RedisService:
+    """A deterministic Redis. `quorate.redis.engine.operation` describes its operations.
+
+    A tick only removes expired keys. Every operation removes some of them too, so ticks help when there are no
+    operations. No command ever sees an expired key.
+    """
+
+    def __init__(self, limits: Limits | None = None) -> None:
+        self._limits = limits or Limits()
+        self._keyspace = Keyspace()
+        self._parser = CommandParser()
+        is_changed = any(getattr(type(self), name) is not getattr(RedisService, name) for name in _ASKED)
+        self.compiled = None if is_changed else new_hot_commands(self._keyspace, self._limits, self.go_on)
+        """Executes ordinary operations, also for compiled rules, which need no Python then. None: it is not there, or a
+        subclass answers in its own way."""
+        if self.compiled is not None:
+            self.execute = self.compiled.execute  # type: ignore[method-assign]
+        self._looked_at: tuple[bytes, Operation, list[list[bytes]]] | None = None
+        """The operation that `only_reads` has decoded. Usually `query` gets the same one next."""
+        self.release = self._keyspace.release
+        self.fetch = self._keyspace.fetch
+        self.record_changes = self._keyspace.record_changes
+
+    @classmethod
+    def for_settings(cls, settings: Settings) -> Self:
+        """A service whose replies the cluster can carry, and which tells its clients these limits."""
+        return cls(limits_for(settings.request_bytes_max, settings.reply_bytes_max))
+
+    def execute(self, operation: bytes, context: Context) -> bytes:
+        """Execute an operation. If the bytes are none, the result is an error reply."""
+        return self.go_on(operation, context, None)
+
+    def go_on(self, operation: bytes, context: Context, begun: Begun | None) -> bytes:
+        """Execute an operation, of which the compiled part may have executed the first commands."""
+        if is_part(operation) and context.state_format >= 2:
+            return self._execute_part(operation, context)
+        return self._execute(operation, context, self._limits, begun)
+
+    def _execute_part(self, operation: bytes, context: Context) -> bytes:
+        """Execute an operation that is about pieces, or one that has come in pieces."""
+        pieces, client, now = self._keyspace.pieces, context.client, context.time // _MICROSECONDS
+        largest = self._keyspace.longest_string + AROUND_A_STRING
+        pieces.purge(now)
+        try:
+            match decode_part(operation):
+                case Piece() as piece:
+                    if piece.size > largest:
+                        raise string_too_long(self._keyspace.longest_string)
+                    pieces.put(client, piece, now, largest)
+                    return b""
+                case Fetch() as fetch:
+                    return pieces.piece(client, fetch)
+                case Forget(name):
+                    pieces.forget(client, name)
+                    return b""
+                case Generous() | Whole() as part:
+                    limits = self._limits._replace(largest_reply=max(self._limits.largest_reply, largest))
+            with room_for(limits.largest_reply):
+                whole = part.operation if isinstance(part, Generous) else pieces.take(client, part)
+                begun = None if self.compiled is None else self.compiled.begin(whole, context)
+                reply = self._execute(whole, context, limits, begun)
+            if len(reply) <= self._limits.largest_reply:
+                return reply
+            return pieces.keep(client, b"%x" % self._keyspace.clock.version, reply, now, largest)
+        except MalformedMessage as error:
+            return CommandError(f"ERR {error}").reply
+        except CommandError as error:
+            return error.reply
+
+    def _execute(self, operation: bytes, context: Context, limits: Limits, begun: Begun | None) -> bytes:
+        """Execute an operation that is whole."""
+        if begun is None:
+            self._keyspace.begin(context.time, context.state_format)
+        replies, done = begun or (b"", 0)
+        if done == ALL:
+            return replies
+        source = b""
+        try:
+            source, decoded = decode_sourced(operation, context.state_format)
+            operation = b""  # a large one is not needed in memory twice
+            if isinstance(decoded, Question):
+                return self._answer(decoded, context.prefixes)
+            if isinstance(decoded, Track):
+                return encode_position(self._keyspace.changes.track(self._keyspace.clock.milliseconds))
+            if isinstance(decoded, Leave):
+                return self._leave(decoded, context.prefixes)
+            waiting = decoded if isinstance(decoded, Waiting) else None
+            decoded = decoded.pipeline if isinstance(decoded, Waiting) else decoded
+            commands = self._parser.parse(decoded.commands)
+            if context.state_format >= 2 and begun is None:
+                self._keyspace.purge(EXPIRED_KEYS_A_COMMAND * len(commands))
+            call = self._call(decoded, context, context.time, context.seed, limits)
+            call.room -= len(replies)
+            if isinstance(decoded, Transaction):
+                check_keys((watched.key for watched in decoded.watched), context.prefixes)
+                return self._transaction(decoded, call, commands)
+            if waiting is not None and len(commands) == 1:
+                return take_in_turn(call, waiting, commands[0], lambda: b"".join(_run(call, commands, False)))
+            return replies + b"".join(_run(call, commands[done:], len(decoded.commands) > LONGEST_STRING))
+        except MalformedMessage as error:
+            return CommandError(f"ERR {error}").reply
+        except CommandError as error:
+            return error.reply
+        finally:
+            self._keyspace.end(source, context.seed)
+
+    def tick(self, context: Context) -> None:
+        """Remove keys that expired."""
+        self._keyspace.begin(context.time, context.state_format)
+        if context.state_format >= 2:
+            self._keyspace.purge(EXPIRED_KEYS_A_STEP)
+            self._keyspace.pieces.purge(self._keyspace.clock.milliseconds)
+        self._keyspace.end(b"", context.seed)
+
+    def query(self, operation: bytes, context: Context) -> bytes | None:
+        """The answer to commands that only read, or to a question of a gateway. None: the operation has to be
+        ordered."""
+        if (
+            self.compiled is not None
+            and not context.prefixes
+            and (answer := self.compiled.query(operation)) is not None
+        ):
+            return answer
+        if is_part(operation) and context.state_format >= 2:
+            return self._answer_part(operation, context.client)
+        clock = self._keyspace.clock
+        clock.querying, clock.state_format = True, context.state_format
+        try:
+            decoded, commands = self._take_apart(operation)
+            if isinstance(decoded, Messages | Tails | Changes | Turn) and context.state_format < 2:
+                return None
+            if isinstance(decoded, Question):
+                return self._answer(decoded, context.prefixes)
+            if isinstance(decoded, Transaction | Track | Waiting | Leave) or not all(map(_is_query, commands)):
+                return None
+            call = self._call(decoded, context, 0, b"", self._limits)
+            return b"".join(_run(call, commands, len(decoded.commands) > LONGEST_STRING))
+        except (MalformedMessage, CommandError, NeedsOrder):
+            return None
+        finally:
+            clock.querying = False
+
+    def _answer_part(self, operation: bytes, client: bytes) -> bytes | None:
+        """A piece of a large reply. None: it is not here, or the operation asks for something else."""
+        with suppress(MalformedMessage):
+            part = decode_part(operation)
+            return (self._keyspace.pieces.piece(client, part) or None) if isinstance(part, Fetch) else None
+        return None
+
+    def only_reads(self, operation: bytes) -> bool:
+        """Whether all commands of the operation only read, whatever their answers depend on."""
+        if self.compiled is not None and self.compiled.only_reads(operation):
+            return True
+        if is_part(operation):
+            with suppress(MalformedMessage):
+                part = decode_part(operation)
+                is_harmless = isinstance(part, Fetch | Forget)
+                return self.only_reads(part.operation) if isinstance(part, Generous) else is_harmless
+        try:
+            decoded, commands = self._take_apart(operation)
+        except (MalformedMessage, CommandError):
+            return True  # the error is the answer, and it changes nothing
+        self._looked_at = operation, decoded, commands
+        return all(map(_is_query, commands)) or not any(map(_may_write, commands))
+
+    def only_reads_in(self, operation: bytes, state_format: int) -> bool:
+        """`only_reads`, as all replicas decide it while the state has this format. Older replicas do not know the newer
+        commands. There the answer is an error, which changes nothing."""
+        if state_format >= 2:
+            return self.only_reads(operation)
+        try:
+            decoded = decode_operation(operation, state_format)
+            commands = self._parser.parse(decoded.commands) if isinstance(decoded, Pipeline | Transaction) else []
+        except (MalformedMessage, CommandError):
+            return True
+        return not any(map(_may_write_in_first_format, commands))
+
+    def _take_apart(self, operation: bytes) -> tuple[Operation, list[list[bytes]]]:
+        """The operation and its commands. The result of `only_reads` is used only once, since handlers may keep or
+        change their arguments."""
+        looked_at, self._looked_at = self._looked_at, None
+        if looked_at is not None and looked_at[0] is operation:
+            return looked_at[1], looked_at[2]
+        decoded = decode_operation(operation)
+        if isinstance(decoded, Question | Track | Leave):
+            return decoded, []
+        pipeline = decoded.pipeline if isinstance(decoded, Waiting) else decoded
+        return decoded, self._parser.parse(pipeline.commands)
+
+    def checkpoint(self, sequence_number: int) -> bytes | None:
+        """Hold the present contents as a checkpoint. Returns its digest. None: there is too much to hash at once."""
+        self._keyspace.freeze(sequence_number)
+        return self.digest(sequence_number)
+
+    def digest(self, sequence_number: int) -> bytes | None:
+        """The digest of a checkpoint. None: there is still more to hash."""
+        return self._keyspace.digest(sequence_number, HASHED_A_CALL)
+
+    def revert(self) -> None:
+        """Go back to the newest checkpoint."""
+        self._keyspace.revert()
+
+    def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
+        """Replace the contents of the given leaves and hold the result as the checkpoint *sequence_number*."""
+        self._keyspace.install(sequence_number, leaves)
+
+    def next_deadline(self) -> int | None:
+        """The first agreed time at which the key that expires next is gone; or now, if there are too many keys."""
+        if self._keyspace.memory.has_to_remove:
+            return self._keyspace.clock.milliseconds * _MICROSECONDS
+        deadlines = (self._keyspace.deadlines.next(), self._keyspace.pieces.next_deadline())
+        deadline = min((each for each in deadlines if each is not None), default=None)
+        return None if deadline is None else (deadline + 1) * _MICROSECONDS
+
+    def _call(
+        self, operation: Pipeline | Transaction, context: Context, microseconds: int, seed: bytes, limits: Limits
+    ) -> Call:
+        return Call(self._keyspace, limits, operation, microseconds, seed, context.prefixes, _INTERPRETER)
+
+    def _leave(self, operation: Leave, prefixes: tuple[bytes, ...]) -> bytes:
+        check_keys(operation.keys, prefixes)
+        for key in operation.keys:
+            self._keyspace.lines.wait(self._keyspace.databases[operation.database].number, key, operation.line, 0)
+        return b""
+
+    def _answer(self, question: Question, prefixes: tuple[bytes, ...]) -> bytes:
+        """The answer to a question of a gateway."""
+        if isinstance(question, Messages):
+            return encode_heard(self._keyspace.publications.after(question.after, prefixes))
+        if isinstance(question, Changes):
+            return encode_changed(self._keyspace.changes.after(question.after, prefixes))
+        keys = question.keys if isinstance(question, Turn) else [key for _, key in question.keys]
+        check_keys(keys, prefixes)
+        if isinstance(question, Turn):
+            return answer_turn(self._keyspace, question)
+        if isinstance(question, Tails):
+            return encode_tails([self._tail(database, key) for database, key in question.keys])
+        return encode_versions([self._version(database, key) for database, key in question.keys])
+
+    def _tail(self, database: int, key: bytes) -> bytes:
+        entry = self._keyspace.databases[database].find(key)
+        value = None if entry is None else entry.value
+        return text_of(value.last if isinstance(value, Stream) else ZERO)
+
+    def _version(self, database: int, key: bytes) -> int:
+        return self._keyspace.databases[database].version(key)
+
+    def _transaction(self, operation: Transaction, call: Call, commands: list[list[bytes]]) -> bytes:
+        for watched in operation.watched:
+            if self._version(watched.database, watched.key) != watched.version:
+                return call.dialect.null_array
+        watcher = self._keyspace.clock.watcher
+        if watcher is not None:
+            watcher.begin_transaction(_names_of(commands))
+        return b"*%d\r\n" % len(commands) + b"".join(_run(call, commands, len(operation.commands) > LONGEST_STRING))
+
+
+def _run(call: Call, commands: list[list[bytes]], may_be_large: bool) -> list[bytes]:
+    """Run commands and collect their replies.
+
+    Once the replies are too large, the remaining commands are refused and not run. A command that changes something is
+    refused too if its reply has no room (`Call.check_room`). Numbers and ids are so short that they always have room.
+    Only if a script was run, or a command that only reads, an error takes the place of a reply that is too large.
+
+    *may_be_large* says whether an argument may be too large, and has to be checked.
+    """
+    replies = []
+    always = 0 if call.keyspace.clock.state_format < 2 else LONGEST_NUMBER
+    for arguments in commands:
+        try:
+            if call.room <= 0:
+                raise CommandError(REPLY_TOO_LARGE)
+            if may_be_large and max(map(len, arguments)) > call.longest_string:
+                is_old = call.keyspace.clock.state_format < 2
+                raise CommandError(ARGUMENT_TOO_LARGE) if is_old else string_too_long(call.longest_string)
+            reply = _run_one(call, arguments)
+            call.room -= len(reply)
+            if call.room < 0 and len(reply) > always:
+                is_harmless = call.keyspace.clock.state_format >= 2 and _is_query(arguments)
+                raise CommandError(REPLY_TOO_LARGE if is_harmless else REPLY_HAS_NO_ROOM)
+        except CommandError as error:
+            if error.text == _TOO_LARGE and call.keyspace.clock.state_format >= 2:
+                call.room = 0  # so a gateway can send this command and all after it once more (`pieces.Generous`)
+            reply = error.reply
+        replies.append(reply)
+    return replies
+
+
+def _run_one(call: Call, arguments: list[bytes]) -> bytes:
+    command = command_for(arguments)
+    if command.state_format > call.keyspace.clock.state_format:
+        raise unknown_command(arguments)
+    if call.prefixes:
+        check_command(command, arguments, call.prefixes)
+    watcher = call.keyspace.clock.watcher
+    return command.handler(call, arguments) if watcher is None else watcher.run(call, command, arguments)
+
+
+class _Interpreter:
+    """Satisfies `command.Interpreter`."""
+
+    def find(self, call: Call, name: bytes) -> Command | None:
+        return command_named(name)
+
+    def check(self, call: Call, command: Command, arguments: list[bytes]) -> None:
+        check_command(command, arguments, call.prefixes)
+
+    def run(self, call: Call, arguments: list[bytes]) -> bytes:
+        return _run_one(call, arguments)
+
+
+_INTERPRETER = _Interpreter()
+
+
+def _names_of(commands: list[list[bytes]]) -> Iterator[str]:
+    """The names of the commands that exist."""
+    for arguments in commands:
+        with suppress(CommandError):
+            yield command_for(arguments).name
+
+
+def _may_write(arguments: list[bytes]) -> bool:
+    try:
+        return Kind.WRITE in command_for(arguments).kind
+    except CommandError:
+        return False
+
+
+def _may_write_in_first_format(arguments: list[bytes]) -> bool:
+    command = command_named(arguments[0])
+    if command is None or command.state_format > 1 or not command.accepts(len(arguments)):
+        return False
+    return Kind.WRITE in command.kind
+
+
+def _is_query(arguments: list[bytes]) -> bool:
+    try:
+        return command_for(arguments).is_query
+    except CommandError:
+        return True  # the error is the answer, and it changes nothing

@@ -1,0 +1,57 @@
+"""Lets a command that waits take something only when it is its client's turn (`lines`)."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+from quorate.redis.engine.catalogue import command_for
+from quorate.redis.engine.command import Call
+from quorate.redis.engine.keyspace import Keyspace
+from quorate.redis.engine.operation import Turn, Waiting
+from quorate.redis.engine.permission import check_command, keys_of
+from quorate.redis.engine.sorted_set import SortedSet
+
+_MOVING: Final = frozenset({"blmove", "brpoplpush"})
+"""Of these only the first key is one that something is taken from."""
+
+
+def take_in_turn(call: Call, waiting: Waiting, arguments: list[bytes], run: Callable[[], bytes]) -> bytes:
+    """The reply to a command that waits, which *run* executes. If others come first, there is nothing for it."""
+    command = command_for(arguments)
+    check_command(command, arguments, call.prefixes)
+    keys = list(dict.fromkeys(keys_of(command, arguments)[: 1 if command.name in _MOVING else None]))
+    lines, database = call.keyspace.lines, call.database.number
+    nothing = call.dialect.null_array
+    reply = run() if _has_turn(call, waiting, keys) else nothing
+    if reply in (nothing, call.dialect.null):
+        for key in keys:
+            lines.wait(database, key, waiting.line, waiting.since)
+    elif not reply.startswith(b"-"):
+        for key in keys:
+            lines.took(database, key, waiting.line, waiting.following)
+    return reply
+
+
+def _has_turn(call: Call, waiting: Waiting, keys: list[bytes]) -> bool:
+    """Whether the first key that holds something has enough for everybody who was there before."""
+    found = next(((key, entry) for key in keys if (entry := call.database.find(key)) is not None), None)
+    if found is None or not isinstance(found[1].value, deque | SortedSet):
+        return True  # there is nothing, or the command fails
+    line = None if waiting.following is None else waiting.line
+    now = call.keyspace.clock.milliseconds
+    return call.keyspace.lines.take_turn(call.database.number, found[0], line, waiting.since, len(found[1].value), now)
+
+
+def answer_turn(keyspace: Keyspace, question: Turn) -> bytes:
+    """Whether there is something for the first client of a line."""
+    database = keyspace.databases[question.database]
+    kind = SortedSet if question.are_sorted else deque
+    for key in question.keys:
+        entry = database.find(key)
+        if entry is not None and isinstance(entry.value, kind):
+            turn = question.line, question.since
+            is_first = keyspace.lines.has_turn(database.number, key, *turn, len(entry.value))
+            return Turn.NOW if is_first else Turn.LATER
+    return Turn.NOTHING

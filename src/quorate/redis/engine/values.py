@@ -1,0 +1,146 @@
+"""What a key of the Redis service holds.
+
+A string is bytes, a hash a dict, and a list a deque. Sets, sorted sets and streams have classes of their own. Commands
+show the order in hashes, lists and sets, so this order is part of their contents. A sorted set is in the order of its
+scores and members, whatever its history.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from itertools import islice
+from typing import Any
+
+import msgspec
+
+from quorate.redis.engine.sorted_set import SortedSet
+from quorate.redis.engine.stream import Stream
+
+String = bytes
+Hash = dict[bytes, bytes]
+List = deque[bytes]
+
+_LIST, _SET, _SORTED_SET, _STREAM = range(4)
+
+
+class Entry(msgspec.Struct, array_like=True, gc=False):
+    """What the table holds for a key. Change it in place only if it came from `Table.modify`."""
+
+    value: Any
+    version: int
+    """The number of the operation that changed the key last."""
+    deadline: int = 0
+    """The agreed time after which the key is gone, in milliseconds. 0: it stays."""
+
+
+class MemberSet:
+    """A set of byte strings that gives any member in constant time, and whose order is the same at every replica.
+
+    A new member goes to the end; the last one takes the place of one that is removed.
+    """
+
+    __slots__ = ("members", "positions")
+
+    def __init__(self, members: Iterable[bytes] = ()) -> None:
+        self.members = list(dict.fromkeys(members))
+        self.positions = {member: position for position, member in enumerate(self.members)}
+
+    def __len__(self) -> int:
+        return len(self.members)
+
+    def __contains__(self, member: bytes) -> bool:
+        return member in self.positions
+
+    def copy(self) -> MemberSet:
+        """Another set with the same members in the same order."""
+        twin = MemberSet.__new__(MemberSet)
+        twin.members = self.members.copy()
+        twin.positions = self.positions.copy()
+        return twin
+
+    def add(self, member: bytes) -> bool:
+        """Put a member in; say whether it is new."""
+        if member in self.positions:
+            return False
+        self.positions[member] = len(self.members)
+        self.members.append(member)
+        return True
+
+    def remove(self, member: bytes) -> bool:
+        """Take a member out; say whether it was in."""
+        position = self.positions.pop(member, None)
+        if position is None:
+            return False
+        last = self.members.pop()
+        if last != member:
+            self.members[position] = last
+            self.positions[last] = position
+        return True
+
+
+def between(values: List | Hash, start: int, stop: int) -> list[bytes]:
+    """The elements of a list, or the fields of a hash, from number *start* up to, not including, *stop*. They are
+    reached from the nearer end."""
+    if start <= len(values) - stop:
+        return list(islice(values, start, stop))
+    found = list(islice(reversed(values), len(values) - stop, len(values) - start))
+    found.reverse()
+    return found
+
+
+class EntryCodec:
+    """Entries as a table sees them."""
+
+    entry_type = Entry
+    """A compiled table keeps the entries of strings in msgpack, and makes objects of this class when it is asked."""
+
+    def simplify(self, part: Any) -> Any:
+        """A container as plain data. Strings and hashes are plain already."""
+        match part:
+            case deque():
+                return (_LIST, list(part))
+            case MemberSet():
+                return (_SET, part.members)
+            case SortedSet():
+                return (_SORTED_SET, part.ordered)
+            case Stream():
+                return (_STREAM, part.plain())
+            case _:
+                raise TypeError(f"a key holds a {type(part).__name__}, which is no Redis value")
+
+    def restore(self, data: Any) -> Entry:
+        """The entry that was written as *data*."""
+        value, version, deadline = data
+        if isinstance(value, list):
+            kind, items = value
+            value = _RESTORE[kind](items)
+        return Entry(value, version, deadline)
+
+    def copy(self, value: Entry) -> Entry:
+        """Another entry with an equal value, which can be changed on its own."""
+        contents = value.value
+        return Entry(contents if type(contents) is bytes else contents.copy(), value.version, value.deadline)
+
+
+_RESTORE: dict[int, Any] = {
+    _LIST: deque,
+    _SET: MemberSet,
+    _SORTED_SET: lambda items: SortedSet((member, score) for score, member in items),
+    _STREAM: Stream.restored,
+}
+
+
+def type_name(value: object) -> bytes:
+    """What TYPE answers for a value."""
+    return _TYPE_NAMES[type(value)]
+
+
+_TYPE_NAMES: dict[type, bytes] = {
+    bytes: b"string",
+    dict: b"hash",
+    deque: b"list",
+    MemberSet: b"set",
+    SortedSet: b"zset",
+    Stream: b"stream",
+}

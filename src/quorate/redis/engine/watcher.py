@@ -1,0 +1,129 @@
+"""Learns of every change of a key, as long as somebody wants to know.
+
+Gateways want to know which keys an operation has changed (`changes`), `notify-keyspace-events` asks for messages about
+what happens to keys, and `maxmemory` needs their sizes. Each database tells the watcher which key it is about to
+change. Without a watcher that costs nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.events import CLASS_OF, Change, Event, events_of
+from quorate.redis.engine.memory import GROWING, OUT_OF_MEMORY, size_of
+
+if TYPE_CHECKING:
+    from quorate.redis.engine.command import Call, Command
+    from quorate.redis.engine.keyspace import Database, Keyspace
+
+
+def wanted_events(setting: bytes) -> frozenset[int]:
+    """The letters in `notify-keyspace-events`. Empty: no messages are wanted."""
+    return frozenset(setting) if set(setting) & set(b"KE") else frozenset()
+
+
+class Watcher:
+    """Watches one operation."""
+
+    __slots__ = ("_keyspace", "_later", "_touched", "are_all_changed", "is_full", "keys")
+
+    def __init__(self, keyspace: Keyspace) -> None:
+        self._keyspace = keyspace
+        self.keys: set[bytes] = set()
+        """The keys that the operation has changed."""
+        self.are_all_changed = False
+        self.is_full: bool | None = None
+        """Whether the present command may need no more memory. None: that is found out when it begins."""
+        self._touched: dict[tuple[Database, bytes], int | None] = {}
+        """The keys that the present command has changed, and the memory that they took before. None: the key is new."""
+        self._later: list[Event] = []
+        """Events that come behind those of the command."""
+
+    def note(self, database: Database, key: bytes) -> None:
+        """The key is about to change."""
+        self.keys.add(key)
+        if (database, key) not in self._touched:
+            self._touched[database, key] = self._size_of(database, key)
+
+    def note_all(self, database: Database | None = None) -> None:
+        """All keys may change, or all of this database are removed."""
+        self.are_all_changed = True
+        if database is not None:
+            self._keyspace.memory.forget(database)
+
+    def note_end(self, database: Database, key: bytes, event: bytes) -> None:
+        """The key is about to be removed, and no command has asked for it."""
+        self.keys.add(key)
+        self._keyspace.memory.count(database, -(self._size_of(database, key) or 0))
+        self._send([Event(event, self._number_of(database), key)])
+
+    def add(self, name: bytes, database: Database, key: bytes) -> None:
+        """Besides its own event, the present command has this one."""
+        self._later.append(Event(name, self._number_of(database), key))
+
+    def run(self, call: Call, command: Command, arguments: list[bytes]) -> bytes:
+        """Run a command, and tell and count what it has done. A script runs others in its midst."""
+        around = self._touched, self.is_full
+        self._touched = {}
+        if self.is_full is None:
+            self.is_full = self._keyspace.memory.is_full
+        try:
+            if self.is_full and command.name in GROWING:
+                raise CommandError(OUT_OF_MEMORY)
+            reply = command.handler(call, arguments)
+            self._tell(command, arguments)
+            return reply
+        finally:
+            self._count()
+            self._touched, self.is_full = around
+            self._later.clear()
+
+    def begin_transaction(self, names: Iterable[str]) -> None:
+        """All of these commands are run, or none of them if there is no memory left for one."""
+        self.is_full = self._keyspace.memory.is_full
+        if self.is_full and not GROWING.isdisjoint(names):
+            raise CommandError(f"EXECABORT Transaction discarded because of: {OUT_OF_MEMORY}")
+        self.is_full = False
+
+    def _tell(self, command: Command, arguments: list[bytes]) -> None:
+        if not self._keyspace.events:
+            return
+        if self._touched:
+            changes = [
+                Change(self._number_of(database), key, size is not None, key in database.table)
+                for (database, key), size in self._touched.items()
+            ]
+            self._send(events_of(command.name, arguments, changes))
+        self._send(self._later)
+
+    def _count(self) -> None:
+        memory = self._keyspace.memory
+        if memory.limit:
+            for (database, key), size in self._touched.items():
+                memory.count(database, (self._size_of(database, key) or 0) - (size or 0))
+                if memory.frequencies is not None:
+                    memory.frequencies.add(key)
+
+    def _size_of(self, database: Database, key: bytes) -> int | None:
+        """The memory that a key takes, or 0 if that is not counted. None: there is no such key."""
+        entry = database.table.get(key)
+        if entry is None:
+            return None
+        return size_of(key, entry.value) if self._keyspace.memory.limit else 0
+
+    def _number_of(self, database: Database) -> int:
+        return self._keyspace.databases.index(database)
+
+    def _send(self, events: Iterable[Event]) -> None:
+        wanted = self._keyspace.events
+        messages = []
+        for name, database, key in events:
+            if CLASS_OF[name] in wanted:
+                if ord("K") in wanted:
+                    messages.append((b"__keyspace@%d__:%b" % (database, key), name))
+                if ord("E") in wanted:
+                    messages.append((b"__keyevent@%d__:%b" % (database, name), key))
+        if messages:
+            self._keyspace.publications.add_all(messages)

@@ -1,0 +1,143 @@
+"""Commands that wait until there is something for them: BLPOP, XREAD with BLOCK, and their kin.
+
+The service never waits. It answers that there is nothing. Then the gateway waits until one of the keys holds something
+(`waiting_room`), and sends the command again. The replicas have no work with a client that waits.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from quorate.redis.engine.catalogue import COMMANDS, command_for
+from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.operation import Turn, encode_command, encode_operation
+from quorate.redis.engine.permission import keys_of
+from quorate.redis.engine.pops import milliseconds_to_wait
+from quorate.redis.engine.streams import reading_of
+from quorate.redis.gateway import replies
+from quorate.redis.gateway.operations import encode_question_for_tails
+from quorate.redis.gateway.scanner import Command
+
+_MOVING: Final = frozenset({b"blmove", b"brpoplpush"})
+_READING: Final = frozenset({b"xread", b"xreadgroup"})
+"""These commands wait only with the option BLOCK."""
+_TIMEOUT_PLACES: Final = {
+    **dict.fromkeys((b"blmpop", b"bzmpop"), 1),
+    **dict.fromkeys((b"blmove", b"blpop", b"brpop", b"brpoplpush", b"bzpopmax", b"bzpopmin"), -1),
+}
+BLOCKING: Final = frozenset(_TIMEOUT_PLACES) | _READING
+
+
+class Place(NamedTuple):
+    """What a client waits for. Clients that wait for the same stand in the same line."""
+
+    question: bytes
+    """The operation that asks whether there is something."""
+    group: bytes = b""
+    """The group of XREADGROUP, whose consumers share what there is."""
+    is_for_all: bool = False
+    """Whether everybody in the line gets the same, since nothing is taken."""
+    database: int = 0
+    keys: tuple[bytes, ...] = ()
+    """What something is taken from. Empty: nothing is taken, and there may be something whenever the answer has
+    changed."""
+    are_sorted: bool = False
+    """Whether the keys are those of sorted sets, and not of lists."""
+
+    def promises(self, answer: bytes, tried: bytes | None) -> bool:
+        """Whether it is worth trying after this answer. *tried* is the answer after which there was nothing."""
+        return answer == Turn.NOW if self.keys else answer != tried
+
+    def ask(self, line: bytes, since: int) -> bytes:
+        """The question of the first client in a line, who waits since then."""
+        return _ask_for_turn(self.keys, line, since, self.database, self.are_sorted) if self.keys else self.question
+
+
+def _ask_for_turn(keys: tuple[bytes, ...], line: bytes, since: int, database: int, are_sorted: bool) -> bytes:
+    return encode_operation(Turn(line, since, database, are_sorted, list(keys)))
+
+
+class Taking(NamedTuple):
+    """A command that waits until there is something for it."""
+
+    name: bytes
+    arguments: list[bytes]
+
+    @property
+    def seconds(self) -> float:
+        """How long it waits. 0: for ever. Ask only after the service has accepted the command."""
+        if self.name in _READING:
+            return (reading_of(self.arguments).milliseconds or 0) / 1000
+        return milliseconds_to_wait(self.arguments[_TIMEOUT_PLACES[self.name]]) / 1000
+
+    @property
+    def new_entries_of(self) -> list[bytes]:
+        """The streams of which it wants only entries that are added after the command: those with the id `$`."""
+        if self.name != b"xread":
+            return []
+        reading = reading_of(self.arguments)
+        return [key for key, text in zip(reading.keys, reading.ids, strict=True) if text == b"$"]
+
+    def after(self, ids: list[bytes]) -> Taking:
+        """The same command with these newest ids in place of `$`."""
+        remaining = iter(ids)
+        start = len(self.arguments) - len(reading_of(self.arguments).ids)
+        texts = [next(remaining) if text == b"$" else text for text in self.arguments[start:]]
+        return Taking(self.name, self.arguments[:start] + texts)
+
+    def place(self, database: int) -> Place:
+        """What it waits for."""
+        if self.name in _READING:
+            reading = reading_of(self.arguments)
+            question = encode_question_for_tails(database, reading.keys)
+            return Place(question, group=reading.group[0] if reading.group else b"", is_for_all=reading.group is None)
+        keys = tuple(dict.fromkeys(self.taken_from()))
+        are_sorted = self.name.startswith(b"bz")
+        question = _ask_for_turn(keys, b"", 1, database, are_sorted)
+        return Place(question, database=database, keys=keys, are_sorted=are_sorted)
+
+    @property
+    def is_pop(self) -> bool:
+        """Whether it takes an element, which nobody else gets then."""
+        return self.name not in _READING
+
+    def taken_from(self) -> list[bytes]:
+        """The keys that it takes something from."""
+        return self.arguments[1:2] if self.name in _MOVING else keys_of(COMMANDS[self.name.decode()], self.arguments)
+
+    def giving_back(self, reply: bytes) -> bytes | None:
+        """The command that puts back what was taken, at the same place. None: nothing was taken."""
+        parts = replies.split_array(reply) if reply.startswith(b"*") else None
+        if parts is None or self.name in _MOVING | _READING:
+            return None
+        key, *taken = parts
+        if self.name in (b"blmpop", b"bzmpop"):
+            taken = replies.split_array(taken[0]) or []
+        if self.name == b"bzmpop":
+            taken = [part for pair in taken for part in replies.split_array(pair) or ()]
+        words = [replies.text_of(part) for part in taken]
+        if self.name.startswith(b"bz"):
+            pairs = zip(words[1::2], words[::2], strict=True)
+            return encode_command([b"ZADD", replies.text_of(key), *(word for pair in pairs for word in pair)])
+        return encode_command([b"LPUSH" if self._is_from_left() else b"RPUSH", replies.text_of(key), *reversed(words)])
+
+    def _is_from_left(self) -> bool:
+        if self.name != b"blmpop":
+            return self.name == b"blpop"
+        return self.arguments[3 + int(self.arguments[2])].upper() == b"LEFT"
+
+
+def taking_of(command: Command) -> Taking | None:
+    """A command of `BLOCKING`. None: it does not wait, or it is wrong, and the service will say so."""
+    taking = Taking(command.name, command.arguments())
+    try:
+        command_for(taking.arguments)
+        is_waiting = command.name not in _READING or reading_of(taking.arguments).milliseconds is not None
+    except CommandError:
+        return None
+    return taking if is_waiting else None
+
+
+def is_nothing(reply: bytes) -> bool:
+    """Whether a reply says that there was nothing to take."""
+    return reply in (b"*-1\r\n", b"$-1\r\n", b"_\r\n")

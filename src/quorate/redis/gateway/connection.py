@@ -1,0 +1,559 @@
+"""One client's connection, without its socket: bytes in, operations for the cluster and bytes to write out.
+
+    receive_data ----> scanner ----> next_operation ----> (submitted by the server)
+                                          |                        |
+    take_output <--- replies, in order <--+---- receive_result <---+
+
+At most one operation of a connection is outstanding. What arrives meanwhile waits as raw bytes and goes into the
+next operation as one pipeline, so a busy connection batches by itself and replies keep their order. Commands on the
+connection itself (`SESSION_COMMANDS`, EXEC, WATCH, QUIT) cut the pipeline: they are answered here, in their place.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Final
+
+from quorate.errors import PermissionDenied, RequestFailed
+from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError, no_permission_for, wrong_arity
+from quorate.redis.engine.operation import (
+    Sourced,
+    decode_heard,
+    decode_position,
+    decode_tails,
+    encode_command,
+    encode_operation,
+)
+from quorate.redis.gateway import replies
+from quorate.redis.gateway.blocking import BLOCKING, Place, Taking, is_nothing, taking_of
+from quorate.redis.gateway.commands import (
+    AUTH_INSIDE_MULTI,
+    BEFORE_AUTH,
+    NOT_AUTHENTICATED,
+    NOT_INSIDE_MULTI,
+    SESSION_COMMANDS,
+    changes_user,
+)
+from quorate.redis.gateway.failures import describe_failure
+from quorate.redis.gateway.forms import ATTACKS, SPECIAL_NAMES, UNQUEUED, check_form, concerns_others
+from quorate.redis.gateway.limits import ScanLimits
+from quorate.redis.gateway.listening import SUBSCRIBING, WHILE_LISTENING, subscribe, with_receivers
+from quorate.redis.gateway.operations import (
+    decode_versions,
+    encode_pipeline,
+    encode_question_for_messages,
+    encode_question_for_tails,
+    encode_transaction,
+    encode_versions,
+    encode_waiting,
+)
+from quorate.redis.gateway.reading import first_that_writes, only_reads
+from quorate.redis.gateway.scanner import Command, Scanner, name_of_command, split_commands
+from quorate.redis.gateway.session import Roster, Session, WatchedKey, size_of_watched
+from quorate.redis.gateway.tools.completion import COMPLETED, complete, is_refused_inside_multi
+from quorate.redis.gateway.tools.completion import NOT_INSIDE_MULTI as CONFIG_INSIDE_MULTI
+from quorate.redis.gateway.tracking import Tracking
+from quorate.redis.gateway.tracking_command import read_tracking, turns_on
+from quorate.redis.gateway.tracking_feed import TRACK
+from quorate.redis.gateway.transaction import (
+    ABORTED,
+    WITHOUT_MULTI,
+    commands_to_ship,
+    enqueue,
+    finish_transaction,
+)
+
+PIPELINE_BYTES_MAX: Final = 32 * 1024
+"""How much of a connection's pipeline becomes one operation: some hundreds of commands. A longer pipeline becomes
+several operations. So one client does not keep the others waiting, and the replies to one operation stay below the
+cluster's `reply_bytes_max`."""
+OUTPUT_BYTES_MAX: Final = 1 << 20
+"""How much the gateway answers by itself before it waits until the client reads."""
+
+TOO_LARGE: Final = replies.error(REPLY_TOO_LARGE.encode())
+"""The reply to a command if its own reply has no room."""
+_TOO_OLD: Final = replies.error(
+    b"ERR quorate: the replicated state has an old format, in which this is not possible: run `quorate upgrade`"
+)
+
+
+_UNKNOWN_OPERATION: Final = b"-ERR not a Redis operation"
+
+
+class Connection:
+    """The state of one connection, and what follows from it. The server calls its methods. It calls nobody."""
+
+    __slots__ = (
+        "_finish",
+        "_limits",
+        "_output",
+        "_output_bytes",
+        "_roster",
+        "_scanner",
+        "_singly",
+        "_taking",
+        "_transaction",
+        "_unanswered",
+        "complaint",
+        "is_closing",
+        "is_generous",
+        "is_reading",
+        "is_time_up",
+        "session",
+        "waits_for",
+        "waits_since",
+    )
+
+    def __init__(self, session: Session, roster: Roster, limits: ScanLimits) -> None:
+        self.session = session
+        self._roster = roster
+        self._limits = limits
+        self._scanner = Scanner(SPECIAL_NAMES, limits)
+        self._output: list[bytes] = []
+        self._output_bytes = 0
+        self._unanswered = b""
+        """The raw commands of the operation in progress. Empty: there is none."""
+        self._transaction = b""
+        """The raw commands between MULTI and EXEC, while EXEC is in progress."""
+        self._singly: deque[bytes] = deque()
+        """Commands of a pipeline that are sent again one by one."""
+        self._finish: Callable[[bytes], bytes] | None = None
+        """Turns the result of the operation into what the client gets. None: the result is the replies."""
+        self._taking: Taking | None = None
+        """The command in progress, if it waits until there is something for it."""
+        self.waits_since = 0
+        """Since when the client waits, in microseconds since 1970."""
+        self.waits_for: Place | None = None
+        """What the command in progress waits for, once the service had nothing for it."""
+        self.is_time_up = False
+        """Whether it has waited long enough."""
+        self.is_reading = False
+        """Whether the operation in progress only reads."""
+        self.is_generous = False
+        """Whether the replies to the operation in progress may be too large for one message."""
+        self.is_closing = False
+        """Whether nothing more is read. The connection is closed when the output is written."""
+        self.complaint = ""
+        """If the connection is closed because the client did not speak the Redis protocol: what it sent."""
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether an operation is in progress."""
+        return bool(self._unanswered)
+
+    @property
+    def is_ordinary(self) -> bool:
+        """Whether nothing is in progress, and plain commands need only the session's database and protocol."""
+        is_busy = self._unanswered or self._singly or self._output or self._taking or self._scanner.buffered_bytes
+        return not (is_busy or self.is_closing) and self.session.is_ordinary
+
+    def adopt(self, commands: bytes, only_reads: bool) -> None:
+        """Go on with an operation that was sent for this client elsewhere."""
+        self._unanswered, self.is_reading = commands, only_reads
+
+    @property
+    def buffered_bytes(self) -> int:
+        """How many bytes have arrived and are not used yet."""
+        return self._scanner.buffered_bytes
+
+    def receive_data(self, data: bytes) -> None:
+        """Bytes have arrived from the client."""
+        self._scanner.feed(data)
+
+    def receive_result(self, result: bytes) -> None:
+        """The operation in progress was executed."""
+        if self._taking is not None and result.startswith(_UNKNOWN_OPERATION):
+            result = _TOO_OLD
+        if self._taking is not None and is_nothing(result):
+            if not self.is_time_up:
+                self.waits_for = self._taking.place(self.session.database)
+                return
+            result = replies.null_array(self.session.protocol)
+        finish, self._finish = self._finish, None
+        self.is_generous = False
+        commands, self._unanswered = self._unanswered, b""
+        transaction, self._transaction = self._transaction, b""
+        self._taking = self.waits_for = None
+        if finish is None and not self.is_reading and (audiences := self._roster.listening()):
+            result = with_receivers(commands, result, audiences)
+        reply = self.session.audible(result) if finish is None else finish(result)
+        self._send(reply)
+        if self._taking is None:
+            self._note(commands, transaction, result if finish is None or transaction else reply)
+        if self._roster.trackers and not self.is_reading:
+            self._roster.announce_written(self.session, transaction or commands)
+
+    def ask_for_large_replies(self, result: bytes) -> bytes | None:
+        """A reply of a pipeline is too large for one message. From that command on, nothing was executed. Returns the
+        operation that executes the rest, with room for large replies. None: there was room already."""
+        if (
+            self.is_generous
+            or not self._limits.are_pieces_known
+            or self._finish is not None
+            or self._taking is not None
+        ):
+            return None
+        commands, start = split_commands(self._unanswered), 0
+        for number in range(len(commands)):
+            end = replies.end_of_reply(result, start)
+            if result[start:end] == TOO_LARGE:
+                if number:
+                    self._unanswered = b"".join(commands[:number])
+                    self.receive_result(result[:start])
+                operation = self._start_pipeline(b"".join(commands[number:]))
+                self.is_generous = True
+                return operation
+            start = end
+        return None
+
+    @property
+    def seconds_to_wait(self) -> float:
+        """How long the command in progress waits until there is something for it. 0: for ever."""
+        return 0.0 if self._taking is None else self._taking.seconds
+
+    def repeat(self, following: int) -> bytes:
+        """The operation of the waiting command, to be sent again. *following* tells since when the next client waits
+        for the same. 0: there is none."""
+        if self._taking is None or not self._taking.is_pop:
+            return encode_pipeline(self.session, self._unanswered)
+        return self._in_turn(self._line_of(self._taking), following)
+
+    def _line_of(self, taking: Taking) -> bytes:
+        """The line of those who wait for the same at this gateway."""
+        return self._roster.line_of(taking.place(self.session.database).question)
+
+    def _in_turn(self, line: bytes, following: int | None) -> bytes:
+        """The operation of a command that may have to wait until others were served."""
+        return self._sourced(encode_waiting(self.session, self._unanswered, line, self.waits_since, following))
+
+    def give_back(self, result: bytes) -> bytes | None:
+        """The operation that puts back what a command has taken for a client that is gone. None: it has taken
+        nothing."""
+        command = None if self._taking is None else self._taking.giving_back(result)
+        return None if command is None else encode_pipeline(self.session, command)
+
+    def receive_failure(self, failure: RequestFailed) -> None:
+        """The operation in progress has failed. Each of its commands gets an error, so that the client can tell which
+        reply belongs to which command."""
+        commands = [self._unanswered] if self._finish else split_commands(self._unanswered)
+        transaction, self._transaction = self._transaction, b""
+        self._finish = self._taking = self.waits_for = None
+        self.is_generous = False
+        self._unanswered = b""
+        if not isinstance(failure, PermissionDenied):
+            reply = describe_failure(failure) * len(commands)
+        elif len(commands) == 1:
+            name = first_that_writes(transaction) or name_of_command(commands[0])
+            reply = no_permission_for(name).reply
+        else:
+            # The client may only read, or was revoked. None of the commands was executed, although some may only read.
+            self._singly.extend(commands)
+            return
+        self._note(b"".join(commands), transaction, reply)
+        self._reply(reply)
+
+    def _note(self, commands: bytes, transaction: bytes, answer: bytes) -> None:
+        """Take note of commands that were answered, or of an EXEC and the commands in it."""
+        if transaction:
+            self._roster.journal.note_transaction(self.session, transaction, answer)
+        else:
+            self._roster.journal.note(self.session, commands, answer)
+
+    def abandon(self) -> None:
+        """The client is gone. Forget what it has sent and what it was to get."""
+        self.is_closing = True
+        self._singly.clear()
+        self._scanner.clear()
+        self._output.clear()
+
+    def push(self, output: bytes) -> None:
+        """Send something that is no reply, after the replies that wait to be written."""
+        self._send(output)
+
+    @property
+    def output_bytes(self) -> int:
+        """How many bytes wait to be written."""
+        return self._output_bytes
+
+    def take_output(self) -> bytes:
+        """What has to be written now."""
+        output = self._output
+        if not output:
+            return b""
+        joined = output[0] if len(output) == 1 else b"".join(output)
+        output.clear()
+        self._output_bytes = 0
+        return joined
+
+    def next_operation(self) -> bytes | None:
+        """Answer what the gateway answers itself, up to the next operation. None: there is none now.
+
+        It also returns None after many answers. Then write them, and call it again.
+        """
+        session, scanner = self.session, self._scanner
+        while not (self._unanswered or self.is_closing or self._output_bytes > OUTPUT_BYTES_MAX):
+            if self._taking is not None:
+                return self._start_pipeline(encode_command(self._taking.arguments))
+            if self._singly:
+                session.begin_command()
+                return self._start_pipeline(self._singly.popleft())
+            if session.is_plain and (run := scanner.take_run(PIPELINE_BYTES_MAX)):
+                session.begin_command()
+                return self._start_pipeline(run)
+            scanner.is_authenticated = session.is_authenticated
+            command = scanner.peek()
+            if command is None:
+                if scanner.error is not None:
+                    session.begin_command()
+                    self._reply(replies.error(b"ERR Protocol error: " + scanner.error.reason))
+                    self._close_for(scanner.error.reason.decode("ascii", "backslashreplace"))
+                return None
+            scanner.consume()
+            session.begin_command()
+            if operation := self._perform(command):
+                return operation
+        return None
+
+    def _close_for(self, complaint: str) -> None:
+        self.is_closing = True
+        self.complaint = complaint
+
+    def _perform(self, command: Command) -> bytes | None:
+        """Handle one command. Returns the operation that it needs, if it needs one."""
+        session, name = self.session, command.name
+        if concerns_others(command):
+            self._roster.stop_express()
+        if name in ATTACKS:
+            self._close_for("HTTP")
+        elif name == b"quit":
+            self._reply(replies.OK)
+            self.is_closing = True
+        elif refusal := self._refuse(command):
+            self._reply(refusal)
+            if command.raw:
+                self._roster.journal.note_refusal(session, command.raw, refusal)
+        elif session.queue is not None and name not in UNQUEUED:
+            self._reply(enqueue(session.queue, command, self._limits.command_bytes))
+        elif session.is_listening and name not in WHILE_LISTENING:
+            self._reply(_not_while_listening(name))
+        elif session.is_listening and name == b"ping":
+            self._reply(_pong(command.arguments()))
+        elif name == b"client" and turns_on(command.arguments()):
+            return self._track(command)
+        elif known := SESSION_COMMANDS.get(name):
+            self._answer(command, known.answer(session, self._roster, command.arguments()))
+        elif name == b"exec":
+            return self._execute(command)
+        elif name == b"watch":
+            return self._watch(command)
+        elif name in SUBSCRIBING:
+            return self._subscribe(command)
+        elif name in BLOCKING:
+            return self._take(command)
+        elif name in COMPLETED:
+            return self._complete(command)
+        else:
+            return self._start_pipeline(command.raw)
+        return None
+
+    def _refuse(self, command: Command) -> bytes | None:
+        """The error for a command whose form or size is wrong. It also makes a transaction fail."""
+        queue = self.session.queue
+        is_shipped_now = queue is None and self.session.is_authenticated and not self.session.is_listening
+        error = replies.error(command.refusal) if command.refusal else check_form(command, is_shipped_now)
+        if error is None and not self.session.is_authenticated and command.name not in BEFORE_AUTH:
+            error = NOT_AUTHENTICATED
+        if error is None and self.session.user.rules is not None:
+            error = self._roster.refusal(self.session, command.arguments())
+        if error is None and queue is not None:
+            error = self._refuse_inside_multi(command)
+        if error is None:
+            return None
+        if command.name == b"exec":
+            self.session.end_transaction()
+            return replies.error(
+                b"EXECABORT Transaction discarded because of: " + error.removeprefix(b"-ERR ").removeprefix(b"-")
+            )
+        if queue is not None:
+            queue.is_broken = True
+        return error
+
+    def _refuse_inside_multi(self, command: Command) -> bytes | None:
+        if self._roster.users.are_several and changes_user(command):
+            return AUTH_INSIDE_MULTI
+        return CONFIG_INSIDE_MULTI if is_refused_inside_multi(command.arguments()) else None
+
+    def _start_pipeline(self, commands: bytes) -> bytes:
+        self._unanswered = commands
+        self.is_reading = only_reads(commands)
+        if (tracking := self.session.tracking) is not None:
+            self._roster.remember(self.session, tracking, commands)
+            return self._sourced(encode_pipeline(self.session, commands))
+        return encode_pipeline(self.session, commands)
+
+    def _sourced(self, operation: bytes) -> bytes:
+        """The operation, so that a client with NOLOOP can recognise its own changes."""
+        tracking = self.session.tracking
+        if self.is_reading or tracking is None or not tracking.source:
+            return operation
+        return encode_operation(Sourced(tracking.source, operation))
+
+    def _execute(self, command: Command) -> bytes | None:
+        """EXEC: send the queued commands with the versions of the watched keys."""
+        session = self.session
+        queue, watched = session.queue, dict(session.watched)
+        if queue is None:
+            self._reply(WITHOUT_MULTI)
+            return None
+        is_refused = queue.is_broken or session.is_watch_lost
+        session.end_transaction()
+        if is_refused:
+            self._reply(ABORTED)
+            return None
+        commands = commands_to_ship(queue)
+        if not commands and not watched:
+            self._send(finish_transaction(session, self._roster, queue, replies.array([])))
+            return None
+        self._unanswered = command.raw
+        self._transaction = commands
+        self.is_reading = False
+        self.is_generous = self._limits.are_pieces_known
+        self._finish = partial(finish_transaction, session, self._roster, queue)
+        if session.tracking is not None:
+            self._roster.remember(session, session.tracking, commands, is_transaction=True)
+        return self._sourced(encode_transaction(session, commands, watched))
+
+    def _watch(self, command: Command) -> bytes | None:
+        """WATCH: ask for the versions of the keys that are not watched yet."""
+        session = self.session
+        if session.queue is not None:
+            self._reply(replies.error(b"ERR WATCH inside MULTI is not allowed"))
+            return None
+        asked = dict.fromkeys((session.database, key) for key in command.arguments()[1:])
+        keys = [key for key in asked if key not in session.watched]
+        if not keys:
+            self._reply(replies.OK)
+            return None
+        if session.watched_bytes + size_of_watched(keys) > self._limits.command_bytes:
+            session.is_watch_lost = True
+            self._reply(replies.error(b"ERR quorate: too many keys are watched"))
+            return None
+        self._unanswered = command.raw
+        self.is_reading = True
+        self._finish = partial(self._finish_watch, keys, session.is_watch_lost)
+        session.is_watch_lost = True
+        return encode_versions(keys)
+
+    def _finish_watch(self, keys: Sequence[WatchedKey], was_lost: bool, result: bytes) -> bytes:
+        """Remember the versions. Until this has happened, the WATCH counts as lost."""
+        if result.startswith(b"-"):
+            return self.session.audible(result)  # the service refuses it
+        versions = decode_versions(result, len(keys))
+        if versions is None:
+            return self.session.audible(replies.error(b"ERR quorate: the service knows no versions of keys"))
+        self.session.watch(keys, versions)
+        self.session.is_watch_lost = was_lost
+        return self.session.audible(replies.OK)
+
+    def _take(self, command: Command) -> bytes:
+        """BLPOP and its kin. If XREAD asks for what comes after it, its streams' newest ids are asked for first."""
+        taking = taking_of(command)
+        self.is_time_up = False
+        if taking is None or not (keys := taking.new_entries_of):
+            self._taking = taking
+            operation = self._start_pipeline(command.raw)
+            return operation if taking is None or not taking.is_pop else self._begin_to_wait(taking)
+        self._unanswered = command.raw
+        self.is_reading = True
+        self._finish = partial(self._finish_asking_for_ids, taking)
+        return encode_question_for_tails(self.session.database, keys)
+
+    def _begin_to_wait(self, taking: Taking) -> bytes:
+        """The first try of a command that takes something. Who waits at this gateway already comes first."""
+        self.waits_since = time.time_ns() // 1000
+        line = self._line_of(taking)
+        return self._in_turn(line, None if line in self._roster.lines else 0)
+
+    def _finish_asking_for_ids(self, taking: Taking, result: bytes) -> bytes:
+        """Put the newest ids into the command. `next_operation` sends it then."""
+        if result.startswith(b"-"):
+            return self.session.audible(result)
+        self._taking = taking.after(decode_tails(result))
+        return b""
+
+    def _complete(self, command: Command) -> bytes | None:
+        """INFO and CONFIG: ask the replicas for their part of the reply."""
+        try:
+            completion = complete(self.session, self._roster, command.arguments())
+        except CommandError as error:
+            self._answer(command, error.reply)
+            return None
+        if not completion.shipped:
+            self._answer(command, completion.finish(b""))
+            return None
+        self._finish = lambda result: self.session.audible(completion.finish(result))
+        return self._start_pipeline(completion.shipped)
+
+    def _track(self, command: Command) -> bytes | None:
+        """CLIENT TRACKING ON: ask the replicas to note changes. The client hears of those that come after that."""
+        try:
+            tracking = read_tracking(self.session, self._roster, command.arguments()[3:])
+        except CommandError as error:
+            self._answer(command, error.reply)
+            return None
+        self._unanswered = command.raw
+        self.is_reading = False
+        self._finish = partial(self._finish_track, tracking)
+        return TRACK
+
+    def _finish_track(self, tracking: Tracking, result: bytes) -> bytes:
+        if result.startswith(b"-"):
+            return self.session.audible(_TOO_OLD)
+        tracking.tracker.add(self.session, tracking, decode_position(result))
+        return self.session.audible(replies.OK)
+
+    def _subscribe(self, command: Command) -> bytes | None:
+        """SUBSCRIBE and its kin: ask for the number of the newest message. The client hears what comes after it."""
+        if self.session.queue is not None:
+            self._reply(NOT_INSIDE_MULTI)
+            return None
+        self._unanswered = command.raw
+        self.is_reading = True
+        self._finish = partial(self._finish_subscribe, command)
+        return encode_question_for_messages(None)
+
+    def _finish_subscribe(self, command: Command, result: bytes) -> bytes:
+        if result.startswith(b"-"):
+            return self.session.audible(_TOO_OLD)
+        audience = self._roster.audience_of(self.session.user)
+        return subscribe(self.session, audience, command.name, command.arguments()[1:], decode_heard(result).position)
+
+    def _answer(self, command: Command, reply: bytes) -> None:
+        """The reply to a command that the gateway answers alone."""
+        self._reply(reply)
+        self._roster.journal.note_own(self.session, command.raw, reply)
+
+    def _reply(self, reply: bytes) -> None:
+        self._send(self.session.audible(reply))
+
+    def _send(self, output: bytes) -> None:
+        if output:
+            self._output.append(output)
+            self._output_bytes += len(output)
+
+
+def _pong(arguments: list[bytes]) -> bytes:
+    """The reply to PING for a subscriber, who can tell it from a message."""
+    if len(arguments) > 2:
+        return wrong_arity("ping").reply
+    return replies.array([replies.bulk(b"pong"), replies.bulk(b"".join(arguments[1:]))])
+
+
+def _not_while_listening(name: bytes) -> bytes:
+    return replies.error(
+        b"ERR Can't execute '%b': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
+        b"context" % name
+    )

@@ -1,0 +1,69 @@
+"""Errors that are known from the form of a command alone, before anything is executed. So MULTI can refuse such
+commands."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.redis.engine.catalogue import command_for
+from quorate.redis.engine.command import is_arity_right
+from quorate.redis.engine.errors import CommandError, wrong_arity
+from quorate.redis.gateway.blocking import BLOCKING
+from quorate.redis.gateway.client_command import check_client
+from quorate.redis.gateway.commands import SESSION_COMMANDS
+from quorate.redis.gateway.listening import SUBSCRIBING
+from quorate.redis.gateway.scanner import Command
+from quorate.redis.gateway.tools.completion import COMPLETED
+
+_ARITIES: Final = {
+    b"exec": 1,
+    b"quit": -1,
+    b"watch": -2,
+    **COMPLETED,
+    **dict.fromkeys(SUBSCRIBING, -2),
+    **{name: command.arity for name, command in SESSION_COMMANDS.items()},
+}
+UNQUEUED: Final = frozenset({b"exec", b"watch", *SUBSCRIBING}) | {
+    name for name, command in SESSION_COMMANDS.items() if not command.is_queued
+}
+"""The commands that do not wait for EXEC."""
+ATTACKS: Final = frozenset({b"host:", b"post"})
+"""Lines of HTTP: a web page has made its reader's browser connect here. The connection is closed, as in Redis."""
+SPECIAL_NAMES: Final = frozenset(_ARITIES) | ATTACKS | BLOCKING
+"""The commands that the connection handles itself. All others are passed on as they are."""
+
+_ABOUT_ITSELF: Final = BLOCKING | {
+    *(b"auth", b"discard", b"echo", b"exec", b"hello", b"multi", b"ping", b"quit", b"select", b"unwatch", b"watch"),
+    *(b"command", b"client|getname", b"client|id", b"client|setinfo", b"client|setname"),
+}
+"""The special commands that have to do only with the connection that sends them."""
+
+
+def concerns_others(command: Command) -> bool:
+    """Whether a command may tell what other clients do, or change that."""
+    name = command.name
+    if name == b"client" and command.argument_count > 1:
+        name += b"|" + command.arguments()[1].lower()
+    return command.name in SPECIAL_NAMES and name not in _ABOUT_ITSELF
+
+
+def check_form(command: Command, is_shipped_now: bool) -> bytes | None:
+    """The error reply to a command that cannot be executed, whatever the data are. None: it can.
+
+    Commands of the service are checked here only if they are not sent at once. Otherwise the service itself replies
+    with the error.
+    """
+    arity = _ARITIES.get(command.name)
+    if arity is None:
+        return None if is_shipped_now else _check_service_command(command)
+    if not is_arity_right(arity, command.argument_count):
+        return wrong_arity(command.name.decode()).reply
+    return check_client(command.arguments()) if command.name == b"client" else None
+
+
+def _check_service_command(command: Command) -> bytes | None:
+    try:
+        command_for(command.arguments())
+    except CommandError as error:
+        return error.reply
+    return None

@@ -1,0 +1,198 @@
+"""Who has subscribed to which channel: SUBSCRIBE and its kin, and what subscribers get.
+
+The replicas do not know who subscribes. They keep the newest messages, and `feed` fetches these for each user of the
+gateway.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from quorate.redis.engine.errors import unknown_subcommand, wrong_arity
+from quorate.redis.engine.glob import matcher
+from quorate.redis.engine.operation import Message
+from quorate.redis.gateway import replies
+from quorate.redis.gateway.scanner import name_of_command, split_commands
+
+if TYPE_CHECKING:
+    from quorate.redis.gateway.session import Session
+
+CHANNEL: Final = b""
+PATTERN: Final = b"p"
+SHARDED: Final = b"s"
+
+SUBSCRIBING: Final = {b"subscribe": CHANNEL, b"psubscribe": PATTERN, b"ssubscribe": SHARDED}
+UNSUBSCRIBING: Final = {b"unsubscribe": CHANNEL, b"punsubscribe": PATTERN, b"sunsubscribe": SHARDED}
+WHILE_LISTENING: Final = frozenset({*SUBSCRIBING, *UNSUBSCRIBING, b"ping", b"quit", b"reset"})
+"""All commands that a subscriber may send in RESP2, where it could not tell other replies from messages."""
+_HELP: Final = (
+    b"PUBSUB <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+    b"CHANNELS [<pattern>]",
+    b"    Return the channels that clients of this gateway subscribed to (default: all).",
+    b"NUMPAT",
+    b"    Return the number of patterns that clients of this gateway subscribed to.",
+    b"NUMSUB [<channel> ...]",
+    b"    Return how many clients of this gateway subscribed to the channels, without patterns.",
+    b"SHARDCHANNELS [<pattern>]",
+    b"    As CHANNELS, for SSUBSCRIBE.",
+    b"SHARDNUMSUB [<shardchannel> ...]",
+    b"    As NUMSUB, for SSUBSCRIBE.",
+    b"HELP",
+    b"    Prints this help.",
+)
+
+
+class Topic(NamedTuple):
+    """What a client has subscribed to."""
+
+    kind: bytes
+    """CHANNEL, PATTERN or SHARDED. The names of the messages begin with it, for example `pmessage`."""
+    name: bytes
+
+
+class Audience:
+    """The subscribers among the connections of one user."""
+
+    def __init__(self) -> None:
+        self._listeners: dict[Topic, dict[int, tuple[Session, int]]] = {}
+        """For each topic its subscribers by number: the session, and the number of the last message before it
+        subscribed."""
+        self._patterns: dict[bytes, Callable[[bytes], object]] = {}
+        """The patterns among the topics, as functions that match a channel."""
+
+    def __bool__(self) -> bool:
+        return bool(self._listeners)
+
+    @property
+    def topics(self) -> list[Topic]:
+        """Everything that somebody has subscribed to."""
+        return list(self._listeners)
+
+    def add(self, topic: Topic, session: Session, position: int) -> None:
+        """The session gets all messages after the one with the number *position*."""
+        self._listeners.setdefault(topic, {}).setdefault(session.number, (session, position))
+        session.topics.setdefault(topic, self)
+        if topic.kind == PATTERN:
+            self._patterns[topic.name] = matcher(topic.name)
+
+    def remove(self, topic: Topic, session: Session) -> None:
+        """The session does not get messages of this topic any more."""
+        session.topics.pop(topic, None)
+        listeners = self._listeners.get(topic, {})
+        listeners.pop(session.number, None)
+        if not listeners and self._listeners.pop(topic, None) is not None and topic.kind == PATTERN:
+            del self._patterns[topic.name]
+
+    def position(self) -> int:
+        """The number of the last message that no subscriber needs."""
+        return min(position for listeners in self._listeners.values() for _, position in listeners.values())
+
+    def sessions(self) -> dict[int, Session]:
+        """All subscribers by number."""
+        return {number: session for each in self._listeners.values() for number, (session, _) in each.items()}
+
+    def count(self, topic: Topic) -> int:
+        """How many have subscribed to a topic."""
+        return len(self._listeners.get(topic, ()))
+
+    def receivers(self, is_sharded: bool, channel: bytes) -> int:
+        """How many messages are sent if one is published on a channel."""
+        return sum(map(self.count, self._topics_of(is_sharded, channel)))
+
+    def deliveries(self, message: Message) -> Iterator[tuple[int, bytes]]:
+        """What each session gets for a message, by the number of the session."""
+        for topic in self._topics_of(message.is_sharded, message.channel):
+            name = topic.kind + b"message"
+            pattern = [topic.name] if topic.kind == PATTERN else []
+            words = [replies.bulk(word) for word in (name, *pattern, message.channel, message.text)]
+            for number, (session, position) in self._listeners[topic].items():
+                if message.number > position:
+                    yield number, replies.push(words, session.protocol)
+
+    def _topics_of(self, is_sharded: bool, channel: bytes) -> list[Topic]:
+        """The topics with subscribers that a channel belongs to."""
+        topic = Topic(SHARDED if is_sharded else CHANNEL, channel)
+        topics = [topic] if topic in self._listeners else []
+        if is_sharded:
+            return topics
+        return topics + [Topic(PATTERN, pattern) for pattern, matches in self._patterns.items() if matches(channel)]
+
+
+def subscribe(session: Session, audience: Audience, name: bytes, topics: Iterable[bytes], position: int) -> bytes:
+    """Subscribe to topics. Each has a confirmation of its own."""
+    confirmations = []
+    for topic in topics:
+        audience.add(Topic(SUBSCRIBING[name], topic), session, position)
+        confirmations.append(_confirmation(session, name, topic))
+    return b"".join(confirmations)
+
+
+def unsubscribe(session: Session, name: bytes, topics: list[bytes]) -> bytes:
+    """End the subscriptions to these topics. Without any, to all topics of this kind."""
+    kind = UNSUBSCRIBING[name]
+    chosen = topics or [topic.name for topic in session.topics if topic.kind == kind]
+    confirmations = []
+    for chosen_name in chosen:
+        topic = Topic(kind, chosen_name)
+        if topic in session.topics:
+            session.topics[topic].remove(topic, session)
+        confirmations.append(_confirmation(session, name, chosen_name))
+    return b"".join(confirmations) or _confirmation(session, name, None)
+
+
+def _confirmation(session: Session, name: bytes, topic: bytes | None) -> bytes:
+    is_sharded = name in (b"ssubscribe", b"sunsubscribe")
+    count = sum((each.kind == SHARDED) == is_sharded for each in session.topics)
+    shown = replies.null(session.protocol) if topic is None else replies.bulk(topic)
+    return replies.push([replies.bulk(name), shown, replies.integer(count)], session.protocol)
+
+
+def answer_pubsub(audiences: list[Audience], arguments: list[bytes]) -> bytes:
+    """The reply to PUBSUB, about the subscribers of this gateway."""
+    subcommand, names = arguments[1].lower(), arguments[2:]
+    kind = SHARDED if subcommand.startswith(b"shard") else CHANNEL
+    match subcommand:
+        case b"channels" | b"shardchannels" if len(names) <= 1:
+            matches = matcher(names[0]) if names else bool
+            channels = {topic.name: None for each in audiences for topic in each.topics if topic.kind == kind}
+            return replies.array([replies.bulk(channel) for channel in channels if not names or matches(channel)])
+        case b"numsub" | b"shardnumsub":
+            counts = [sum(each.count(Topic(kind, name)) for each in audiences) for name in names]
+            pairs = zip(names, counts, strict=True)
+            return replies.array(
+                [part for name, count in pairs for part in (replies.bulk(name), replies.integer(count))]
+            )
+        case b"numpat" if not names:
+            patterns = {topic for each in audiences for topic in each.topics if topic.kind == PATTERN}
+            return replies.integer(len(patterns))
+        case b"help" if not names:
+            return replies.lines(_HELP)
+        case b"numpat" | b"help":
+            return wrong_arity("pubsub|" + subcommand.decode()).reply
+        case b"channels" | b"shardchannels":
+            problem = b"ERR unknown subcommand or wrong number of arguments for '%b'. Try PUBSUB HELP."
+            return replies.error(problem % arguments[1])
+    return unknown_subcommand("pubsub", arguments[1]).reply
+
+
+def with_receivers(commands: bytes, result: bytes, audiences: list[Audience]) -> bytes:
+    """The replies to commands, where PUBLISH says how many clients of this gateway receive the message."""
+    if b"publish" not in commands.lower():
+        return result
+    pieces = []
+    start = 0
+    for command in split_commands(commands):
+        end = replies.end_of_reply(result, start)
+        pieces.append(with_receiver_count(command, result[start:end], audiences))
+        start = end
+    return b"".join(pieces)
+
+
+def with_receiver_count(command: bytes, reply: bytes, audiences: list[Audience]) -> bytes:
+    """The reply to a command. Of PUBLISH and SPUBLISH it is how many clients of this gateway receive the message."""
+    name = name_of_command(command)
+    if name not in ("publish", "spublish") or not reply.startswith(b":"):
+        return reply
+    _, channel, _ = map(replies.text_of, replies.split_array(command) or ())
+    return replies.integer(sum(each.receivers(name == "spublish", channel) for each in audiences))

@@ -1,0 +1,90 @@
+"""ACL LOG: who gave a wrong password or wanted what it may not do."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from quorate.redis.gateway import replies
+from quorate.redis.gateway.users import DEFAULT
+
+if TYPE_CHECKING:
+    from quorate.redis.gateway.session import Session
+
+ENTRIES_MAX: Final = 128
+"""How many refusals are kept, as in Redis."""
+_TOGETHER_SECONDS: Final = 60.0
+"""The same refusal within a minute is counted, and gets no entry of its own."""
+
+
+@dataclass(slots=True)
+class _Refusal:
+    reason: bytes
+    command: bytes
+    user: bytes
+    client: bytes
+    noted_at: float
+    count: int = 1
+
+
+def _user_in(words: list[bytes]) -> bytes:
+    """As whom AUTH, or HELLO with the option AUTH, wanted to come in."""
+    upper = [word.upper() for word in words]
+    place = upper.index(b"AUTH")
+    return words[place + 1] if len(words) > place + 2 else DEFAULT
+
+
+class AccessLog:
+    """The newest refusals, the last one first."""
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self._refusals: deque[_Refusal] = deque(maxlen=ENTRIES_MAX)
+
+    def note(self, session: Session, commands: Iterable[list[bytes]], results: Iterable[bytes]) -> None:
+        """Keep the refusals among the replies to these commands."""
+        for words, result in zip(commands, results, strict=False):
+            name = words[0].lower()
+            if result.startswith(b"-WRONGPASS") and name in (b"auth", b"hello"):
+                self._add(session, b"auth", name, _user_in(words))
+            elif result.startswith(b"-NOPERM"):
+                kinds = (kind for kind in (b"key", b"channel") if b"one of the %bs" % kind in result)
+                self._add(session, next(kinds, b"command"), name, session.user.name)
+
+    def _add(self, session: Session, reason: bytes, name: bytes, user: bytes) -> None:
+        now = self._clock()
+        for refusal in self._refusals:
+            is_same = (refusal.reason, refusal.command, refusal.user) == (reason, name, user)
+            if is_same and now - refusal.noted_at < _TOGETHER_SECONDS:
+                refusal.count += 1
+                return
+        client = b"id=%d addr=%b name=%b db=%d" % (
+            session.number,
+            session.address.encode(),
+            session.name,
+            session.database,
+        )
+        self._refusals.appendleft(_Refusal(reason, name, user, client, now))
+
+    def clear(self) -> None:
+        """ACL LOG RESET."""
+        self._refusals.clear()
+
+    def describe(self, count: int, protocol: int) -> bytes:
+        """The newest refusals as a reply."""
+        return replies.array([self._described(refusal, protocol) for refusal in list(self._refusals)[:count]])
+
+    def _described(self, refusal: _Refusal, protocol: int) -> bytes:
+        age = b"%.3f" % (self._clock() - refusal.noted_at)
+        facts = {
+            b"count": replies.integer(refusal.count),
+            b"reason": replies.bulk(refusal.reason),
+            b"context": replies.bulk(b"toplevel"),
+            b"object": replies.bulk(refusal.command),
+            b"username": replies.bulk(refusal.user),
+            b"age-seconds": b",%b\r\n" % age if protocol == 3 else replies.bulk(age),
+            b"client-info": replies.bulk(refusal.client),
+        }
+        return replies.mapping(facts, protocol)

@@ -1,0 +1,153 @@
+"""What Redis says of its commands: flags, categories, and which arguments are keys.
+
+`commands.txt` beside this file has a line for each command and subcommand of redis-server 7.0.15, as its own COMMAND
+tells them: name, arity, place of the keys, flags, categories, key specifications, tips.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from quorate.redis.engine.catalogue import COMMANDS
+from quorate.redis.engine.command import is_arity_right
+from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.permission import keys_of
+
+CATEGORIES: Final = (
+    *("keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog", "geo"),
+    *("stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection", "transaction", "scripting"),
+)
+"""All ACL categories, in the order of ACL CAT."""
+_UNKNOWN: Final = "?"
+
+
+class KeySpecification(NamedTuple):
+    """Where a command has keys, and what it does with them.
+
+    *begin* is a place, or the word `KEYWORD:place` after which the keys begin. *find* is `last:step:limit`, or
+    `#number:first:step` if one of the arguments says how many keys there are.
+    """
+
+    flags: tuple[str, ...]
+    begin: str
+    find: str
+
+    def places(self, words: list[bytes]) -> range:
+        """The places of the keys among the words of a command. Raises ValueError if their number is wrong."""
+        start = self._start(words)
+        if not start or self.find == _UNKNOWN:
+            return range(0)
+        if self.find.startswith("#"):
+            number, first, step = map(int, self.find[1:].split(":"))
+            count = int(words[start + number])
+            return range(start + first, start + first + count * step, step)
+        last, step, limit = map(int, self.find.split(":"))
+        end = start + last if last >= 0 else len(words) + last
+        if limit > 1:
+            end = start + (len(words) - start) // limit - 1
+        return range(start, end + 1, step)
+
+    def _start(self, words: list[bytes]) -> int:
+        """The place of the first key, or of the number of keys. 0: there is none."""
+        keyword, _, place = self.begin.rpartition(":")
+        if not keyword:
+            return 0 if self.begin == _UNKNOWN else int(self.begin)
+        upper = [word.upper() for word in words]
+        places = range(int(place), len(words)) if int(place) > 0 else range(len(words) + int(place), 0, -1)
+        return next((at + 1 for at in places if upper[at] == keyword.encode()), 0)
+
+
+class CommandFacts(NamedTuple):
+    """A line of `commands.txt`."""
+
+    name: str
+    """With its container if it is a subcommand: `config|get`."""
+    arity: int
+    keys: tuple[int, ...]
+    """The places of the first and the last key, and the step."""
+    flags: tuple[str, ...]
+    categories: tuple[str, ...]
+    key_specifications: tuple[KeySpecification, ...]
+    tips: tuple[str, ...]
+
+
+@cache
+def facts_of_redis() -> dict[str, CommandFacts]:
+    """All commands and subcommands of redis-server 7.0.15 by name."""
+    text = Path(__file__).with_name("commands.txt").read_text(encoding="ascii")
+    return {facts.name: facts for facts in map(_read, text.splitlines())}
+
+
+def _read(line: str) -> CommandFacts:
+    name, arity, keys, *lists = line.split(" ")
+    flags, categories, specifications, tips = (tuple(part.split(",")) if part != "-" else () for part in lists)
+    first, last, step = map(int, keys.split(":"))
+    return CommandFacts(
+        name, int(arity), (first, last, step), flags, categories, tuple(map(_read_specification, specifications)), tips
+    )
+
+
+def _read_specification(text: str) -> KeySpecification:
+    flags, _, places = text.partition("@")
+    begin, _, find = places.partition("/")
+    return KeySpecification(tuple(flags.split("+")), begin, find)
+
+
+_OF_GATEWAYS: Final = (
+    *("acl", "asking", "auth", "bgrewriteaof", "bgsave", "client", "cluster", "command", "config", "debug", "discard"),
+    *("exec", "failover", "hello", "info", "lastsave", "latency", "lolwut", "migrate", "module", "monitor", "multi"),
+    *("psubscribe", "psync", "pubsub", "punsubscribe", "quit", "readonly", "readwrite", "replconf", "replicaof"),
+    *("reset", "save", "select", "shutdown", "slaveof", "slowlog", "ssubscribe", "subscribe", "sunsubscribe", "sync"),
+    *("unsubscribe", "unwatch", "wait", "watch"),
+)
+"""Commands that a gateway answers, alone or with the replicas."""
+KNOWN: Final = frozenset({*_OF_GATEWAYS, *COMMANDS})
+"""The names of all commands that a client of a gateway can use."""
+
+
+@cache
+def known_facts() -> dict[str, CommandFacts]:
+    """What Redis says of these commands and their subcommands."""
+    return {name: facts for name, facts in facts_of_redis().items() if name.partition("|")[0] in KNOWN}
+
+
+def facts_of(words: list[bytes]) -> CommandFacts | None:
+    """What Redis says of a command with these arguments, or of its subcommand. None: there is none."""
+    name = words[0].lower().decode(errors="replace")
+    facts = known_facts().get(name)
+    if len(words) == 1:
+        return facts
+    return known_facts().get(f"{name}|{words[1].lower().decode(errors='replace')}", facts)
+
+
+def keys_and_flags(words: list[bytes]) -> list[tuple[bytes, tuple[str, ...]]]:
+    """The keys of a whole command, each with what the command does to it. Raises CommandError."""
+    facts = facts_of(words)
+    if facts is None:
+        raise CommandError("ERR Invalid command specified")
+    if not is_arity_right(facts.arity, len(words)):
+        raise CommandError("ERR Invalid number of arguments specified for command")
+    if not facts.key_specifications:
+        raise CommandError("ERR The command has no key arguments")
+    name = words[0].lower().decode(errors="replace")
+    try:
+        places = [(place, _flags_of(each, words)) for each in facts.key_specifications for place in each.places(words)]
+        found = [(words[place], flags) for place, flags in places]
+        named = keys_of(COMMANDS[name], words) if name in COMMANDS else []
+    except (ValueError, IndexError):
+        raise CommandError("ERR Invalid arguments specified for command") from None
+    # Some have no fixed place, such as the target of SORT. The last specification is about these.
+    known = {key for key, _ in found}
+    return found + [(key, facts.key_specifications[-1].flags) for key in named if key not in known]
+
+
+def _flags_of(specification: KeySpecification, words: list[bytes]) -> tuple[str, ...]:
+    """What this command does to its keys. With SET and BITFIELD that depends on the options."""
+    if "variable_flags" not in specification.flags:
+        return specification.flags
+    options = {word.upper() for word in words[2:]}
+    if words[0].upper() == b"SET":
+        return ("RW", "access", "update") if b"GET" in options else ("OW", "update")
+    return ("RW", "access", "update") if options & {b"SET", b"INCRBY"} else ("RO", "access")

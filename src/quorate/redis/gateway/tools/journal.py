@@ -1,0 +1,87 @@
+"""Takes note of every command when it is answered, for all who ask about the past, and for MONITOR."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Mapping
+from typing import TYPE_CHECKING, Final
+
+from quorate.redis.gateway import replies
+from quorate.redis.gateway.tools.access_log import AccessLog
+from quorate.redis.gateway.tools.monitoring import lines_for
+from quorate.redis.gateway.tools.slow_log import SlowLog
+from quorate.redis.gateway.tools.statistics import Statistics, names_of, results_of, words_of
+
+if TYPE_CHECKING:
+    from quorate.redis.gateway.session import Session
+
+WITHOUT_TIME: Final = 1e9
+"""More seconds than any command takes."""
+
+
+class Journal:
+    """Knows what the clients of the gateway did."""
+
+    def __init__(self, clock: Callable[[], float], names: Iterable[bytes]) -> None:
+        self.statistics = Statistics(clock, names)
+        self.slow_log = SlowLog()
+        self.access_log = AccessLog(clock)
+        self.slow_log_length = 0
+        """How many slow commands are kept."""
+        self.slow_seconds = WITHOUT_TIME
+        """From how many seconds on a command is kept in the slow log."""
+        self.sampled_seconds = WITHOUT_TIME
+        """From how many seconds on LATENCY notes a command."""
+        self.monitors: dict[int, Callable[[bytes], None]] = {}
+        """By number of a session what sends it the lines of MONITOR."""
+
+    def apply(self, settings: Mapping[bytes, int]) -> None:
+        """Use these settings from now on."""
+        slower_than, sampled = settings[b"slowlog-log-slower-than"], settings[b"latency-monitor-threshold"]
+        self.slow_seconds = slower_than / 1e6 if slower_than >= 0 else WITHOUT_TIME
+        self.sampled_seconds = sampled / 1e3 if sampled else WITHOUT_TIME
+        self.slow_log_length = settings[b"slowlog-max-len"]
+        self.slow_log.shorten(self.slow_log_length)
+
+    def note(self, session: Session, commands: bytes, result: bytes) -> None:
+        """These canonical commands were answered with this result."""
+        seconds = time.perf_counter() - session.asked_at
+        names = names_of(commands)
+        session.last_command = names[-1]
+        self.statistics.note(names, seconds)
+        if result.startswith(b"-") or b"\r\n-" in result:
+            results = list(results_of(result))
+            self.statistics.note_errors(names, results)
+            self.access_log.note(session, words_of(commands), results)
+        seconds /= len(names)
+        if seconds >= self.slow_seconds or seconds >= self.sampled_seconds or self.monitors:
+            self._note_words(session, commands, seconds)
+
+    def note_transaction(self, session: Session, commands: bytes, result: bytes) -> None:
+        """An EXEC with these commands was answered."""
+        exec_ = b"*1\r\n$4\r\nEXEC\r\n"
+        parts = replies.split_array(result) if result.startswith(b"*") else None
+        self.note(session, commands + exec_, b"".join(parts) if parts is not None else b"")
+
+    def note_own(self, session: Session, command: bytes, reply: bytes) -> None:
+        """The gateway has answered a canonical command itself."""
+        session.asked_at = time.perf_counter()
+        self.note(session, command, reply)
+
+    def note_refusal(self, session: Session, command: bytes, reply: bytes) -> None:
+        """The gateway has refused a canonical command, which was not executed."""
+        self.statistics.note_errors(names_of(command), [reply])
+        self.access_log.note(session, words_of(command), [reply])
+
+    def _note_words(self, session: Session, commands: bytes, seconds: float) -> None:
+        now = time.time()
+        if seconds >= self.sampled_seconds:
+            self.slow_log.sample(now, seconds)
+        words = list(words_of(commands))
+        if seconds >= self.slow_seconds and self.slow_log_length:
+            for each in words:
+                self.slow_log.add(each, now, seconds, session.address, session.name)
+            self.slow_log.shorten(self.slow_log_length)
+        if self.monitors and (lines := lines_for(session, words, now)):
+            for send in list(self.monitors.values()):
+                send(lines)

@@ -1,0 +1,66 @@
+"""MULTI ... EXEC: which commands are refused when they are queued, what is sent to the cluster, and how the reply is
+made."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.redis.gateway import replies
+from quorate.redis.gateway.commands import SESSION_COMMANDS
+from quorate.redis.gateway.listening import with_receiver_count
+from quorate.redis.gateway.scanner import Command
+from quorate.redis.gateway.session import Queue, Roster, Session
+from quorate.redis.gateway.tools.completion import COMPLETED, finish_item
+
+ABORTED: Final = replies.error(b"EXECABORT Transaction discarded because of previous errors.")
+WITHOUT_MULTI: Final = replies.error(b"ERR EXEC without MULTI")
+
+_ANSWERED_HERE: Final = frozenset({*SESSION_COMMANDS, *COMPLETED})
+"""Commands whose replies the gateway gives, or completes."""
+_SHIPPED_TOO: Final = frozenset({b"select"})
+"""Session commands that the service executes too. The commands after a SELECT are for that database."""
+
+
+def enqueue(queue: Queue, command: Command, bytes_max: int) -> bytes:
+    """Queue *command* for EXEC. The reply says whether that was done."""
+    if queue.size + len(command.raw) > bytes_max:
+        queue.is_broken = True
+        return replies.error(b"ERR quorate: the transaction is too large, the limit is %d bytes" % bytes_max)
+    queue.commands.append(command)
+    queue.size += len(command.raw)
+    return replies.QUEUED
+
+
+def commands_to_ship(queue: Queue) -> bytes:
+    """The raw commands in the queue that the service executes."""
+    return b"".join(command.raw for command in queue.commands if _is_shipped(command))
+
+
+def finish_transaction(session: Session, roster: Roster, queue: Queue, result: bytes) -> bytes:
+    """The reply to EXEC: the service's replies, and those to session commands, in their order. PUBLISH gets the number
+    of receivers.
+
+    A session command takes effect now, or not at all if a watched key has changed. The protocol that a queued HELLO
+    asks for applies from the next command on.
+    """
+    audiences = roster.listening()
+    is_mixed = bool(audiences) or any(command.name in _ANSWERED_HERE for command in queue.commands)
+    results = replies.split_array(result) if is_mixed else None
+    if results is None:
+        return session.audible(result)
+    remaining = iter(results)
+    pieces = [session.audible(replies.array_header(len(queue.commands)))]
+    for command in queue.commands:
+        item = next(remaining) if _is_shipped(command) else b""
+        if known := SESSION_COMMANDS.get(command.name):
+            item = known.answer(session, roster, command.arguments())
+        elif command.name in COMPLETED:
+            item = finish_item(session, roster, command.arguments(), item)
+        elif audiences:
+            item = with_receiver_count(command.raw, item, audiences)
+        pieces.append(session.audible(item))
+    return b"".join(pieces)
+
+
+def _is_shipped(command: Command) -> bool:
+    return command.name not in SESSION_COMMANDS or command.name in _SHIPPED_TOO

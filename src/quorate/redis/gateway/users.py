@@ -1,0 +1,96 @@
+"""The Redis users of a gateway. AUTH chooses which client of the cluster executes the commands of a connection.
+
+Without AUTH the user is `default`. If that has a password, nothing is executed before AUTH.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from hashlib import sha256
+from hmac import compare_digest
+from typing import Final, NamedTuple
+
+from quorate.gateways.ports import Invoker
+from quorate.redis.gateway.tools.rules import Rules
+
+DEFAULT: Final = b"default"
+USERS_MAX: Final = 1000
+"""How many users ACL SETUSER can make."""
+
+
+class User(NamedTuple):
+    """A user, and the client of the cluster that executes its commands."""
+
+    name: bytes
+    password: bytes | None
+    """The password. None: any password is right."""
+    invoker: Invoker
+    may_only_read: bool = False
+    prefixes: tuple[bytes, ...] = ()
+    """The keys that the client may use begin with one of these. Empty: it may use all keys. The replicas see to both;
+    ACL shows them."""
+    rules: Rules | None = None
+    """What the user may do, if ACL SETUSER has made it. The gateway sees to that."""
+
+
+class Users:
+    """The users of a gateway; one of them is `default`."""
+
+    def __init__(self, default: User, others: Iterable[User] = ()) -> None:
+        self._users = {user.name: user for user in (default, *others)}
+        self._given = self.default.password
+        """The password of `default` that CONFIG SET requirepass replaces until somebody takes that back."""
+
+    @property
+    def default(self) -> User:
+        """The user of a new connection."""
+        return self._users[DEFAULT]
+
+    @property
+    def is_open(self) -> bool:
+        """Whether a new connection may send commands before AUTH."""
+        return self.default.password is None
+
+    @property
+    def are_several(self) -> bool:
+        """Whether AUTH can change the user of a connection."""
+        return len(self._users) > 1
+
+    def __iter__(self) -> Iterator[User]:
+        """All users, in the order of their names."""
+        return iter(sorted(self._users.values(), key=lambda user: user.name))
+
+    def get(self, name: bytes) -> User | None:
+        """The user with this name. None: there is none."""
+        return self._users.get(name)
+
+    def named(self, name: bytes) -> User:
+        """The user with this name, which has to exist."""
+        return self._users[name]
+
+    def require(self, password: bytes) -> None:
+        """CONFIG SET requirepass: `default` has this password until the gateway stops. Empty: it has its own again."""
+        self._users[DEFAULT] = self.default._replace(password=password or self._given)
+
+    def change_password(self, name: bytes, password: bytes) -> None:
+        """From now on AUTH needs this password. Connections that gave the old one stay open."""
+        if name == DEFAULT:
+            self._given = password
+        self._users[name] = self._users[name]._replace(password=password)
+
+    def set_rules(self, name: bytes, rules: Rules) -> None:
+        """Make a user, or change one that was made like this. The cluster executes its commands as `default`."""
+        self._users[name] = User(name, None, self.default.invoker, rules=rules)
+
+    def remove(self, name: bytes) -> None:
+        """Forget a user."""
+        del self._users[name]
+
+    def find(self, name: bytes, password: bytes) -> User | None:
+        """The user, if this is its password. It takes equally long for a name that nobody has."""
+        user = self._users.get(name)
+        if user is not None and user.rules is not None:
+            return user if user.rules.accepts(password) else None
+        expected = b"" if user is None or user.password is None else user.password
+        is_right = compare_digest(sha256(expected).digest(), sha256(password).digest())
+        return user if user is not None and (user.password is None or is_right) else None

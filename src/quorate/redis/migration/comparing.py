@@ -1,0 +1,105 @@
+"""Compares what was written with what was read."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
+
+from quorate.redis import rdb
+from quorate.redis.migration.place import Place
+from quorate.redis.migration.reading import Batch, Reading, fetch, libraries_of
+from quorate.redis.migration.writing import Crowd
+
+_NAMES_MAX: Final = 10
+"""So many keys that differ are named."""
+_TOLERANCE: Final = 1000
+"""By so many milliseconds deadlines may differ, as some servers tell only how long a key still lives."""
+_MILLISECONDS: Final = 1000
+
+
+class Difference(NamedTuple):
+    """A key that is not the same at both places."""
+
+    database: int
+    key: bytes
+
+
+class Comparison:
+    """What was compared so far."""
+
+    def __init__(self) -> None:
+        self.keys = 0
+        self.expired = 0
+        """How many keys are gone, as their time is over."""
+        self.libraries = 0
+        self.missing_libraries = 0
+        self.different = 0
+        self.examples: list[Difference] = []
+        """The first keys that differ."""
+
+    @property
+    def is_equal(self) -> bool:
+        """Whether everything is there."""
+        return not self.different and not self.missing_libraries
+
+    def add(self, key: rdb.Key, other: rdb.Key | None) -> None:
+        """Compare a key with what was found in its place."""
+        now = time.time_ns() // 1_000_000
+        if other is None and key.deadline is not None and key.deadline <= now + _TOLERANCE:
+            self.expired += 1
+            return
+        self.keys += 1
+        if other is None or not are_equal(key, other):
+            self.different += 1
+            self.examples += [Difference(key.database, key.name)][: _NAMES_MAX - len(self.examples)]
+
+
+def are_equal(key: rdb.Key, other: rdb.Key) -> bool:
+    """Whether two keys have the same value and the same deadline."""
+    if (key.deadline is None) != (other.deadline is None):
+        return False
+    is_in_time = key.deadline is None or abs(key.deadline - (other.deadline or 0)) <= _TOLERANCE
+    return is_in_time and _comparable(key.value) == _comparable(other.value)
+
+
+def _comparable(value: rdb.Value) -> object:
+    """The value without what differs from server to server: the order in a set, and when a consumer was seen last."""
+    match value:
+        case rdb.Set(members):
+            return set(members)
+        case rdb.Stream():
+            groups = {group.name: group._replace(consumers=dict.fromkeys(group.consumers, 0)) for group in value.groups}
+            return value._replace(groups=[groups[name] for name in sorted(groups)])
+    return value
+
+
+async def compare_all(reading: Reading, place: Place, tell: Callable[[int, float], None]) -> Comparison:
+    """Read everything once more, and look whether *place* has it."""
+    comparison = Comparison()
+    codes = set(await libraries_of(place))
+
+    async def compare(batch: Batch) -> None:
+        for key, other in await _pairs(batch, place):
+            comparison.add(key, other)
+        tell(len(batch.items), batch.done)
+
+    crowd = Crowd()
+    try:
+        async for batch in reading.batches():
+            libraries = [item for item in batch.items if isinstance(item, rdb.Library)]
+            comparison.libraries += len(libraries)
+            comparison.missing_libraries += sum(library.code not in codes for library in libraries)
+            await crowd.add(2 * batch.size, compare(batch))
+        await crowd.finish()
+    finally:
+        await crowd.stop()
+    return comparison
+
+
+async def _pairs(batch: Batch, place: Place) -> Iterator[tuple[rdb.Key, rdb.Key | None]]:
+    keys = [item for item in batch.items if isinstance(item, rdb.Key)]
+    if not keys:
+        return iter(())
+    found = {key.name: key for key in await fetch(place, keys[0].database, [key.name for key in keys])}
+    return ((key, found.get(key.name)) for key in keys)

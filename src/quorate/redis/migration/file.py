@@ -1,0 +1,20 @@
+"""Writes everything that there is to read into an RDB file."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import BinaryIO
+
+from quorate.redis import rdb
+from quorate.redis.migration.reading import Reading
+
+
+async def write_file(reading: Reading, file: BinaryIO, tell: Callable[[int, float], None]) -> None:
+    """Fill *file*. *tell* gets the number of keys that were written since the last call, and which part of everything
+    was read."""
+    writer = rdb.SnapshotWriter(file.write)
+    async for batch in reading.batches():
+        for item in batch.items:
+            writer.add(item)
+        tell(sum(isinstance(item, rdb.Key) for item in batch.items), batch.done)
+    writer.end()

@@ -1,0 +1,86 @@
+"""A place that executes Redis commands: a cluster, or a Redis server (`moving.server`)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final, Protocol
+
+import hiredis
+
+from quorate.errors import ConfigurationError, QuorateError, RequestFailed
+from quorate.gateways.ports import Invoker
+from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError
+from quorate.redis.engine.operation import DATABASES, Pipeline, encode_command, encode_operation
+from quorate.redis.gateway.large import LargeInvoker
+
+Command = Sequence[bytes]
+_ANSWER_SECONDS: Final = 120.0
+_TOO_LARGE: Final = CommandError(REPLY_TOO_LARGE).reply
+
+
+class MovingFailed(QuorateError):
+    """The data could not be read or written."""
+
+
+class Place(Protocol):
+    """Executes Redis commands."""
+
+    name: str
+    """What people call it."""
+
+    async def run(self, database: int, commands: Sequence[Command], *, only_reads: bool = False) -> list[Any]:
+        """The replies, as hiredis decodes them. An error is a `hiredis.ReplyError` among them."""
+
+
+class ClusterPlace:
+    """A cluster of Quorate."""
+
+    def __init__(self, invoker: Invoker, message_bytes: int = 1 << 20) -> None:
+        self._invoker = invoker
+        self._message_bytes = message_bytes
+        """The largest operation that travels in one message. Larger ones travel in pieces."""
+        self._large = LargeInvoker(invoker, message_bytes)
+        self.name = "the cluster"
+
+    async def run(self, database: int, commands: Sequence[Command], *, only_reads: bool = False) -> list[Any]:
+        """See `Place.run`. All commands are one operation."""
+        if database >= DATABASES:
+            raise MovingFailed(f"there are keys in database {database}; a cluster has databases 0 to {DATABASES - 1}")
+        operation = encode_operation(Pipeline(database, 2, b"".join(map(encode_command, commands))))
+        invoker = self._invoker if len(operation) <= self._message_bytes else self._large
+        try:
+            result = await invoker.submit(operation, _ANSWER_SECONDS, only_reads=only_reads)
+            if only_reads and result.endswith(_TOO_LARGE):
+                result = await self._large.submit(operation, _ANSWER_SECONDS)
+        except RequestFailed as error:
+            raise MovingFailed(f"{self.name} has not executed everything: {error}") from error
+        reader = hiredis.Reader()
+        reader.feed(result)
+        return [reader.gets() for _ in commands]
+
+
+async def ask(place: Place, *command: bytes, database: int = 0) -> Any:
+    """The reply to one command that only reads. Raises MovingFailed if it is an error."""
+    reply = (await place.run(database, [command], only_reads=True))[0]
+    if isinstance(reply, hiredis.ReplyError):
+        raise MovingFailed(f"{place.name} refuses {command[0].decode()}: {reply}")
+    return reply
+
+
+async def sizes(place: Place) -> dict[int, int]:
+    """How many keys each database has that is not empty."""
+    found = {}
+    for line in (await ask(place, b"INFO", b"keyspace")).split(b"\r\n"):
+        if line.startswith(b"db"):
+            name, _, facts = line.partition(b":keys=")
+            found[int(name[2:])] = int(facts.partition(b",")[0])
+    return found
+
+
+async def refuse_old_format(cluster: Place) -> None:
+    """Raise ConfigurationError if the cluster does not know DUMP and RESTORE yet."""
+    reply = (await cluster.run(0, [[b"DUMP", b""]], only_reads=True))[0]
+    if isinstance(reply, hiredis.ReplyError) and str(reply).startswith("ERR unknown command"):
+        raise ConfigurationError(
+            "the cluster's state has an old format, without DUMP and RESTORE: run `quorate upgrade`"
+        )

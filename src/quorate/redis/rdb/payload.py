@@ -1,0 +1,68 @@
+"""What DUMP returns and RESTORE takes: one value, the version of the format, and a checksum."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from quorate.redis.rdb.checksum import checksum
+from quorate.redis.rdb.objects import form_of, read_value, write_value
+from quorate.redis.rdb.source import MalformedData, Source
+from quorate.redis.rdb.values import Value
+from quorate.redis.rdb.writing import write_string
+
+VERSION: Final = 10
+"""The version that Redis 7.0 writes. Older ones can read the values, but refuse the number."""
+NEWEST: Final = 14
+"""The newest version that is read, that of Redis 8.8. Since version 11, that of Redis 7.2, some values are written in
+forms that are not known here. They are refused by name."""
+_FOOTER: Final = 10
+LIBRARY: Final = 245
+"""The byte before a library of functions."""
+
+
+class WrongChecksum(MalformedData):
+    """The payload has changed, or comes from a newer Redis."""
+
+
+def dump(value: Value) -> bytes:
+    """The payload with a value."""
+    return seal(b"".join([bytes([form_of(value)]), *write_value(value)]))
+
+
+def seal(body: bytes) -> bytes:
+    """Add the version and the checksum."""
+    data = body + VERSION.to_bytes(2, "little")
+    return data + checksum(data).to_bytes(8, "little")
+
+
+def open_payload(payload: bytes, longest: int = 1 << 32) -> Source:
+    """What is in a payload, after its checksum was checked. It may unpack to *longest* bytes."""
+    body, version = payload[:-_FOOTER], int.from_bytes(payload[-_FOOTER:-8], "little")
+    if len(payload) < _FOOTER or version > NEWEST:
+        raise WrongChecksum("the payload is too short, or comes from a newer Redis")
+    if checksum(payload[:-8]) != int.from_bytes(payload[-8:], "little"):
+        raise WrongChecksum("the checksum of the payload is wrong")
+    return Source(body, longest=longest)
+
+
+def dump_libraries(codes: Iterable[bytes]) -> bytes:
+    """The payload of FUNCTION DUMP."""
+    return seal(b"".join([bytes([LIBRARY]) + write_string(code) for code in codes]))
+
+
+def restore_libraries(payload: bytes, longest: int = 1 << 32) -> list[bytes]:
+    """The libraries in a payload of FUNCTION DUMP. Raises MalformedData."""
+    source = open_payload(payload, longest)
+    codes = []
+    while source.position < len(payload) - _FOOTER:
+        if source.byte() != LIBRARY:
+            raise MalformedData("given type is not a function")
+        codes.append(source.string())
+    return codes
+
+
+def restore(payload: bytes, longest: int = 1 << 32) -> Value:
+    """The value in a payload. Raises MalformedData if there is none, or if it unpacks to more than *longest* bytes."""
+    source = open_payload(payload, longest)
+    return read_value(source, source.byte())

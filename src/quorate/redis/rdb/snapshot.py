@@ -1,0 +1,142 @@
+"""RDB files: all keys of a Redis server, and its libraries of functions."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+from quorate.redis.rdb.checksum import checksum
+from quorate.redis.rdb.objects import form_of, read_value, write_value
+from quorate.redis.rdb.payload import LIBRARY, NEWEST, VERSION
+from quorate.redis.rdb.source import MalformedData, Source
+from quorate.redis.rdb.values import Value
+from quorate.redis.rdb.writing import write_length, write_string
+
+_MAGIC: Final = b"REDIS"
+_BLOCK: Final = 1 << 20
+
+
+class Code(IntEnum):
+    """What follows in the file, unless it is a key."""
+
+    SLOT = 244
+    LIBRARY = LIBRARY
+    MODULE = 247
+    IDLE = 248
+    FREQUENCY = 249
+    FACT = 250
+    SIZES = 251
+    MILLISECONDS = 252
+    SECONDS = 253
+    DATABASE = 254
+    END = 255
+
+
+class Key(NamedTuple):
+    """A key with its value."""
+
+    database: int
+    name: bytes
+    value: Value
+    deadline: int | None = None
+    """When it expires, in milliseconds since 1970."""
+
+
+class Library(NamedTuple):
+    """A library of functions, as FUNCTION LOAD takes it."""
+
+    code: bytes
+
+
+def read_snapshot(source: Source) -> Iterator[Key | Library]:
+    """What an RDB file holds, one after the other. `source.position` tells how far it is. Raises MalformedData if the
+    file is damaged. If only the checksum is wrong, that shows at the end."""
+    head = source.take(9)
+    if not head.startswith(_MAGIC) or not head[5:].isdigit():
+        raise MalformedData("this is no RDB file: it does not begin with REDIS and a version")
+    version = int(head[5:])
+    if version > NEWEST:
+        raise MalformedData(f"the RDB file has version {version}; versions up to {NEWEST} can be read")
+    database, deadline = 0, None
+    while (code := source.byte()) != Code.END:
+        match code:
+            case Code.DATABASE:
+                database = source.length()
+            case Code.SECONDS:
+                deadline = 1000 * int.from_bytes(source.take(4), "little", signed=True)
+            case Code.MILLISECONDS:
+                deadline = int.from_bytes(source.take(8), "little", signed=True)
+            case Code.LIBRARY:
+                source.begin_value()
+                yield Library(source.string())
+            case _ if code >= Code.SLOT:
+                _skip(source, code)
+            case _:
+                source.begin_value()
+                name = source.string()
+                yield Key(database, name, read_value(source, code), deadline)
+                deadline = None
+    expected = source.checksum
+    if version >= 5 and int.from_bytes(source.take(8), "little") not in (0, expected):  # 0: Redis was to write none
+        raise MalformedData("the checksum at the end of the RDB file is wrong: the file is damaged")
+
+
+def _skip(source: Source, code: int) -> None:
+    """Pass over what says nothing about the contents."""
+    match code:
+        case Code.FACT:
+            source.string(), source.string()
+        case Code.SIZES:
+            source.length(), source.length()
+        case Code.SLOT:
+            source.length(), source.length(), source.length()
+        case Code.FREQUENCY:
+            source.byte()
+        case Code.IDLE:
+            source.length()
+        case _:
+            raise MalformedData("cannot read what a Redis module has written")
+
+
+class SnapshotWriter:
+    """Writes an RDB file that Redis 7.0 and later load, in blocks of about a megabyte."""
+
+    def __init__(self, write: Callable[[bytes], object]) -> None:
+        self._write = write
+        self._parts = [_MAGIC + b"%04d" % VERSION]
+        self._size = 0
+        self._checksum = 0
+        self._database: int | None = None
+
+    def add(self, item: Key | Library) -> None:
+        """Write a key or a library. The keys of a database have to stand together."""
+        if isinstance(item, Library):
+            self._add(bytes([Code.LIBRARY]) + write_string(item.code))
+            return
+        if item.database != self._database:
+            self._database = item.database
+            self._add(bytes([Code.DATABASE]) + write_length(item.database))
+        if item.deadline is not None:
+            self._add(bytes([Code.MILLISECONDS]) + item.deadline.to_bytes(8, "little", signed=True))
+        self._add(bytes([form_of(item.value)]) + write_string(item.name))
+        for part in write_value(item.value):
+            self._add(part)
+
+    def end(self) -> None:
+        """Write what is left, and the checksum."""
+        self._add(bytes([Code.END]))
+        self._flush()
+        self._write(self._checksum.to_bytes(8, "little"))
+
+    def _add(self, part: bytes) -> None:
+        self._parts.append(part)
+        self._size += len(part)
+        if self._size >= _BLOCK:
+            self._flush()
+
+    def _flush(self) -> None:
+        block = b"".join(self._parts)
+        self._checksum = checksum(block, self._checksum)
+        self._write(block)
+        self._parts, self._size = [], 0
