@@ -62,7 +62,7 @@ def troubles(group: Group) -> list[str | None]:
 
 
 @pytest.mark.parametrize("result", ["text", None, 7])
-def test_what_is_not_bytes_is_no_result(result: object) -> None:
+def test_guard_1_what_is_not_bytes_is_no_result(result: object) -> None:
     group = Group(settings=SETTINGS)
     client = Asking(group)
     change(
@@ -81,7 +81,7 @@ def test_a_buffer_is_a_result() -> None:
     assert client.ask(b"add 2") == {(b"2",)}
 
 
-def test_a_tick_that_raises_stops_nobody() -> None:
+def test_guard_1_a_tick_that_raises_stops_nobody() -> None:
     """The deadline stays where it was, so the tick falls due again and again, a second apart."""
 
     def tick(former: object, context: Context) -> None:
@@ -98,7 +98,7 @@ def test_a_tick_that_raises_stops_nobody() -> None:
     assert len(set(executed(group))) == 1
 
 
-def test_a_deadline_that_raises_is_none() -> None:
+def test_guard_1_a_deadline_that_raises_is_none() -> None:
     def next_deadline(former: object) -> int:
         raise ValueError("no number")
 
@@ -131,7 +131,7 @@ def test_a_query_that_raises_or_is_no_bytes_is_not_answered_at_once() -> None:
 
 
 @pytest.mark.parametrize("error", [MemoryError(), OSError(errno.ENOSPC, "No space left on device"), NotReady("a file")])
-def test_one_replicas_own_trouble_is_no_result(error: Exception) -> None:
+def test_guard_2_one_replicas_own_trouble_is_no_result(error: Exception) -> None:
     """It fails in the middle of a batch: what it did before is undone, and done once when there is memory again."""
     is_short = [True]
 
@@ -160,7 +160,7 @@ def test_one_replicas_own_trouble_is_no_result(error: Exception) -> None:
     assert client.ask(b"add 1") == {(b"8",)}
 
 
-def test_a_replica_that_cannot_execute_fetches_the_others_state() -> None:
+def test_guard_2_a_replica_that_cannot_execute_fetches_the_others_state() -> None:
     def execute(former: Callable[..., bytes], operation: bytes, context: Context) -> bytes:
         if operation == b"add 5":
             raise MemoryError
@@ -183,7 +183,7 @@ def test_a_replica_that_cannot_execute_fetches_the_others_state() -> None:
 
 
 @pytest.mark.parametrize("method", ["checkpoint", "digest"])
-def test_a_state_that_cannot_be_hashed_stops_execution_and_loses_nothing(method: str) -> None:
+def test_guard_3_a_state_that_cannot_be_hashed_stops_execution_and_loses_nothing(method: str) -> None:
     is_broken = [True]
 
     def fail(former: Callable[..., bytes], sequence_number: int) -> bytes | None:
@@ -230,7 +230,7 @@ class Deadly(NoAttempts):
         return sequence_number in self.skipped
 
 
-def test_a_deadly_batch_is_not_executed_until_it_is_skipped() -> None:
+def test_guard_4_a_deadly_batch_is_not_executed_until_it_is_skipped() -> None:
     group = Group(settings=SETTINGS)
     client = Asking(group)
     skipped: set[int] = set()
@@ -254,7 +254,7 @@ def test_a_deadly_batch_is_not_executed_until_it_is_skipped() -> None:
     assert min(stable(group)) == 8
 
 
-def test_who_restarts_before_a_deadly_batch_blames_no_primary() -> None:
+def test_guard_4_who_restarts_before_a_deadly_batch_blames_no_primary() -> None:
     """The batch is not decided again yet, and the others wait for an operator too: nobody would follow."""
     group = Group(settings=SETTINGS)
     client = Asking(group)
@@ -269,7 +269,7 @@ def test_who_restarts_before_a_deadly_batch_blames_no_primary() -> None:
     assert (restarted.view, restarted.mode) == (0, Mode.NORMAL)
 
 
-def test_one_replica_that_skips_alone_is_noticed_and_gets_the_others_state() -> None:
+def test_guard_4_one_replica_that_skips_alone_is_noticed_and_gets_the_others_state() -> None:
     group = Group(settings=SETTINGS)
     client = Asking(group)
     group.core(3).guard.attempts = Deadly(0, {3})
@@ -308,7 +308,7 @@ IN_C = pytest.mark.skipif(sys.version_info >= (3, 12), reason="Python's limit fo
 
 
 @pytest.mark.parametrize("read", [read_in_python, pytest.param(json.loads, marks=IN_C)], ids=["Python", "C"])
-def test_nested_lists_do_not_divide_correct_replicas(read: Callable[[bytes], list[object]]) -> None:
+def test_guard_5_nested_lists_do_not_divide_correct_replicas(read: Callable[[bytes], list[object]]) -> None:
     """Lists in lists end in a RecursionError, at the same depth everywhere."""
 
     def execute(former: Callable[..., bytes], operation: bytes, context: Context) -> bytes:
@@ -327,7 +327,7 @@ def test_nested_lists_do_not_divide_correct_replicas(read: Callable[[bytes], lis
 # ------------------------------------------------------------------------------------------------ GUARD-6
 
 
-def test_a_service_that_cannot_go_back_fetches_its_state() -> None:
+def test_guard_6_a_service_that_cannot_go_back_fetches_its_state() -> None:
     is_short = [True]
 
     def execute(former: Callable[..., bytes], operation: bytes, context: Context) -> bytes:
@@ -356,7 +356,7 @@ def test_a_service_that_cannot_go_back_fetches_its_state() -> None:
 
 
 @pytest.mark.parametrize("method", ["checkpoint", "fetch", "install"])
-def test_a_service_that_fails_while_its_state_is_fetched_gets_it_later(method: str) -> None:
+def test_guard_7_a_service_that_fails_while_its_state_is_fetched_gets_it_later(method: str) -> None:
     """Replica 3 is behind. What it needs of its service fails for a while: no process ends, and it catches up after."""
     is_broken = [True]
 

@@ -168,7 +168,7 @@ def rules_of_functions() -> dict[str, list[str]]:
     rules: dict[str, list[str]] = {}
     for line in PROTOCOL.read_text().splitlines():
         cells = [cell.strip() for cell in line.strip("| ").split(" | ")]
-        if len(cells) == 6 and re.fullmatch(r"[A-Z]+-\w+", cells[0]):
+        if len(cells) == 5 and re.fullmatch(r"[A-Z]+-\w+", cells[0]):
             for function in re.findall(r"`([\w.]+)`", cells[3]):
                 rules.setdefault(function, []).append(cells[0])
     return rules

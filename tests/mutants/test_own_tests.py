@@ -70,7 +70,7 @@ OWN_TESTS: dict[str, Callable[[], None]] = {
     "any primary may say that the clocks were set back": (
         test_4_6_time_and_seed.test_time_3_a_primary_cannot_pretend_that_the_clocks_were_set_back
     ),
-    "a deadly batch is executed again": test_guard.test_a_deadly_batch_is_not_executed_until_it_is_skipped,
+    "a deadly batch is executed again": test_guard.test_guard_4_a_deadly_batch_is_not_executed_until_it_is_skipped,
 }
 
 

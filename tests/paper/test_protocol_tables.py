@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import re
 import sys
 from functools import cache
@@ -13,6 +12,7 @@ from typing import get_args
 
 import pytest
 
+from core.test_invariants import BROKEN
 from quorate.auth.authenticator import Scheme, policy_of
 from quorate.config import ClusterConfiguration, Member
 from quorate.core.replica import DISPATCH
@@ -40,7 +40,7 @@ def rows(columns: int) -> list[list[str]]:
 
 
 MESSAGES = rows(7)
-RULES = rows(6)
+RULES = rows(5)
 
 
 def test_every_message_stands_in_the_table_once() -> None:
@@ -77,8 +77,8 @@ def ids_in_source() -> set[str]:
 
 
 def test_no_rule_lacks_a_column() -> None:
-    """Id, rule, source, function, Rust function or a dash, tests."""
-    assert [row[0] for row in rows(5)] == []
+    """Id, rule, source, function, Rust function or a dash."""
+    assert [row[0] for row in rows(4) + rows(6)] == []
 
 
 def test_every_rule_stands_in_source_and_page() -> None:
@@ -136,30 +136,20 @@ def test_every_rule_that_rust_has_names_its_function() -> None:
 
 
 @cache
-def names_in(file: str) -> set[str]:
-    tree = ast.parse((ROOT / "tests" / file).read_text())
-    return {node.name for node in ast.walk(tree) if isinstance(node, ast.FunctionDef) and node.name.startswith("test_")}
+def ids_in_tests() -> set[str]:
+    """The ids that begin the name of a test (two in `test_prep_2_com_2_...`), and the invariants that are tested."""
+    one = ID.pattern.replace(r"\b", "").replace("-", "_")
+    found = {name.removesuffix(":") for name in BROKEN}
+    for path in (ROOT / "tests").rglob("test_*.py"):
+        for ids in re.findall(rf"^ *(?:async )?def test_((?:{one}_)+)", path.read_text(), re.M | re.I):
+            found |= {name.upper().replace("_", "-") for name in re.findall(one, ids, re.I)}
+    return found
 
 
 @pytest.mark.parametrize("row", RULES, ids=lambda row: row[0])
-def test_a_rules_tests_exist(row: list[str]) -> None:
-    """At least one test a rule, and each that is named is there."""
-    named = 0
-    for group in row[5].split("; "):
-        file, _, tests = group.partition(": ")
-        present = names_in(file.strip("`"))
-        for test in tests.split(", "):
-            assert test.strip("`") in present, (file, test)
-            named += 1
-    assert named
+def test_a_rule_has_a_test(row: list[str]) -> None:
+    assert row[0] in ids_in_tests(), f"no test is named test_{row[0].lower().replace('-', '_')}_..."
 
 
-def test_every_test_of_a_rule_is_named() -> None:
-    """A test whose name carries a rule's id stands in that rule's row."""
-    for row in RULES:
-        slug = re.compile(rf"_{row[0].lower().replace('-', '_')}(_|$)")
-        for folder in ("paper", "core"):
-            for path in (ROOT / "tests" / folder).glob("test_*.py"):
-                for name in names_in(f"{folder}/{path.name}"):
-                    if slug.search(name.removeprefix("test")):
-                        assert f"`{name}`" in row[5], (row[0], name)
+def test_no_test_is_named_after_a_rule_that_is_gone() -> None:
+    assert ids_in_tests() - {row[0] for row in RULES} == set()
