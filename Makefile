@@ -10,7 +10,7 @@ TESTS_IN_PYTHON := tests/messages tests/auth tests/client tests/state tests/gate
 OTHER_PYTHONS := 3.13 3.15 # Debian 13's, and the newest
 TESTS_ON_OTHER_PYTHONS := tests/objects --ignore tests/objects/test_types.py tests/messages/test_codec.py \
   tests/paper/test_4_2_normal_case.py tests/core/test_guard.py tests/core/test_compiled_nesting.py \
-  tests/client/test_sync.py tests/end_to_end/test_watch.py
+  tests/client/test_sync.py tests/end_to_end/test_watch.py tests/test_api_reference.py
 BESIDE := --numprocesses $$(nproc) --dist loadgroup -m 'not processes and not long'
 LOCKED := PIP_CONSTRAINT=requirements.lock PIP_BUILD_CONSTRAINT=requirements.lock
 SHELL := /bin/bash

@@ -24,10 +24,11 @@ from quorate.former_places import forward
 
 if TYPE_CHECKING:
     from quorate.batteries import Counter, Dict, Election, Lock, Queue, Semaphore, Set
-    from quorate.client.aio import AsyncClient, ClusterUnreachable, connect
+    from quorate.client.aio import AsyncClient, connect
     from quorate.client.sync import Client, connect_sync
     from quorate.core.ports import Context, Service
     from quorate.errors import (
+        ClusterUnreachable,
         ConfigurationError,
         MethodFailed,
         OperationFailed,
@@ -98,7 +99,6 @@ _MODULES = {
     "Map": "quorate.objects.containers",
     "AsyncClient": "quorate.client.aio",
     "Client": "quorate.client.sync",
-    "ClusterUnreachable": "quorate.client.aio",
     "Context": "quorate.core.ports",
     "Service": "quorate.core.ports",
     "Table": "quorate.state",

@@ -7,7 +7,7 @@ interface only, so each of them is also an example.
         prices = cluster.open(quorate.Dict[str, int], "prices")
         prices.set("apples", 5)
 
-Times end by the agreed time of the replicas. The clocks of the clients do not matter.
+Leases and visibility timeouts expire by the agreed time of the replicas. The clocks of the clients do not matter.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 @quorate.replicated
 class Dict(Generic[K, V]):
-    """A dictionary of any size, in the order in which the keys came."""
+    """A dictionary of any size, in insertion order. Open it with its types: `quorate.Dict[str, int]`."""
 
     entries: quorate.Map[K, V] = quorate.Map()
 
@@ -35,7 +35,7 @@ class Dict(Generic[K, V]):
 
     @quorate.reads
     def get(self, key: K) -> V | None:
-        """The value of a key; None: there is none."""
+        """The value of a key, or None if it is absent."""
         return self.entries.get(key)
 
     def delete(self, key: K) -> bool:
@@ -46,7 +46,8 @@ class Dict(Generic[K, V]):
         return is_there
 
     def compare_and_set(self, key: K, expected: V | None, value: V) -> bool:
-        """Set the value of a key if it is still the expected one; None: if there is none. Returns whether it was."""
+        """Atomically set a key to *value* if its value is *expected*. None expects the key to be absent. Returns
+        whether it was set."""
         is_expected = self.entries.get(key) == expected
         if is_expected:
             self.entries[key] = value
@@ -54,7 +55,7 @@ class Dict(Generic[K, V]):
 
     @quorate.reads
     def items(self) -> list[tuple[K, V]]:
-        """All keys and values."""
+        """All keys with their values. They have to fit into one reply (`reply_bytes_max`)."""
         return list(self.entries.items())
 
     @quorate.reads
@@ -65,7 +66,7 @@ class Dict(Generic[K, V]):
 
 @quorate.replicated
 class Set(Generic[T]):
-    """A set of any size, in the order in which the items came."""
+    """A set of any size, in insertion order. Open it with its type: `quorate.Set[str]`."""
 
     entries: quorate.Map[T, bool] = quorate.Map()
 
@@ -87,7 +88,7 @@ class Set(Generic[T]):
 
     @quorate.reads
     def items(self) -> list[T]:
-        """All items."""
+        """All items. They have to fit into one reply (`reply_bytes_max`)."""
         return list(self.entries)
 
     @quorate.reads
@@ -98,12 +99,12 @@ class Set(Generic[T]):
 
 @quorate.replicated
 class Counter:
-    """A number that many clients change."""
+    """An atomic counter. It begins at 0."""
 
     total: int = 0
 
     def add(self, amount: int = 1) -> int:
-        """Add a number. Returns the new total."""
+        """Add *amount*, which may be negative. Returns the new total."""
         self.total += amount
         return self.total
 
@@ -115,11 +116,12 @@ class Counter:
 
 @dataclass(frozen=True)
 class Grant:
-    """A lock or a place, until it is released or its time is up."""
+    """A lease on a `Lock`, or on a permit of a `Semaphore`."""
 
     token: int
-    """Larger than that of every earlier grant, also after a restore."""
+    """The fencing token. It is larger than that of every earlier grant, also after a restore."""
     until: datetime
+    """When the lease expires, in the agreed time of the replicas."""
 
 
 def _is_from_before_a_restore(token: int) -> bool:
@@ -129,18 +131,23 @@ def _is_from_before_a_restore(token: int) -> bool:
 
 @quorate.replicated
 class Lock:
-    """A lock that ends by itself. **Whatever it protects must refuse tokens below the highest that it has seen.**
+    """A distributed lock. It is a lease: it expires unless it is renewed. Each grant has a fencing token. **The
+    protected resource must reject tokens below the highest that it has seen.**
 
-    Otherwise this can happen: a client gets the lock and stands still for a minute. Its time is up, another client gets
-    the lock, and then the first one wakes up and writes too.
+    Otherwise this can happen: a client gets the lock and stands still for a minute. Its lease expires, another client
+    gets the lock, and then the first one wakes up and writes too.
 
-    A grant from before a restore keeps others out until it is released or its time is up, but counts as ended."""
+    A grant from before a restore keeps others out until it is released or expires, but counts as expired."""
 
     token: int = 0
     until: datetime | None = None
 
     def acquire(self, seconds: float) -> Grant | None:
-        """Get the lock for so many seconds; None: somebody else has it."""
+        """Take the lock for *seconds*. Returns None at once if it is held, also by the same client: it neither blocks
+        nor is reentrant.
+
+        If the call times out, the lock may be held with a token that nobody knows. It is free again when that lease
+        expires."""
         if self.until is not None and quorate.now() < self.until:
             return None
         self.token = quorate.next_token(self.token)
@@ -148,7 +155,8 @@ class Lock:
         return Grant(self.token, self.until)
 
     def renew(self, token: int, seconds: float) -> Grant | None:
-        """Keep the lock for so many seconds from now; None: it has ended."""
+        """Extend the lease to *seconds* from now. The token stays the same. Returns None if the lease has expired or
+        was released."""
         if token != self.token or self.until is None or quorate.now() >= self.until:
             return None
         if _is_from_before_a_restore(token):
@@ -157,7 +165,9 @@ class Lock:
         return Grant(token, self.until)
 
     def release(self, token: int) -> bool:
-        """Give the lock back. Returns whether it was still held with this token."""
+        """Release the lock. Returns whether it was still held with this token.
+
+        Example: `lock.release(grant.token)`"""
         is_held = token == self.token and self.until is not None and quorate.now() < self.until
         if is_held:
             self.until = None
@@ -166,20 +176,23 @@ class Lock:
 
 @quorate.replicated
 class Semaphore:
-    """A number of places, each of which ends by itself. What `Lock` says of tokens holds here too."""
+    """A counting semaphore. It has one permit until `resize` is called. Each permit is a lease with a fencing token, as
+    in `Lock`, but cannot be renewed."""
 
     places: int = 1
     token: int = 0
     taken: dict[int, datetime] = {}  # noqa: RUF012 - each object gets its own
 
     def resize(self, places: int) -> None:
-        """Set how many places there are. Those that are taken stay taken."""
+        """Set the number of permits to *places*. Permits that are held stay valid. Raises ValueError below 1.
+
+        Example: `cluster.open(quorate.Semaphore, "workers").resize(8)`"""
         if places < 1:
             raise ValueError("a semaphore has at least one place")
         self.places = places
 
     def acquire(self, seconds: float) -> Grant | None:
-        """Get a place for so many seconds; None: all are taken."""
+        """Take a permit for *seconds*. Returns None at once if all are held: it does not block."""
         self.taken = {token: until for token, until in self.taken.items() if quorate.now() < until}
         if len(self.taken) >= self.places:
             return None
@@ -188,30 +201,34 @@ class Semaphore:
         return Grant(self.token, self.taken[self.token])
 
     def release(self, token: int) -> bool:
-        """Give a place back. Returns whether it was still taken with this token."""
+        """Release a permit. Returns whether it was still held with this token."""
         until = self.taken.pop(token, None)
         return until is not None and quorate.now() < until and not _is_from_before_a_restore(token)
 
 
 @dataclass(frozen=True)
 class Leader:
-    """Who leads, and until when."""
+    """The leader of an `Election`."""
 
     name: str
+    """The name that it gave to `stand`."""
     term: int
-    """Larger than that of every earlier leader. It serves as the token of a lock."""
+    """The fencing token. It is larger than that of every earlier leader."""
     until: datetime
+    """When its lease expires, in the agreed time of the replicas."""
 
 
 @quorate.replicated
 class Election:
-    """At most one leader at a time. A leader stands again before its time is up, for example every third of it."""
+    """Leader election: there is at most one leader at a time. Leadership is a lease. The leader renews it by calling
+    `stand` again before it expires, for example after each third of it."""
 
     leader: Leader | None = None
     terms: int = 0
 
     def stand(self, name: str, seconds: float) -> Leader:
-        """Become the leader for so many seconds, or stay it, if nobody else leads. Returns who leads now."""
+        """Make *name* the leader for *seconds*, or renew its lease, unless another one leads. Returns the present
+        leader: compare its name with yours. Each candidate needs a name of its own."""
         now = quorate.now()
         if self.leader is not None and now < self.leader.until and _is_from_before_a_restore(self.terms):
             self.terms = quorate.next_token(self.terms)
@@ -224,7 +241,7 @@ class Election:
         return self.leader
 
     def resign(self, name: str) -> bool:
-        """Lead no longer. Returns whether this one led."""
+        """Give up the leadership. Returns whether *name* was the leader."""
         is_leader = self.leader is not None and self.leader.name == name and quorate.now() < self.leader.until
         if is_leader:
             self.leader = None
@@ -233,20 +250,25 @@ class Election:
 
 @dataclass
 class Taken(Generic[T]):
-    """An item that somebody works at."""
+    """An item that was taken from a `Queue`."""
 
     number: int
+    """What `put` returned. Pass it to `done`."""
     item: T
+    """The item itself."""
     tries: int
     """How often it was taken, this time included."""
     until: datetime
+    """When its visibility timeout expires, in the agreed time of the replicas."""
 
 
 @quorate.replicated
 class Queue(Generic[T]):
-    """A queue of work. An item that is taken is hidden, and comes back if it is not done in time.
+    """A work queue with at-least-once delivery. Open it with its type: `quorate.Queue[str]`.
 
-    An item that was taken `tries_max` times without being done is put aside: see `failed`."""
+    An item that is taken is hidden for a visibility timeout. Unless `done` acknowledges it in that time, it goes back
+    to the end of the queue. After five deliveries (`tries_max`) it becomes a dead letter instead: see `failed` and
+    `retry`."""
 
     tries_max: int = 5
     numbers: int = 0
@@ -262,7 +284,8 @@ class Queue(Generic[T]):
         return self.numbers
 
     def take(self, seconds: float) -> Taken[T] | None:
-        """The first item that waits, for so many seconds; None: there is none. Call `done` with its number later."""
+        """Take the first waiting item, with a visibility timeout of *seconds*. Returns None at once if none waits: it
+        does not block. Call `done` with the item's number when the work is finished."""
         self._bring_back()
         for number, (item, tries) in self.waiting.items():
             del self.waiting[number]
@@ -273,22 +296,25 @@ class Queue(Generic[T]):
         return None
 
     def done(self, number: int) -> bool:
-        """An item is done. Returns False if its time was up before: then somebody else may have taken it too."""
+        """Acknowledge an item, which removes it. Returns False if it is not taken at present, for example because its
+        visibility timeout has expired. If another worker has taken it since, it is acknowledged all the same."""
         self._bring_back()
         return self.hidden.pop(number, None) is not None
 
     @quorate.reads
     def size(self) -> int:
-        """How many items wait or are worked at."""
+        """How many items wait or are taken. Dead letters do not count."""
         return len(self.waiting) + len(self.hidden)
 
     @quorate.reads
     def failed(self) -> list[tuple[int, T]]:
-        """The items that were put aside, with their numbers."""
+        """The dead letters, with their numbers. An item becomes one with the first `take` or `done` after its last
+        visibility timeout."""
         return list(self.aside.items())
 
     def retry(self, number: int) -> bool:
-        """Let an item that was put aside wait again. Returns whether there is one with this number."""
+        """Move a dead letter to the end of the queue, for five more deliveries. Returns whether there was one with this
+        number."""
         if number not in self.aside:
             return False
         self.waiting[number] = (self.aside.pop(number), 0)

@@ -1,12 +1,32 @@
-"""Every error that Quorate raises on purpose. Each message names the thing and the remedy."""
+"""Every error that Quorate raises on purpose. Each message names the thing and the remedy.
+
+The docstring of each public error ends with two paragraphs, "Executed:" and "Safe to retry:". They hold for every
+place that raises the error to a client's caller. `tools/api_reference.py` makes the manual's table from them.
+"""
 
 
 class QuorateError(Exception):
-    """The base of all errors of this package."""
+    """The base of all errors of this package.
+
+    Executed: Possibly. The subclass says more.
+
+    Safe to retry: Only if the operation is idempotent."""
 
 
 class ConfigurationError(QuorateError):
-    """A setting, a file or a folder is missing, malformed or contradicts another."""
+    """A setting, a file or a folder is missing, malformed or contradicts another.
+
+    Executed: No. A client raises it before it connects.
+
+    Safe to retry: Yes, once the cause is corrected."""
+
+
+class ClusterUnreachable(QuorateError):
+    """Too few replicas could be reached while connecting. The message says which are missing, and why.
+
+    Executed: No. Connecting sends no operation.
+
+    Safe to retry: Yes."""
 
 
 class NotReady(QuorateError):
@@ -45,31 +65,57 @@ class UnknownStateFormat(QuorateError):
 
 
 class RequestFailed(QuorateError):
-    """A request has no result that enough replicas vouch for."""
+    """A request has no result that enough replicas vouch for. It is the base of all errors of a call, and is raised
+    itself when the client is closed before the result comes.
+
+    Executed: Possibly, at most once.
+
+    Safe to retry: Only if the operation is idempotent. Connect again first."""
 
 
 class RequestTimeout(RequestFailed):
-    """Not enough replicas answered in time.
+    """Not enough replicas answered in time. Until then the client has retransmitted the request by itself.
 
-    The operation may have been executed, or may still be, but never twice."""
+    Executed: Possibly, at most once. It may still be executed later, even after your next call.
+
+    Safe to retry: Only if the operation is idempotent. A retry is a new request, so both may be executed."""
 
 
 class RequestRefused(RequestFailed):
-    """The replicas refused the request: the client is unknown, its session is closed, or the request is too large."""
+    """The client or the replicas refused the request.
+
+    Executed: Possibly, at most once, if the replicas closed the session or revoked the client while the request was on
+    its way. Not if the client itself refused: the operation is too large, too many wait already, or it is closed.
+
+    Safe to retry: Only if the operation is idempotent, or the message says that the client itself refused for one of
+    those three reasons."""
 
 
 class PermissionDenied(RequestRefused):
-    """The client may not do this: it may only read, or is no administrator, or the access table has no room. Nothing
-    was executed."""
+    """The client may not do this: its key is unknown or revoked, it may only read, it is no administrator, or the
+    access table has no room.
+
+    Executed: No.
+
+    Safe to retry: Yes, but it fails again until the client has the permission."""
 
 
 class OperationFailed(RequestFailed):
-    """The service raised while it executed the operation: a defect of the service."""
+    """The service raised while it executed the operation, which is a defect of the service. Or the result did not fit
+    into the reply (`reply_bytes_max`).
+
+    Executed: Yes. What a service of bytes changed before it raised stays. If the result did not fit, all changes stay.
+
+    Safe to retry: Only if the operation is idempotent. It will probably fail again."""
 
 
 class MethodFailed(OperationFailed):
     """A method of a replicated object raised an exception of a class that this program does not have. The message has
-    its name and its text. Built-in exceptions, and those of the object's own module, are raised as they are."""
+    its name and its text. Built-in exceptions, and those of the object's own module, are raised as they are.
+
+    Executed: It ran, but was rolled back: a method that raises changes nothing.
+
+    Safe to retry: Yes. The same holds for any other exception that the method raised."""
 
 
 def require(condition: bool, rule: str) -> None:

@@ -28,7 +28,8 @@ from quorate.client.silence import START_THEM, Reach
 from quorate.client.waiting import ClientLimits, Operation, Receiver, Waiting, bytes_of, deadline_after
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
-from quorate.errors import AuthenticationFailed, MalformedMessage, QuorateError, RequestRefused, RequestTimeout
+from quorate.errors import AuthenticationFailed, MalformedMessage, RequestRefused, RequestTimeout
+from quorate.errors import ClusterUnreachable as ClusterUnreachable
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import SEPARATE_BYTES, BackupPieces, Inspection, Reply
 from quorate.messages.reads import ReadReply
@@ -54,16 +55,12 @@ _LIMITS: Final = ClientLimits()
 _LINK_LIMITS: Final = LinkLimits()
 
 
-class ClusterUnreachable(QuorateError):
-    """Too few replicas can be reached, so no answer could be believed."""
-
-
 class AsyncClient:
-    """The asynchronous client. Make it inside a running event loop, and use it from that loop only. An event loop
+    """The asynchronous client, made by `connect`. Use it only from the event loop in which it was made. An event loop
     does not survive a fork, so connect in the child process.
 
-    Operations that are submitted while all sessions are busy go into the next request together. They may be executed
-    in any order, unless the caller waits for one before submitting the next."""
+    Operations that are submitted while all sessions are busy go into the next request together. They may be executed in
+    any order, unless the caller waits for one before submitting the next."""
 
     def __init__(
         self,
@@ -76,6 +73,7 @@ class AsyncClient:
         if limits.sessions < 1:
             raise ValueError(f"a client has at least one session, not {limits.sessions}")
         self.configuration: Final = configuration
+        """The cluster's configuration, as the client folder has it."""
         self._loop = asyncio.get_running_loop()
         self._asks_directly = configuration.settings.read_only_path
         self._made_of = (key_pair, configuration, limits, link_limits, credentials)
@@ -93,7 +91,7 @@ class AsyncClient:
         self._inspections = Inspections(self._authenticator, self._replicas)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
         self.access: Final = Administration(self._make_session, self._replicas.send)
-        """The access table, for administrators."""
+        """The access table, for administrators. `quorate client` changes it through this."""
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
@@ -105,20 +103,14 @@ class AsyncClient:
     def submit(
         self, operation: Operation, timeout: float | None = None, *, only_reads: bool = False
     ) -> asyncio.Future[bytes]:
-        """Start *operation*. Its result comes with the future. If it has none, the future fails with a
-        RequestFailed:
+        """Start *operation*. The future gets its result, or fails with a `RequestFailed`, whose class says whether a
+        retry is safe. *timeout* is in seconds; None waits for ever. Cancelling the future does not undo the operation:
+        it may still be executed, once.
 
-        - RequestRefused: the operation is too large, too much waits already, the client is closed or not admitted,
-          or its session was closed;
-        - RequestTimeout: *timeout* seconds passed; the operation may still be executed, once;
-        - PermissionDenied, a RequestRefused: the client may only read and the operation may change something, or the
-          replicas do not know the client's key, or it was revoked;
-        - OperationFailed: the service failed at the operation.
-
-        With *only_reads* the replicas answer without ordering the operation, which is quicker. It sees everything
-        that was answered before it was submitted. The replicas check that it really only reads. If it does not, or
-        if their answers differ, it is ordered all the same. It is ordered too while that is quicker
-        (`client.queries`).
+        With *only_reads* the replicas answer without ordering the operation, which is quicker. The read is
+        linearizable: it sees everything that was answered before it was submitted. The replicas check that it really
+        only reads. If it does not, or if their answers differ, it is ordered all the same. It is ordered too while that
+        is quicker.
 
         Raises TypeError if the operation is not bytes. A bytearray or a memoryview is copied."""
         future: asyncio.Future[bytes] = self._loop.create_future()
@@ -136,11 +128,13 @@ class AsyncClient:
                 path.submit([Waiting(operation, receiver, deadline_after(timeout))])
 
     async def invoke(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The result of *operation*. At least one correct replica vouches for it (see `submit`)."""
+        """Have *operation* ordered and executed by a service of bytes, and return its result. `submit` says how it
+        fails."""
         return await self.submit(operation, timeout)
 
     async def query(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The result of *operation*, which only reads. It is ordered only if that is needed (see `submit`)."""
+        """The result of *operation*, which only reads. The read is linearizable, and is ordered only if that is needed
+        (see `submit`)."""
         return await self.submit(operation, timeout, only_reads=True)
 
     def open(self, cls: type[_Class], name: str) -> _Class:
@@ -150,8 +144,8 @@ class AsyncClient:
         return open_object(cls, name, self)
 
     async def names(self, cls: type[Any], after: str | None = None, count: int = 1000) -> list[str]:
-        """Names of the objects of a class, in the order in which they came into being. *after* is the last one that is
-        known already."""
+        """Up to *count* names of the objects of a class, oldest first. For the next page, pass the last name as
+        *after*."""
         call = call_of_all(cls, self, "", NAMES, (after, count))
         return results_of((call,), await self.ask_later(*written((call,))))[0]  # type: ignore[no-any-return]
 
@@ -161,7 +155,8 @@ class AsyncClient:
         return results_of((call,), await self.ask_later(*written((call,))))[0]  # type: ignore[no-any-return]
 
     async def together(self, *calls: Pending[Any]) -> list[Any]:
-        """The results of several calls, which are executed as one: if one raises, none has changed anything.
+        """Execute several calls as one atomic transaction, and return their results. If one raises, none has changed
+        anything.
 
         Example: `await client.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`"""
         return results_of(calls, await self.ask_later(*written(calls)))
@@ -171,11 +166,12 @@ class AsyncClient:
     @overload
     def watch(self, watched: _Class) -> AsyncGenerator[_Class]: ...
     async def watch(self, watched: Any) -> AsyncGenerator[Any]:
-        """The fields of an object that `open` returned, or the result of a call that only reads: at once, and each time
-        that it is another one. At least one correct replica vouches for each. If it changes quickly, some are left out,
-        but never the last one.
+        """Yield the fields of an object that `open` returned, or the result of a call that only reads: at once, and
+        after each change. At least one correct replica vouches for each. If it changes quickly, some states are left
+        out, but never the last one.
 
         Example: `async for account in client.watch(alice): print(account.balance)`
+
         Example: `async for size in client.watch(quorate.call(jobs.size)): print(size)`"""
         call = watched_call(watched)
         operation, _ = written((call,))
@@ -225,7 +221,7 @@ class AsyncClient:
             raise RequestTimeout(f"no answer within {timeout:g} seconds from {where}") from None
 
     async def wait_connected(self, timeout: float = CONNECT_SECONDS) -> None:
-        """Wait until enough replicas are connected for a result to be believed. Raises ClusterUnreachable."""
+        """Wait until enough replicas are connected for a result to be trusted. Raises ClusterUnreachable."""
         needed = self._reach().needed
         try:
             async with asyncio.timeout(timeout):
@@ -389,14 +385,18 @@ async def connect(
     wait_seconds: float = CONNECT_SECONDS,
     passphrase: str | None = None,
 ) -> AsyncIterator[AsyncClient]:
-    """Connect to the cluster of the client folder *path*.
+    """Connect to the cluster of the client folder *path*, for asyncio.
 
-    Waits up to *wait_seconds* until enough replicas are connected for a result to be believed. Then it raises
-    ClusterUnreachable, which says who cannot be reached and why. With 0 it returns at once, and operations wait for
-    the cluster: for programs that look at a cluster that may be down.
+    Waits up to *wait_seconds* until enough replicas are connected for a result to be trusted. Then it raises
+    ClusterUnreachable, which says who cannot be reached and why. With 0 it returns at once, and operations wait for the
+    cluster: for programs that look at a cluster that may be down. Raises ConfigurationError if the folder is wrong.
 
-    *passphrase* opens an encrypted key. Without it the environment is asked: QUORATE_PASSPHRASE_FILE, or
-    QUORATE_PASSPHRASE."""
+    *sessions* is the number of requests in flight. Each carries any number of concurrent calls.
+
+    *passphrase* opens an encrypted key. Without it the environment is asked: `QUORATE_PASSPHRASE_FILE`, or
+    `QUORATE_PASSPHRASE`.
+
+    Example: `async with quorate.connect("quorate-data/client") as cluster: ...`"""
     from quorate.folder import client_folder_of, load_client
 
     connecting()

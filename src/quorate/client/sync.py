@@ -32,7 +32,7 @@ _SESSIONS: Final = ClientLimits().sessions
 
 
 class Client:
-    """The blocking client, made by `connect_sync`. It is a context manager."""
+    """The blocking client, made by `connect_sync`. It is a context manager, and is thread-safe."""
 
     def __init__(
         self, path: str | os.PathLike[str], sessions: int, wait_seconds: float, passphrase: str | None = None
@@ -56,22 +56,25 @@ class Client:
             raise
 
     def invoke(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The result of *operation*; `AsyncClient.submit` says how it fails."""
+        """Have *operation* ordered and executed by a service of bytes, and return its result. *timeout* is in seconds;
+        None waits for ever. Raises a `RequestFailed`, whose class says whether a retry is safe."""
         return self._call(lambda: self._client.invoke(operation, timeout))
 
     def query(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
-        """The result of *operation*, which only reads. See `AsyncClient.query`."""
+        """The result of *operation*, which only reads. The read is linearizable, and is ordered only if that is needed
+        (see `AsyncClient.submit`)."""
         return self._call(lambda: self._client.query(operation, timeout))
 
     def open(self, cls: type[_Class], name: str) -> _Class:
-        """The replicated object of this class and name (`quorate.replicated`). It begins with its defaults.
+        """The replicated object of this class and name (`quorate.replicated`). It need not be created: it begins with
+        its defaults. Its methods run at the replicas, and time out as `invoke` does by default.
 
         Example: `cluster.open(Account, "alice").deposit(5)`"""
         return open_object(cls, name, self)
 
     def names(self, cls: type[Any], after: str | None = None, count: int = 1000) -> list[str]:
-        """Names of the objects of a class, in the order in which they came into being. *after* is the last one that is
-        known already."""
+        """Up to *count* names of the objects of a class, oldest first. For the next page, pass the last name as
+        *after*."""
         call = call_of_all(cls, self, "", NAMES, (after, count))
         return results_of((call,), self.ask(*written((call,))))[0]  # type: ignore[no-any-return]
 
@@ -81,7 +84,8 @@ class Client:
         return results_of((call,), self.ask(*written((call,))))[0]  # type: ignore[no-any-return]
 
     def together(self, *calls: Pending[Any]) -> list[Any]:
-        """The results of several calls, which are executed as one: if one raises, none has changed anything.
+        """Execute several calls as one atomic transaction, and return their results. If one raises, none has changed
+        anything.
 
         Example: `cluster.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`"""
         return results_of(calls, self.ask(*written(calls)))
@@ -91,8 +95,8 @@ class Client:
     @overload
     def watch(self, watched: _Class) -> Iterator[_Class]: ...
     def watch(self, watched: Any) -> Iterator[Any]:
-        """The fields of an object, or the result of a call that only reads: now, and each time that it is another one.
-        See `AsyncClient.watch`.
+        """Yield the fields of an object, or the result of a call that only reads: at once, and after each change. See
+        `AsyncClient.watch`.
 
         Example: `for account in cluster.watch(alice): print(account.balance)`"""
         watched_call(watched)
@@ -201,8 +205,10 @@ def connect_sync(
     wait_seconds: float = CONNECT_SECONDS,
     passphrase: str | None = None,
 ) -> Client:
-    """Connect to the cluster of the client folder *path*. See `connect` for how it waits and fails.
+    """Connect to the cluster of the client folder *path*. `connect` explains the arguments and the errors.
 
-    Processes that are forked later may use the same client. Each connects anew with its first call."""
+    Processes that are forked later may use the same client. Each connects anew with its first call.
+
+    Example: `with quorate.connect_sync("quorate-data/client") as cluster: ...`"""
     connecting()
     return Client(path, sessions, wait_seconds, passphrase)

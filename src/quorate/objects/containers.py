@@ -116,7 +116,9 @@ class Container:
 
 
 class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
-    """A dictionary that stores each entry by itself, in the order in which the keys came."""
+    """A field that is used like a `dict`, in insertion order. It stores each entry by itself, so it may be large.
+
+    Example: `prices: quorate.Map[str, int] = quorate.Map()`"""
 
     def __init__(self, values: Mapping[_Key, _Value] | Iterable[tuple[_Key, _Value]] = ()) -> None:
         super().__init__()
@@ -183,7 +185,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             place = after
 
     def after(self, key: _Key | None, count: int) -> list[_Key]:
-        """Up to *count* keys that come behind *key*; None: from the beginning. To go through a large map in parts."""
+        """Up to *count* keys that follow *key*, to go through a large map in pages. If *key* is None or absent, they
+        are the first ones."""
         entry = None if key is None else self._entry(encode(key))
         place = self._head()[1] if entry is None else entry[2]
         keys: list[_Key] = []
@@ -222,9 +225,10 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
 
 
 class Log(Container, Generic[_Item]):
-    """A list that grows at its end and shrinks at its beginning. It stores each item by itself.
+    """A field that grows at its end and shrinks at its beginning. It stores each item by itself, so it may be large. It
+    has `len`, indexing and iteration; its items cannot be replaced.
 
-    Example: `self.history.append(entry)`, `self.history[-1]`, `len(self.history)`, `self.history.popleft()`"""
+    Example: `history: quorate.Log[str] = quorate.Log()`"""
 
     def __init__(self, items: Iterable[_Item] = ()) -> None:
         super().__init__()

@@ -49,8 +49,11 @@ class _Checkpoint(Generic[Value]):
 
 
 class Table(Generic[Value]):
-    """The keys are bytes, and the values are whatever *codec* knows. *prefix* is the table's path in the tree of
-    which it is a part."""
+    """The state of a service of bytes: a key-value table with checkpoints. `TableService` makes one as `self.table`. It
+    has `len(table)`, `key in table` and `for key in table`.
+
+    The keys are bytes, and the values are whatever *codec* knows. *prefix* is the table's path in the tree of which it
+    is a part."""
 
     def __init__(self, codec: Codec[Value], shape: Shape | None = None, prefix: Path = ()) -> None:
         self._codec = codec
