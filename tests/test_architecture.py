@@ -42,6 +42,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "compiled_replica": {"config", "core", "messages", "native"},
     "local": {"errors"},
+    "monitor": {"config", "core", "runtime"},
     # The laboratory. `lab.sim` and `runtime` drive the same core, and never meet.
     "lab": set(),
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
@@ -95,6 +96,7 @@ MAY_IMPORT: dict[str, set[str]] = {
             "lab.small_worlds",
             "lab.twins",
             "messages",
+            "monitor",
             "native",
             "net",
             "objects",
@@ -130,6 +132,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "client": CORE_PORTS,
     "objects": CORE_PORTS,
     "cli": CORE_PORTS,
+    "monitor": CORE_PORTS,
     "backup": {
         *CORE_PORTS,
         "access",

@@ -25,6 +25,8 @@ PLACES: Final = {
     "quorate.gateways.large": "quorate.redis.gateway.large",
     "quorate.rdb": "quorate.redis.rdb",
     "quorate.moving": "quorate.redis.migration",
+    "quorate.cli.health": "quorate.monitor.health",
+    "quorate.cli.diagnosis": "quorate.monitor.diagnosis",
     "quorate.sim": "quorate.lab.sim",
     "quorate.sim.large": "quorate.lab.sim.large_values",
     "quorate.sim.reading": "quorate.lab.sim.reads",

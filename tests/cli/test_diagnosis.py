@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from cli.test_health import SILENT, answer
-from quorate.cli.diagnosis import who_lacks_format
-from quorate.cli.health import NoAnswer, assess, describe_report
 from quorate.cli.status import _print
 from quorate.cli.supervisor import describe_failed_switch
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folder import ClusterFolder
+from quorate.monitor.diagnosis import who_lacks_format
+from quorate.monitor.health import NoAnswer, assess, describe_report
 
 HOUR = 3_600_000_000
 

@@ -15,7 +15,6 @@ from typing import Any, Final, NamedTuple
 import click
 import msgspec
 
-from quorate.cli.health import NORMAL
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json
 from quorate.cli.status import ask_all
@@ -35,6 +34,7 @@ from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.parent import environment_of_child
 from quorate.local.processes import Child, Children
 from quorate.local.stopping import until_stopped
+from quorate.monitor.health import NORMAL
 from quorate.runtime.inspection import CONNECTED
 
 BAD: Final = 1

@@ -12,17 +12,6 @@ from typing import Any, Final, cast
 import click
 
 from quorate.auth.keys import KeyPair
-from quorate.cli.diagnosis import DAY, EXPIRY_DAYS, RENEW
-from quorate.cli.health import (
-    LOST_VOTES,
-    NORMAL,
-    RECOVERING,
-    UNREACHABLE,
-    Answer,
-    NoAnswer,
-    assess,
-    describe_report,
-)
 from quorate.cli.options import Seconds
 from quorate.cli.output import counted, print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
@@ -33,6 +22,17 @@ from quorate.errors import RequestFailed
 from quorate.folder import client_folder_of, load_client
 from quorate.lab.attack.control import tell
 from quorate.lab.attack.members import is_laboratory
+from quorate.monitor.diagnosis import DAY, EXPIRY_DAYS, RENEW
+from quorate.monitor.health import (
+    LOST_VOTES,
+    NORMAL,
+    RECOVERING,
+    UNREACHABLE,
+    Answer,
+    NoAnswer,
+    assess,
+    describe_report,
+)
 from quorate.net.handshake import Refusal
 from quorate.net.tls import credentials_of
 

@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from quorate.cli.health import LOST_VOTES, NORMAL, RECOVERING, Answer, NoAnswer, assess, entered_view
 from quorate.cli.operations import REDIS
 from quorate.cli.output import own_name, printable, say
 from quorate.cli.status import ask_all
@@ -20,6 +19,7 @@ from quorate.core.quorum import primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
 from quorate.folder import ClusterFolder
 from quorate.local.processes import Child, Children
+from quorate.monitor.health import LOST_VOTES, NORMAL, RECOVERING, Answer, NoAnswer, assess, entered_view
 from quorate.runtime.durability import STORAGE_FOLDER
 from quorate.runtime.inspection import CONNECTED
 from quorate.services.loading import source_of

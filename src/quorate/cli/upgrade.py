@@ -8,8 +8,6 @@ from typing import cast
 
 import click
 
-from quorate.cli.diagnosis import Replica, who_lacks_format
-from quorate.cli.health import assess
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
@@ -19,6 +17,8 @@ from quorate.client.aio import connect
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folder import load_client
 from quorate.messages.access import STATE_FORMAT
+from quorate.monitor.diagnosis import Replica, who_lacks_format
+from quorate.monitor.health import assess
 
 
 @click.command()

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple, cast
 
-from quorate.cli.diagnosis import Terms, diagnose, differing_classes, format_in_use, stalled_seconds
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
+from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format_in_use, stalled_seconds
 
 Answer = Mapping[str, object]
 """What one replica has answered to INSPECT."""
