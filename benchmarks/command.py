@@ -70,7 +70,7 @@ def main(
 
     A peer that is not installed is left out and named. Everything runs on 127.0.0.1 or in network namespaces of its
     own, on free ports and in temporary folders, and is stopped at the end; servers that run already are not touched.
-    At the end a table holds what was measured against the figures that are to be reached.
+    At the end a table sums up the main figures.
 
     \b
     Examples:

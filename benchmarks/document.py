@@ -1,6 +1,6 @@
 """Writes PERFORMANCE.md and its pictures into a folder: benchmarks/results has the current ones.
 
-What stands on the page outside of the two marks is written by people, and stays as it is.
+What stands on the page outside of the two marks stays as it is.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def write(results: Results, folder: Path) -> Path:
 
 
 def measured_part(results: Results, pictures: list[str]) -> str:
-    """What a run has to say, in Markdown: the figures to reach, the pictures, the tables."""
+    """What a run has to say, in Markdown: the summary, the pictures, the tables."""
     shown = "\n\n".join(f"![{CAPTIONS[name]}]({PICTURES}/{name})" for name in pictures)
     return "\n\n".join(part for part in (report.figures_markdown(results), shown, report.markdown(results)) if part)
 

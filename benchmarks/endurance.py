@@ -19,8 +19,6 @@ LOOKS: Final = 100
 _KEYS: Final = 10_000
 _SECONDS: Final = 1.0
 """A replica's files grow for some seconds and are cut off then: so often it has to be looked at to see the height."""
-FLAT: Final = 1.1
-"""What counts as flat: no more than that many times the most that was taken in the second tenth."""
 
 
 def measure(directory: Path, tell: Callable[[int], None], operations: int = OPERATIONS) -> list[Look]:

@@ -1,17 +1,13 @@
-"""The figures to reach: what is asked, what was measured beside it in a run, and whether that is enough. Pure.
-
-Nothing here is known beforehand but what is asked: a row that was not measured says so.
-"""
+"""The summary of a run: its main figures, each with what it measures. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from enum import Enum
+from collections.abc import Iterator, Sequence
 from statistics import median
 from typing import Final, NamedTuple
 
 from benchmarks import endurance
-from benchmarks.attacks import ALL, WANTED_SHARE
+from benchmarks.attacks import ALL
 from benchmarks.parts import (
     FAR_COMMITTED,
     FAR_MACS,
@@ -45,21 +41,12 @@ from benchmarks.systems.quorate import QUORATE, QUORATE_MACS, QUORATE_SYNC
 from benchmarks.systems.redis_server import REDIS_SERVER
 
 
-class Verdict(Enum):
-    """What is to be said of a row."""
-
-    MET = "met"
-    MISSED = "missed"
-    NOT_MEASURED = "not measured"
-
-
 class Row(NamedTuple):
     """One figure."""
 
-    what: str
-    asked: str
-    measured: str
-    verdict: Verdict
+    workload: str
+    measure: str
+    result: str
 
 
 class _Found(NamedTuple):
@@ -70,8 +57,7 @@ class _Found(NamedTuple):
     is_disturbed: bool = False
 
 
-_BACK_MS: Final = 1000.0
-_OUTAGE_SLACK_MS: Final = 50.0
+NOT_MEASURED: Final = "not measured"
 
 
 class _Reader:
@@ -118,23 +104,14 @@ def _of(value: Spread) -> _Found:
     return _Found(text_of(value), value.median)
 
 
-def _row(what: str, asked: str, found: _Found | None, is_enough: Callable[[float], bool], beside: str = "") -> Row:
+def _row(workload: str, measure: str, found: _Found | None, beside: str = "") -> Row:
     if found is None:
-        return Row(what, asked, "-", Verdict.NOT_MEASURED)
-    words = found.words + ("*" if found.is_disturbed else "") + (f"; {beside}" if beside else "")
-    return Row(what, asked, words, Verdict.MET if is_enough(found.value) else Verdict.MISSED)
-
-
-def _at_least(limit: float) -> Callable[[float], bool]:
-    return lambda value: value >= limit
-
-
-def _at_most(limit: float) -> Callable[[float], bool]:
-    return lambda value: value <= limit
+        return Row(workload, measure, NOT_MEASURED)
+    return Row(workload, measure, found.words + ("*" if found.is_disturbed else "") + (f"; {beside}" if beside else ""))
 
 
 def rows(results: Results) -> list[Row]:
-    """All figures, in the order in which they are asked."""
+    """All figures; one that the run lacks says so."""
     read = _Reader(results)
     return [
         *_concurrent(read),
@@ -155,12 +132,12 @@ def rows(results: Results) -> list[Row]:
 
 def _concurrent(read: _Reader) -> Iterator[Row]:
     ours, part = QUORATE_MACS.name, PEERS.name
-    for workload, aim, rate in ((C64, 4, 100_000), (C1000, 5, 280_000)):
+    for workload in (C64, C1000):
         what = f"{workload.title}, memory, MACs"
         found = read.ratio(part, ours, PYSYNCOBJ.name, workload.name)
-        yield _row(what, f"3 times PySyncObj at its best ({aim} is aimed for)", found, _at_least(3))
+        yield _row(what, "throughput, in units of PySyncObj at its best", found)
         found = read.throughput(part, ours, workload.name)
-        yield _row(what, f"{rate:,} a second on a quiet machine", found, _at_least(rate))
+        yield _row(what, "operations a second", found)
     transactions = read.throughput(part, ETCD_TRANSACTIONS.name, C64.name)
     beside = [f"fdatasync {read.results.machine['fdatasync_ms']} ms"]
     if transactions is not None:
@@ -169,54 +146,54 @@ def _concurrent(read: _Reader) -> Iterator[Row]:
     if own is not None:
         beside.append(f"Quorate {own.words} a second")
     found = read.ratio(part, QUORATE_SYNC.name, ETCD.name, C64.name)
-    asked = "4 times etcd with three nodes and one put a transaction"
-    yield _row(f"{C64.title}, as `make up` starts it", asked, found, _at_least(4), "; ".join(beside))
+    measure = "throughput, in units of etcd with three nodes and one put a transaction"
+    yield _row(f"{C64.title}, as `make up` starts it", measure, found, "; ".join(beside))
 
 
 def _one_at_a_time(read: _Reader) -> Iterator[Row]:
     ours, part = QUORATE_MACS.name, PEERS.name
     what = "one at a time, memory, MACs"
     found = read.latency_ratio(part, (ours, ONE.name), (PYSYNCOBJ.name, ONE.name))
-    yield _row(what, "p50 no higher than PySyncObj's at its best", found, _at_most(1.0))
-    yield _row(what, "p50 at most 0.25 ms on a quiet machine", read.p50(part, ours, ONE.name), _at_most(0.25))
+    yield _row(what, "p50, in units of PySyncObj at its best", found)
+    yield _row(what, "p50", read.p50(part, ours, ONE.name))
     signed = read.p50(part, QUORATE.name, ONE.name)
-    yield _row("one at a time, memory, signed", "p50 at most 0.35 ms on a quiet machine", signed, _at_most(0.35))
+    yield _row("one at a time, memory, signed", "p50", signed)
     found = read.latency_ratio(part, (QUORATE_SYNC.name, ONE.name), (ETCD.name, ONE.name))
-    yield _row("one at a time, as `make up` starts it", "p50 at most 1.5 times etcd's", found, _at_most(1.5))
+    yield _row("one at a time, as `make up` starts it", "p50, in units of etcd", found)
 
 
 def _far(read: _Reader) -> Iterator[Row]:
     what = "one at a time over links of 1 ms"
-    for title, limit, system, workload in (
-        ("", 2.7, FAR_COMMITTED, ONE),
-        (" with tentative execution", 2.2, FAR_MACS, ONE),
-        (" for read-only operations", 1.1, FAR_MACS, ONE_GET),
+    for title, system, workload in (
+        (" without tentative execution", FAR_COMMITTED, ONE),
+        (" with tentative execution", FAR_MACS, ONE),
+        (" for read-only operations", FAR_MACS, ONE_GET),
     ):
         theirs = (FAR_UNREPLICATED.name, workload.name)
         found = read.latency_ratio(LINKS.name, (system.name, workload.name), theirs)
-        yield _row(what, f"p50 at most {limit:g} times unreplicated{title}", found, _at_most(limit))
+        yield _row(what, f"p50{title}, in units of unreplicated", found)
 
 
 def _gateway(read: _Reader) -> Iterator[Row]:
     ours, part = QUORATE_MACS.name, PEERS.name
     found = read.ratio(part, ours, REDIS_SERVER.name, REDIS.name)
-    yield _row(REDIS.title, "0.6 of redis-server's, which replicates nothing", found, _at_least(0.6))
+    yield _row(REDIS.title, "throughput, in units of redis-server, which replicates nothing", found)
     found = read.throughput(part, ours, REDIS_P16.name)
-    yield _row(REDIS_P16.title, "200,000 a second", found, _at_least(200_000))
+    yield _row(REDIS_P16.title, "operations a second", found)
 
 
 def _bytes(read: _Reader) -> Iterator[Row]:
     arguments, results = value_of(4096, is_read=False).name, value_of(4096, is_read=True).name
     sent = _bytes_ratio(read, SEPARATE_TRANSMISSION, arguments, "primary")
-    asked = "separate transmission: the primary sends at most 40 % of the bytes"
-    yield _row("4 KiB arguments", asked, sent, _at_most(0.4))
+    measure = "separate transmission: the share of the bytes that the primary still sends"
+    yield _row("4 KiB arguments", measure, sent)
     narrow = VALUES_NARROW
     found = read.ratio(NARROW.name, narrow, without_of(narrow, SEPARATE_TRANSMISSION), arguments)
-    asked = "separate transmission: 1.5 times the throughput on links of limited bandwidth"
-    yield _row("4 KiB arguments", asked, found, _at_least(1.5))
+    measure = "separate transmission: the gain in throughput on links of limited bandwidth"
+    yield _row("4 KiB arguments", measure, found)
     received = _bytes_ratio(read, DIGEST_REPLIES, results, "client")
-    asked = "digest replies: the client receives at most 40 % of the bytes"
-    yield _row("4 KiB results", asked, received, _at_most(0.4))
+    measure = "digest replies: the share of the bytes that the client still receives"
+    yield _row("4 KiB results", measure, received)
 
 
 VALUES_COUNTED: Final = VALUES.systems[0].name
@@ -237,9 +214,9 @@ def _bytes_ratio(read: _Reader, switch: str, workload: str, role: str) -> _Found
 
 
 def _identities(read: _Reader) -> Iterator[Row]:
-    for system, how, rate in ((QUORATE, "signed", 7_000), (QUORATE_MACS, "with MACs", 30_000)):
+    for system, how in ((QUORATE, "signed"), (QUORATE_MACS, "with MACs")):
         found = read.throughput(IDENTITIES_PART.name, system.name, I64.name)
-        yield _row(IDENTITIES_PART.title, f"requests {how}: {rate:,} a second", found, _at_least(rate))
+        yield _row(IDENTITIES_PART.title, f"operations a second, requests {how}", found)
 
 
 def _growth(read: _Reader) -> Iterator[Row]:
@@ -251,28 +228,27 @@ def _growth(read: _Reader) -> Iterator[Row]:
         if len(costs) == 2:
             grown = costs[1] / costs[0]
             found = _Found(f"{grown:.2f} times ({costs[0]:.1f} us to {costs[1]:.1f} us)", grown)
-    asked = f"replica CPU for an operation at most 1.3 times from n = {SIZES[0]} to n = {SIZES[-1]}"
-    yield _row(f"growth with n, {C1000.title}", asked, found, _at_most(1.3))
+    measure = f"replica CPU for an operation, from n = {SIZES[0]} to n = {SIZES[-1]}"
+    yield _row(f"growth with n, {C1000.title}", measure, found)
 
 
 def _state(read: _Reader) -> Iterator[Row]:
-    """From the fewest keys to the most that were measured; if these are not all, nothing is met or missed."""
+    """From the fewest keys to the most that were measured."""
     small, ours = state_of(STATE_SIZES[0]).name, QUORATE_MACS.name
     what = f"growth with the state, {STATE_SIZES[0]:,} to {STATE_SIZES[-1]:,} keys"
     base = read.throughput(STATE.name, ours, small)
     found = [(size, read.throughput(STATE.name, ours, state_of(size).name)) for size in STATE_SIZES[1:]]
     measured = [(size, each) for size, each in found if each]
-    asked = ("at least 0.7 of the throughput", "p99 within 2 times")
+    measure = ("throughput, in units of the smallest state", "p99, in units of the smallest state")
     if base is None or not measured:
-        yield from (_row(what, each, None, _at_least(0.0)) for each in asked)
+        yield from (_row(what, each, None) for each in measure)
         return
     size, last = measured[-1]
     share = last.value / base.value
     throughput = _Found(f"{share:.2f} of it ({base.value:,.0f} to {last.value:,.0f} a second)", share)
     p99 = read.latency_ratio(STATE.name, (ours, state_of(size).name), (ours, small), "p99")
-    for each, value, is_enough in zip(asked, (throughput, p99), (_at_least(0.7), _at_most(2.0)), strict=True):
-        row = _row(what, each, value, is_enough, "" if size == STATE_SIZES[-1] else f"to {size:,} keys")
-        yield row if size == STATE_SIZES[-1] else row._replace(verdict=Verdict.NOT_MEASURED)
+    for each, value in zip(measure, (throughput, p99), strict=True):
+        yield _row(what, each, value, "" if size == STATE_SIZES[-1] else f"to {size:,} keys")
 
 
 def _memory(read: _Reader) -> Iterator[Row]:
@@ -280,13 +256,13 @@ def _memory(read: _Reader) -> Iterator[Row]:
     if memory is not None:
         share = memory.compiled / memory.python
         found = _Found(f"{share:.2f}: {memory.compiled:.0f} bytes a key in place of {memory.python:.0f}", share)
-    asked = "half of what the table in Python takes"
-    yield _row("memory for a million keys of 100 bytes", asked, found, _at_most(0.5))
+    measure = "the native table, in units of the table in Python"
+    yield _row("memory for a million keys of 100 bytes", measure, found)
 
 
 def _services(read: _Reader) -> Iterator[Row]:
     found = read.ratio(SERVICES.name, SERVICE.name, SERVICE_IN_PYTHON.name, C64.name)
-    yield _row(f"{SERVICE.title}, {C64.title}", "5 times the throughput without compiled parts", found, _at_least(5))
+    yield _row(f"{SERVICE.title}, {C64.title}", "throughput, in units of that without the native extension", found)
 
 
 def _outage(read: _Reader) -> Iterator[Row]:
@@ -294,14 +270,14 @@ def _outage(read: _Reader) -> Iterator[Row]:
     silent = spread_of([each.silent_ms - each.timeout_ms for each in outages])
     found = _Found(f"the time-out and {text_of(silent)} ms", silent.median) if silent else None
     what = "primary killed under load"
-    yield _row(what, "first reply after the time-out and 50 ms", _disturbed(found, outages), _at_most(_OUTAGE_SLACK_MS))
+    yield _row(what, "first reply", _disturbed(found, outages))
     backs = [float("inf") if each.back_ms is None else each.back_ms for each in outages]
     found = None
     if backs:
         middle = median(backs)
         found = _Found("not within the time" if middle == float("inf") else f"after {middle:,.0f} ms", middle)
-    asked = "throughput back to 95 % within a second"
-    yield _row(what, asked, _disturbed(found, outages), _at_most(_BACK_MS))
+    measure = "throughput back to 95 %"
+    yield _row(what, measure, _disturbed(found, outages))
 
 
 def _disturbed(found: _Found | None, outages: Sequence[object]) -> _Found | None:
@@ -311,30 +287,23 @@ def _disturbed(found: _Found | None, outages: Sequence[object]) -> _Found | None
 
 def _endurance(read: _Reader) -> Iterator[Row]:
     looks, what = read.results.looks, "ten million operations"
-    asked = "memory and disk flat after the first million"
+    measure = "growth after the first million"
     grown = endurance.growth(looks)
     if grown is None:
-        yield _row(what, asked, None, _at_most(endurance.FLAT))
+        yield _row(what, measure, None)
         return
     words = f"memory at most {grown[0]:.2f} times, disk {grown[1]:.2f} times what it was"
-    if looks[-1].operations < endurance.OPERATIONS:
-        yield Row(what, asked, f"{words}, in {looks[-1].operations:,} operations", Verdict.NOT_MEASURED)
-        return
-    yield _row(what, asked, _Found(words, max(grown)), _at_most(endurance.FLAT))
+    shorter = f"in {looks[-1].operations:,} operations" if looks[-1].operations < endurance.OPERATIONS else ""
+    yield _row(what, measure, _Found(words, max(grown)), shorter)
 
 
 def _attacks(read: _Reader) -> Iterator[Row]:
     attacks, what = read.results.attacks, "under attack, 64 concurrent, requests signed"
-    asked = f"{WANTED_SHARE:.0%} of what n - f replicas do alone, under every attack"
+    measure = "the lowest throughput, as a share of what n - f replicas do alone"
     if attacks is None or not attacks.outcomes:
-        yield _row(what, asked, None, _at_least(WANTED_SHARE))
+        yield _row(what, measure, None)
         return
-    shares = {each.attack: each.share for each in attacks.outcomes}
-    worst = min(shares, key=lambda name: shares[name])
-    reached = sum(share >= WANTED_SHARE for share in shares.values())
-    words = f"so much under {reached} of the {len(shares)} attacks tried; the worst is {worst} with {shares[worst]:.0%}"
-    if reached == len(shares) < len(ALL):
-        yield Row(what, asked, f"{words}; there are {len(ALL)}", Verdict.NOT_MEASURED)
-        return
+    worst = min(attacks.outcomes, key=lambda each: each.share)
     is_disturbed = any(each.others_share > NOISE_LIMIT for each in attacks.outcomes)
-    yield _row(what, asked, _Found(words, shares[worst], is_disturbed), _at_least(WANTED_SHARE))
+    found = _Found(f"{worst.share:.0%} under {worst.attack}", worst.share, is_disturbed)
+    yield _row(what, measure, found, f"{len(attacks.outcomes)} of {len(ALL)} attacks were tried")

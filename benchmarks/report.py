@@ -44,9 +44,8 @@ def _of_comparison(comparison: Comparison) -> Iterator[Table]:
 
 
 def figures_table(results: Results) -> Table:
-    """The figures to reach."""
-    rows = [[row.what, row.asked, row.measured, row.verdict.value] for row in figure_rows(results)]
-    return Table("Figures to reach", ["what", "asked", "measured in this run", "verdict"], rows)
+    """The summary."""
+    return Table("Summary", ["workload", "measure", "result"], [list(row) for row in figure_rows(results)])
 
 
 def notes(results: Results) -> list[str]:
@@ -210,7 +209,7 @@ def _looks(results: Results) -> Table:
 
 
 def print_tables(results: Results, console: Console) -> None:
-    """For people: the figures to reach at the end, where they are read."""
+    """For people: the summary at the end, where it is read."""
     for table in tables(results):
         _print(table, console, has_numbers=True)
     for line in notes(results):
@@ -233,7 +232,7 @@ def _print(table: Table, console: Console, *, has_numbers: bool) -> None:
 
 
 def figures_markdown(results: Results) -> str:
-    """The figures to reach, for the docs."""
+    """The summary, for the docs."""
     table = figures_table(results)
     return f"## {table.title}\n\n{_markdown_table(table, '---')}"
 

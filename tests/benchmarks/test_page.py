@@ -1,4 +1,4 @@
-"""What a run leaves: the figures to reach, the pictures, the page. Of runs that are made up."""
+"""What a run leaves: the summary, the pictures, the page. Of runs that are made up."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 from benchmarks.document import BEGIN, END, merged, write
-from benchmarks.figures import Verdict, rows
+from benchmarks.figures import NOT_MEASURED, rows
 from benchmarks.latencies import histogram
 from benchmarks.measurement import Measured, Measurement, MeasurementFailed
 from benchmarks.outages import judge
@@ -129,64 +129,55 @@ EMPTY = Results(machine=MACHINE, form="short", comparisons=[])
 
 @pytest.fixture(scope="module")
 def good() -> Results:
-    """A run in which everything that can be switched is reached."""
+    """A run in which Quorate is the fastest."""
     return whole_run(ours_first)
 
 
-# ------------------------------------------------------------------------------------------- figures to reach
+# ---------------------------------------------------------------------------------------------------- summary
 
 
-def test_a_run_that_measured_nothing_has_reached_nothing_and_missed_nothing():
-    assert {row.verdict for row in rows(EMPTY)} == {Verdict.NOT_MEASURED}
+def test_a_run_that_measured_nothing_says_so():
+    assert {row.result for row in rows(EMPTY)} == {NOT_MEASURED}
 
 
-def test_what_is_good_enough_is_met(good):
+def test_a_whole_run_has_every_figure(good):
     found = rows(good)
 
     assert len(found) == len(rows(EMPTY))
-    assert [row for row in found if row.verdict is not Verdict.MET] == []
+    assert [row for row in found if row.result == NOT_MEASURED] == []
 
 
-def test_what_is_not_good_enough_is_missed():
-    found = rows(whole_run(ours_last, share_under_attack=0.5, silence=1100))
+def test_the_summary_says_what_was_measured():
+    found = {row.measure: row.result for row in rows(whole_run(ours_last, share_under_attack=0.5, silence=1100))}
 
-    met = [row.asked for row in found if row.verdict is Verdict.MET]
-    assert met == [
-        "replica CPU for an operation at most 1.3 times from n = 4 to n = 13",  # none of these is about speed
-        "at least 0.7 of the throughput",
-        "p99 within 2 times",
-        "throughput back to 95 % within a second",
-        "memory and disk flat after the first million",
-    ]
+    assert found["the lowest throughput, as a share of what n - f replicas do alone"].startswith("50% under ")
+    assert found["growth after the first million"] == "memory at most 1.00 times, disk 1.00 times what it was"
+    assert float(found["throughput, in units of PySyncObj at its best"].split()[0]) < 0.01
 
 
 def test_some_attacks_are_not_all_attacks(good):
     some = Attacks(without_attack=800.0, outcomes=good.attacks.outcomes[:3])
-    (row,) = (each for each in rows(msgspec.structs.replace(good, attacks=some)) if "attack" in each.what)
+    (row,) = (each for each in rows(msgspec.structs.replace(good, attacks=some)) if "attack" in each.workload)
 
-    assert row.verdict is Verdict.NOT_MEASURED
-    assert "under 3 of the 3 attacks tried" in row.measured
+    assert row.result.endswith(f"3 of {len(attacks.ALL)} attacks were tried")
 
 
 def test_a_long_run_that_was_cut_short_is_not_ten_million_operations(good):
     short = msgspec.structs.replace(good, looks=good.looks[:50])
-    (row,) = (each for each in rows(short) if each.what == "ten million operations")
+    (row,) = (each for each in rows(short) if each.workload == "ten million operations")
 
-    assert row.verdict is Verdict.NOT_MEASURED
+    assert row.result.endswith("in 5,000,000 operations")
 
 
-def test_fewer_keys_than_are_asked_for_meet_and_miss_nothing(good):
+def test_a_run_with_fewer_keys_says_how_many(good):
     state = good.comparison("state")
     few = [each for each in state.measurements if each.workload != "state-1000000"]
     less = msgspec.structs.replace(
         state, measurements=few, summaries=all_summaries(few, state.systems, state.workloads)
     )
-    found = [
-        row for row in rows(msgspec.structs.replace(good, comparisons=[less])) if "growth with the state" in row.what
-    ]
+    found = [row for row in rows(msgspec.structs.replace(good, comparisons=[less])) if "the state" in row.workload]
 
-    assert {row.verdict for row in found} == {Verdict.NOT_MEASURED}
-    assert all(row.measured.endswith("to 100,000 keys") for row in found)
+    assert [row.result.endswith("to 100,000 keys") for row in found] == [True, True]
 
 
 def test_what_grows_is_not_flat():
@@ -298,7 +289,7 @@ def test_bytes_are_shown_where_they_are_counted(good):
 def test_the_page_has_the_figures_the_pictures_and_the_tables(good, tmp_path):
     page = write(good, tmp_path).read_text()
 
-    assert page.index("## Figures to reach") < page.index("](performance/") < page.index("## All tables")
+    assert page.index("## Summary") < page.index("](performance/") < page.index("## All tables")
     for name in CAPTIONS:
         assert f"](performance/{name})" in page
         assert (tmp_path / "performance" / name).read_text().startswith("<svg")
