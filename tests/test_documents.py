@@ -1,4 +1,4 @@
-"""The manual's pages point at pages that are there, and README.md leads to all of them."""
+"""The manual's pages point at pages and files that are there, and README.md leads to all of them."""
 
 from __future__ import annotations
 
@@ -20,10 +20,42 @@ PAGES = [
 LINK = re.compile(r"\]\(([^)#:\s]+)(?:#[^)]*)?\)")
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
+def name_of(page: Path) -> str:
+    return str(page.relative_to(ROOT))
+
+
+@pytest.mark.parametrize("page", PAGES, ids=name_of)
 def test_every_link_leads_somewhere(page: Path) -> None:
     lost = [target for target in LINK.findall(page.read_text()) if not (page.parent / target).exists()]
     assert lost == []
+
+
+QUOTED = re.compile(r"`([\w.-]+(?:/[\w.-]+)+/?)(?::[\w:]+)?`")
+SOURCE_SUFFIXES = {".py", ".pyi", ".rs", ".md", ".lua", ".js", ".sh"}
+HOMES = [ROOT, ROOT / "src" / "quorate", ROOT / "tests", ROOT / "native" / "src"]
+
+
+def lost_paths(text: str, folder: Path) -> list[str]:
+    """Quoted paths that are nowhere. A path is the repository's if it names a source file or begins with one of the
+    repository's folders; others, like `replica-0/votes.log`, are the reader's."""
+    ours = {"benchmarks", "docs", "examples", "native", "src", "tests", "tools"}
+    ours |= {package.parent.name for package in (ROOT / "src" / "quorate").glob("*/__init__.py")}
+    return [
+        path
+        for path in QUOTED.findall(text)
+        if (Path(path).suffix in SOURCE_SUFFIXES or path.split("/")[0] in ours)
+        if not any((home / path).exists() for home in (*HOMES, folder))
+    ]
+
+
+@pytest.mark.parametrize("page", sorted({*PAGES, *ROOT.glob("*.md"), *ROOT.glob("[!.]*/*.md")}), ids=name_of)
+def test_every_quoted_path_exists(page: Path) -> None:
+    assert lost_paths(page.read_text(), page.parent) == []
+
+
+def test_a_quoted_path_that_is_gone_is_found() -> None:
+    text = "`core/state.py`, `core/gone.py`, `tests/gone`, `gone/server.py:12`, `DIR/replica-0`, `tests/paper`"
+    assert lost_paths(text, ROOT) == ["core/gone.py", "tests/gone", "gone/server.py"]
 
 
 def test_every_page_can_be_reached_from_the_first() -> None:
