@@ -6,6 +6,7 @@ import ast
 import sys
 from collections.abc import Iterator, Sequence
 from functools import cache
+from graphlib import TopologicalSorter
 from pathlib import Path
 
 import pytest
@@ -303,6 +304,17 @@ def test_nothing_in_the_core_imports_in_a_circle() -> None:
         free = {name for name, needed in graph.items() if not needed & set(graph)}
         assert free, f"a circle among {sorted(graph)}"
         graph = {name: needed for name, needed in graph.items() if name not in free}
+
+
+def test_nothing_in_a_gateway_imports_in_a_circle() -> None:
+    """Not even for annotations: a module says with a Protocol what it needs of the one above it."""
+    graph = {
+        ".".join(path.relative_to(SOURCE).with_suffix("").parts): {".".join(module) for module in of_package(path)}
+        for path in FILES
+        if part_of(path).endswith(".gateway")
+    }
+    assert graph
+    TopologicalSorter(graph).prepare()  # raises CycleError, which names the circle
 
 
 def type_only(path: Path) -> set[str]:

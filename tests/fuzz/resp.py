@@ -22,8 +22,8 @@ from quorate.redis.gateway.express import plain_traffic
 from quorate.redis.gateway.forms import SPECIAL_NAMES
 from quorate.redis.gateway.limits import LINE_BYTES_MAX, ScanLimits
 from quorate.redis.gateway.reading import only_reads
+from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.scanner import Scanner, split_commands
-from quorate.redis.gateway.session import Roster
 from quorate.redis.gateway.users import DEFAULT, User, Users
 from services.redis.kinds import python_service
 

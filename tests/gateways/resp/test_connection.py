@@ -13,7 +13,7 @@ from quorate.redis.engine.operation import encode_command, encode_versions
 from quorate.redis.gateway.connection import OUTPUT_BYTES_MAX, PIPELINE_BYTES_MAX, Connection
 from quorate.redis.gateway.limits import ScanLimits
 from quorate.redis.gateway.replies import bulk
-from quorate.redis.gateway.session import Roster
+from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.users import DEFAULT, User, Users
 
 SET = encode_command([b"SET", b"key", b"value"])

@@ -8,7 +8,8 @@ from typing import Any
 from quorate.redis.engine.operation import Heard, Message, encode_heard
 from quorate.redis.gateway.feed import Feed
 from quorate.redis.gateway.listening import CHANNEL, Audience, Topic
-from quorate.redis.gateway.session import Roster, Session
+from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.users import DEFAULT, User, Users
 
 

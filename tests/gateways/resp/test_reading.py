@@ -23,8 +23,8 @@ from quorate.redis.gateway import ScanLimits, serve_redis
 from quorate.redis.gateway.connection import Connection
 from quorate.redis.gateway.forms import SPECIAL_NAMES
 from quorate.redis.gateway.reading import only_reads
+from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.scanner import Scanner, encode_command
-from quorate.redis.gateway.session import Roster
 from quorate.redis.gateway.users import DEFAULT, User, Users
 
 StartGateway = Callable[..., AbstractContextManager[Any]]

@@ -26,9 +26,9 @@ Where it differs from redis-server 7.0.15, besides the commands that the service
 - A client that ends its side of the connection still gets the replies to what it sent.
 """
 
-from quorate.redis.gateway.limits import ScanLimits
-from quorate.redis.gateway.server import GatewayLimits, RespServer, serve_redis
-from quorate.redis.gateway.session import ClusterFacts
+from quorate.redis.gateway.limits import GatewayLimits, ScanLimits
+from quorate.redis.gateway.roster import ClusterFacts
+from quorate.redis.gateway.server import RespServer, serve_redis
 from quorate.redis.gateway.users import User
 
 __all__ = ["ClusterFacts", "GatewayLimits", "RespServer", "ScanLimits", "User", "serve_redis"]

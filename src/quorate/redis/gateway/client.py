@@ -7,7 +7,7 @@ import socket
 from collections.abc import Callable
 from contextlib import suppress
 from time import perf_counter
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, Protocol, cast
 
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.gateways.ports import Invoker
@@ -15,10 +15,13 @@ from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import Place, is_nothing
 from quorate.redis.gateway.connection import OUTPUT_BYTES_MAX, TOO_LARGE, Connection
 from quorate.redis.gateway.express import PLAIN_ANSWERS, Express
+from quorate.redis.gateway.limits import GatewayLimits
+from quorate.redis.gateway.pause import Pause
+from quorate.redis.gateway.refusals import Refusals
+from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.session import Session
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.server import RespServer
+from quorate.redis.gateway.users import User
+from quorate.redis.gateway.waiting_room import WaitingRoom
 
 BUFFERED_BYTES_MAX: Final = 512 * 1024
 """How much a client may send while an operation of it is in progress. After that, nothing more is read until the
@@ -36,6 +39,35 @@ _KEEPALIVE: Final = (
 if it has not answered three times, 100 seconds apart. Without this, a client that vanished would be counted for more
 than two hours."""
 _TOO_MANY_CLIENTS: Final = replies.error(b"ERR max number of clients reached")
+
+
+class Server(Protocol):
+    """What a client needs of the server that accepted it."""
+
+    limits: GatewayLimits
+    pause: Pause
+    refusals: Refusals
+    roster: Roster
+    waiting_room: WaitingRoom
+    is_stopping: bool
+
+    def has_room(self, address: str) -> bool:
+        """Whether another client may come."""
+
+    def admit(self, client: Client, session: Session) -> None:
+        """A client has come."""
+
+    def dismiss(self, session: Session) -> None:
+        """A client is gone."""
+
+    def carrier_of(self, invoker: Invoker, operation: bytes, *, is_generous: bool) -> Invoker:
+        """What has an operation executed, in pieces if it is large."""
+
+    def express(self, user: User) -> Express | None:
+        """What serves the usual traffic of a user; None: nothing does."""
+
+    def feed(self, user: User) -> None:
+        """Begin to fetch messages and changes for the clients of a user."""
 
 
 class Client(asyncio.Protocol):
@@ -63,7 +95,7 @@ class Client(asyncio.Protocol):
     session: Session
     _connection: Connection
 
-    def __init__(self, server: RespServer) -> None:
+    def __init__(self, server: Server) -> None:
         self._server = server
         self._answer_seconds = server.limits.answer_seconds
         self._has_ended = False

@@ -12,7 +12,8 @@ from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.client_control import answer_kill, answer_pause, answer_unblock, answer_unpause, type_test
 from quorate.redis.gateway.listening import CHANNEL, PATTERN, SHARDED
-from quorate.redis.gateway.session import Roster, Session
+from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tracking_command import (
     answer_caching,
     answer_getredir,

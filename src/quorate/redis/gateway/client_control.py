@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from quorate.redis.engine.errors import SYNTAX, CommandError, no_permission_for
 from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.gateway import replies
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Roster, Session
+from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.session import Session
 
 CLIENT_TYPES: Final = frozenset({b"normal", b"master", b"replica", b"slave", b"pubsub"})
 _UNBLOCKED: Final = replies.error(b"UNBLOCKED client unblocked via CLIENT UNBLOCK")

@@ -15,8 +15,9 @@ from quorate.redis.engine.operation import DATABASES
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.client_command import answer_client, check_name
 from quorate.redis.gateway.listening import UNSUBSCRIBING, answer_pubsub, unsubscribe
+from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.scanner import Command
-from quorate.redis.gateway.session import Queue, Roster, Session
+from quorate.redis.gateway.session import Queue, Session
 from quorate.redis.gateway.tools.server_commands import REDIS_VERSION, SERVER_COMMANDS, answer_server_command
 from quorate.redis.gateway.users import DEFAULT
 

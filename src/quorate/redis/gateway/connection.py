@@ -51,8 +51,9 @@ from quorate.redis.gateway.operations import (
     encode_waiting,
 )
 from quorate.redis.gateway.reading import first_that_writes, only_reads
+from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.scanner import Command, Scanner, name_of_command, split_commands
-from quorate.redis.gateway.session import Roster, Session, WatchedKey, size_of_watched
+from quorate.redis.gateway.session import Session, WatchedKey, size_of_watched
 from quorate.redis.gateway.tools.completion import COMPLETED, complete, is_refused_inside_multi
 from quorate.redis.gateway.tools.completion import NOT_INSIDE_MULTI as CONFIG_INSIDE_MULTI
 from quorate.redis.gateway.tracking import Tracking

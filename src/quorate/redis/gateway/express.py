@@ -25,12 +25,11 @@ from quorate.redis.gateway.forms import SPECIAL_NAMES
 from quorate.redis.gateway.limits import ScanLimits
 from quorate.redis.gateway.operations import encode_pipeline
 from quorate.redis.gateway.reading import QUERIES
-from quorate.redis.gateway.session import Roster, Session
+from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.session import Session
 
 if TYPE_CHECKING:
     from quorate_native import Answer, PlainTraffic
-
-    from quorate.redis.gateway.client import Client
 
 CLIENTS_MAX: Final = 1000
 """So many clients are aboard at most. Each needs a second file descriptor."""
@@ -48,6 +47,22 @@ class Carrier(Protocol):
 
     def submit_all(self, operations: Iterable[tuple[bytes, bool, Answer]], timeout: float | None = None) -> None:
         """Start operations, each with whether it only reads and what gets its result."""
+
+
+class Passenger(Protocol):
+    """What the express needs of a client."""
+
+    session: Session
+
+    @property
+    def is_aboard(self) -> bool:
+        """Whether the express serves the client."""
+
+    def leave_express(self, read: bytes = b"", unwritten: bytes = b"") -> None:
+        """Be served in Python again. The express has *read* these bytes, and left some of a reply *unwritten*."""
+
+    def receive_from_express(self, result: bytes | None, failure: RequestFailed | None) -> None:
+        """Take the result or the failure of an operation that the express has sent."""
 
 
 def plain_traffic(
@@ -69,7 +84,7 @@ class Express:
     def __init__(
         self,
         invoker: Carrier,
-        clients: Mapping[int, Client],
+        clients: Mapping[int, Passenger],
         roster: Roster,
         limits: ScanLimits,
         answer_seconds: float | None,
@@ -83,7 +98,7 @@ class Express:
         self._traffic = plain_traffic(limits, self._hand_back, self._note_later)
         self._loop.add_reader(self._traffic.fileno(), self._turn)
 
-    def admit(self, client: Client, descriptor: int) -> bool:
+    def admit(self, client: Passenger, descriptor: int) -> bool:
         """Take a client aboard, if it is time for that."""
         journal = self._roster.journal
         if self._roster.clock() < self._opens_at or self._traffic.client_count >= CLIENTS_MAX:
@@ -101,7 +116,7 @@ class Express:
         self._traffic.admit(client.session.number, copy, head)
         return True
 
-    def dismiss(self, client: Client) -> tuple[bytes, bool] | None:
+    def dismiss(self, client: Passenger) -> tuple[bytes, bool] | None:
         """Let a client go. Returns the commands that it has in progress, and whether they only read."""
         left = self._traffic.dismiss(client.session.number)
         if left is None:
@@ -159,7 +174,7 @@ class Express:
 
 
 def express_for(
-    invoker: Invoker, clients: Mapping[int, Client], roster: Roster, limits: ScanLimits, answer_seconds: float | None
+    invoker: Invoker, clients: Mapping[int, Passenger], roster: Roster, limits: ScanLimits, answer_seconds: float | None
 ) -> Express | None:
     """The express for the clients of one user. None: the compiled parts are not there, or *invoker* takes operations
     only one by one."""

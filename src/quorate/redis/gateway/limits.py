@@ -3,7 +3,7 @@ and answered with an error. If its end cannot be known or is too far away, that 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from quorate.errors import ConfigurationError
@@ -50,3 +50,18 @@ class ScanLimits:
                 f"a gateway takes commands of up to {SHORT_COMMAND_BYTES} bytes, with {SHORT_ARGUMENTS} arguments of "
                 f"{SHORT_ARGUMENT_BYTES} bytes, in any case: allow at least as many"
             )
+
+
+@dataclass(frozen=True, slots=True)
+class GatewayLimits:
+    """How much a gateway accepts."""
+
+    clients: int = 10_000
+    """The most clients. There are fewer if the system does not give enough file descriptors."""
+    answer_seconds: float | None = 30.0
+    """How long a command may wait for the cluster before its client is told that the outcome is unknown."""
+    drain_seconds: float = 3.0
+    """How long a stop waits for outstanding replies."""
+    scan: ScanLimits = field(default_factory=ScanLimits)
+    message_bytes: int = 1 << 20
+    """The largest operation that travels in one message. Larger ones travel in pieces, if the cluster knows these."""

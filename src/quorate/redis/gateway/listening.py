@@ -7,16 +7,13 @@ gateway.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from quorate.redis.engine.errors import unknown_subcommand, wrong_arity
 from quorate.redis.engine.glob import matcher
 from quorate.redis.engine.operation import Message
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.scanner import name_of_command, split_commands
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Session
 
 CHANNEL: Final = b""
 PATTERN: Final = b"p"
@@ -51,11 +48,22 @@ class Topic(NamedTuple):
     name: bytes
 
 
+class Subscriber(Protocol):
+    """What subscriptions need of a session."""
+
+    number: int
+    topics: dict[Topic, Audience]
+
+    @property
+    def protocol(self) -> int:
+        """2 for RESP2, 3 for RESP3."""
+
+
 class Audience:
     """The subscribers among the connections of one user."""
 
     def __init__(self) -> None:
-        self._listeners: dict[Topic, dict[int, tuple[Session, int]]] = {}
+        self._listeners: dict[Topic, dict[int, tuple[Subscriber, int]]] = {}
         """For each topic its subscribers by number: the session, and the number of the last message before it
         subscribed."""
         self._patterns: dict[bytes, Callable[[bytes], object]] = {}
@@ -69,14 +77,14 @@ class Audience:
         """Everything that somebody has subscribed to."""
         return list(self._listeners)
 
-    def add(self, topic: Topic, session: Session, position: int) -> None:
+    def add(self, topic: Topic, session: Subscriber, position: int) -> None:
         """The session gets all messages after the one with the number *position*."""
         self._listeners.setdefault(topic, {}).setdefault(session.number, (session, position))
         session.topics.setdefault(topic, self)
         if topic.kind == PATTERN:
             self._patterns[topic.name] = matcher(topic.name)
 
-    def remove(self, topic: Topic, session: Session) -> None:
+    def remove(self, topic: Topic, session: Subscriber) -> None:
         """The session does not get messages of this topic any more."""
         session.topics.pop(topic, None)
         listeners = self._listeners.get(topic, {})
@@ -88,7 +96,7 @@ class Audience:
         """The number of the last message that no subscriber needs."""
         return min(position for listeners in self._listeners.values() for _, position in listeners.values())
 
-    def sessions(self) -> dict[int, Session]:
+    def sessions(self) -> dict[int, Subscriber]:
         """All subscribers by number."""
         return {number: session for each in self._listeners.values() for number, (session, _) in each.items()}
 
@@ -119,7 +127,7 @@ class Audience:
         return topics + [Topic(PATTERN, pattern) for pattern, matches in self._patterns.items() if matches(channel)]
 
 
-def subscribe(session: Session, audience: Audience, name: bytes, topics: Iterable[bytes], position: int) -> bytes:
+def subscribe(session: Subscriber, audience: Audience, name: bytes, topics: Iterable[bytes], position: int) -> bytes:
     """Subscribe to topics. Each has a confirmation of its own."""
     confirmations = []
     for topic in topics:
@@ -128,7 +136,7 @@ def subscribe(session: Session, audience: Audience, name: bytes, topics: Iterabl
     return b"".join(confirmations)
 
 
-def unsubscribe(session: Session, name: bytes, topics: list[bytes]) -> bytes:
+def unsubscribe(session: Subscriber, name: bytes, topics: list[bytes]) -> bytes:
     """End the subscriptions to these topics. Without any, to all topics of this kind."""
     kind = UNSUBSCRIBING[name]
     chosen = topics or [topic.name for topic in session.topics if topic.kind == kind]
@@ -141,7 +149,7 @@ def unsubscribe(session: Session, name: bytes, topics: list[bytes]) -> bytes:
     return b"".join(confirmations) or _confirmation(session, name, None)
 
 
-def _confirmation(session: Session, name: bytes, topic: bytes | None) -> bytes:
+def _confirmation(session: Subscriber, name: bytes, topic: bytes | None) -> bytes:
     is_sharded = name in (b"ssubscribe", b"sunsubscribe")
     count = sum((each.kind == SHARDED) == is_sharded for each in session.topics)
     shown = replies.null(session.protocol) if topic is None else replies.bulk(topic)

@@ -7,7 +7,6 @@ import errno
 import resource
 import ssl
 from collections.abc import Iterable
-from dataclasses import dataclass, field
 from typing import Final
 
 from quorate.errors import ConfigurationError
@@ -17,10 +16,11 @@ from quorate.redis.gateway.client import Client
 from quorate.redis.gateway.express import Express, express_for
 from quorate.redis.gateway.feed import Feed
 from quorate.redis.gateway.large import LargeInvoker
-from quorate.redis.gateway.limits import ScanLimits
+from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.pause import Pause
 from quorate.redis.gateway.refusals import Refusals
-from quorate.redis.gateway.session import ClusterFacts, Roster, Session
+from quorate.redis.gateway.roster import ClusterFacts, Roster
+from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tools.settings import GatewaySettings
 from quorate.redis.gateway.tracking import Tracker
 from quorate.redis.gateway.tracking_feed import TrackingFeed
@@ -32,21 +32,6 @@ _HANDSHAKE_SECONDS: Final = 10.0
 """How long a client may take to agree on TLS."""
 _FILES_FOR_OTHERS: Final = 64
 """How many file descriptors are kept for other things than clients: links to replicas, the log, the event loop."""
-
-
-@dataclass(frozen=True, slots=True)
-class GatewayLimits:
-    """How much a gateway accepts."""
-
-    clients: int = 10_000
-    """The most clients. There are fewer if the system does not give enough file descriptors."""
-    answer_seconds: float | None = 30.0
-    """How long a command may wait for the cluster before its client is told that the outcome is unknown."""
-    drain_seconds: float = 3.0
-    """How long a stop waits for outstanding replies."""
-    scan: ScanLimits = field(default_factory=ScanLimits)
-    message_bytes: int = 1 << 20
-    """The largest operation that travels in one message. Larger ones travel in pieces, if the cluster knows these."""
 
 
 async def serve_redis(

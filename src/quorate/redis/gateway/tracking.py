@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from quorate.redis.engine.catalogue import command_for
 from quorate.redis.engine.command import Kind
@@ -17,9 +17,6 @@ from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.permission import keys_of
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.tools.statistics import words_of
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Session
 
 KEYS_MAX: Final = 1_000_000
 """Of how many keys the readers are known, as in Redis. Beyond that, the readers of the oldest one are told to forget
@@ -56,34 +53,41 @@ class Tracking:
         return self.is_broadcast and (not self.prefixes or key.startswith(tuple(self.prefixes)))
 
 
+class Reader(Protocol):
+    """What tracking needs of a session."""
+
+    number: int
+    tracking: Tracking | None
+
+
 class Tracker:
     """The clients of one user that track keys."""
 
     def __init__(self) -> None:
         self.position = 0
         """The number of the last change that was announced."""
-        self._sessions: dict[int, Session] = {}
+        self._sessions: dict[int, Reader] = {}
         self._readers: dict[bytes, set[int]] = {}
         """By key the clients that have read it since they were told of a change last."""
 
     def __bool__(self) -> bool:
         return bool(self._sessions)
 
-    def add(self, session: Session, tracking: Tracking, position: int) -> None:
+    def add(self, session: Reader, tracking: Tracking, position: int) -> None:
         """The client tracks from now on. *position* is the number of the last change before that."""
         if not self._sessions:
             self.position = position
         session.tracking = tracking
         self._sessions[session.number] = session
 
-    def remove(self, session: Session) -> None:
+    def remove(self, session: Reader) -> None:
         """The client tracks no more."""
         session.tracking = None
         self._sessions.pop(session.number, None)
         if not self._sessions:
             self._readers.clear()
 
-    def remember(self, session: Session, tracking: Tracking, commands: bytes, is_transaction: bool = False) -> None:
+    def remember(self, session: Reader, tracking: Tracking, commands: bytes, is_transaction: bool = False) -> None:
         """The client is about to read the keys of these canonical commands."""
         for words in words_of(commands):
             if tracking.takes():
@@ -98,7 +102,7 @@ class Tracker:
 
     def announce(
         self, keys: list[bytes] | None, source: bytes = b"", *, is_certain: bool = True
-    ) -> Iterator[tuple[Session, list[bytes] | None]]:
+    ) -> Iterator[tuple[Reader, list[bytes] | None]]:
         """Whom to tell that these keys have changed. None: all keys may have.
 
         Without *is_certain* the keys only may have changed. Then nobody is told who has not read them.

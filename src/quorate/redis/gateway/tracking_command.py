@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from itertools import permutations
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from quorate.redis.engine.errors import NOT_AN_INTEGER, SYNTAX, CommandError
 from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.gateway import replies
+from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tracking import Tracking
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Roster, Session
 
 _SOURCE_BYTES: Final = 8
 

@@ -8,8 +8,9 @@ from typing import Final
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.commands import SESSION_COMMANDS
 from quorate.redis.gateway.listening import with_receiver_count
+from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.scanner import Command
-from quorate.redis.gateway.session import Queue, Roster, Session
+from quorate.redis.gateway.session import Queue, Session
 from quorate.redis.gateway.tools.completion import COMPLETED, finish_item
 
 ABORTED: Final = replies.error(b"EXECABORT Transaction discarded because of previous errors.")

@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from quorate.redis.gateway import replies
+from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.users import DEFAULT
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Session
 
 ENTRIES_MAX: Final = 128
 """How many refusals are kept, as in Redis."""

@@ -10,7 +10,7 @@ import re
 import secrets
 from collections.abc import Callable
 from hashlib import sha256
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from quorate.redis.engine.catalogue import COMMANDS, command_for
 from quorate.redis.engine.command import Kind, subcommand_of
@@ -19,13 +19,12 @@ from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.engine.permission import check_command
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.client_control import end_sessions
+from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tools.access_log import ENTRIES_MAX
 from quorate.redis.gateway.tools.command_facts import CATEGORIES, known_facts
 from quorate.redis.gateway.tools.rules import Rules
 from quorate.redis.gateway.users import DEFAULT, USERS_MAX, User
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Roster, Session
 
 _PASSWORD_BITS: Final = 256
 _PASSWORD_BITS_MAX: Final = 4096

@@ -4,18 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from quorate.redis.engine.command import subcommand_of
 from quorate.redis.engine.errors import CommandError, no_permission_for, wrong_arity
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import replies
+from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tools.command_command import answer_command
 from quorate.redis.gateway.tools.information import with_gateway_facts
 from quorate.redis.gateway.tools.settings import with_settings
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Roster, Session
 
 COMPLETED: Final = {b"command": -1, b"config": -2, b"info": -1}
 """The arities of these commands."""

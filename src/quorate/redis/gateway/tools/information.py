@@ -11,13 +11,11 @@ import secrets
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.listening import CHANNEL, PATTERN
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Roster
+from quorate.redis.gateway.roster import Roster
 
 _ORDER: Final = (
     *(b"Server", b"Clients", b"Memory", b"Persistence", b"Stats", b"Replication", b"CPU", b"Quorate"),

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from quorate.redis.gateway import replies
+from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tools.access_log import AccessLog
 from quorate.redis.gateway.tools.monitoring import lines_for
 from quorate.redis.gateway.tools.slow_log import SlowLog
 from quorate.redis.gateway.tools.statistics import Statistics, names_of, results_of, words_of
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Session
 
 WITHOUT_TIME: Final = 1e9
 """More seconds than any command takes."""

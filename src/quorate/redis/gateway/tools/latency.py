@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from quorate.redis.engine.command import subcommand_of
 from quorate.redis.gateway import replies
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Roster, Session
+from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.session import Session
 
 _EVENT: Final = b"command"
 """The only event that a gateway can see: a command that took longer than `latency-monitor-threshold` milliseconds."""

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Session
+from quorate.redis.gateway.session import Session
 
 HIDDEN: Final = frozenset(
     {b"acl", b"auth", b"config", b"debug", b"hello", b"latency", b"monitor", b"shutdown", b"slowlog"}

@@ -6,17 +6,16 @@ Commands that would harm a cluster, or mean nothing to it, are refused by name, 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from quorate.redis.engine.command import subcommand_of
 from quorate.redis.engine.errors import NOT_AN_INTEGER, CommandError, no_permission_for
 from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.gateway import replies
+from quorate.redis.gateway.roster import Roster
+from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tools.acl import answer_acl
 from quorate.redis.gateway.tools.latency import answer_latency
-
-if TYPE_CHECKING:
-    from quorate.redis.gateway.session import Roster, Session
 
 REDIS_VERSION: Final = b"7.0.15"
 """The Redis whose behaviour this gateway follows."""
