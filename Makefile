@@ -16,7 +16,7 @@ LOCKED := PIP_CONSTRAINT=requirements.lock PIP_BUILD_CONSTRAINT=requirements.loc
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-.PHONY: help up native native-checked wheels test tests-with-clusters tests-beside-them test-long lint lock bench storage campaign chaos fuzz redis-py applications compiled clean
+.PHONY: help up native native-checked wheels test tests-with-clusters tests-beside-them test-long lint lock bench storage campaign chaos fuzz redis-py applications clean
 
 help:  ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -94,12 +94,6 @@ applications: $(VENV)/.installed  ## Celery, BullMQ and others that use Redis, u
 .PHONY: rolling-upgrade
 rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier commit under load, and check that nothing is lost; ARGS="--from COMMIT".
 	@$(BIN)/python tools/rolling_upgrade.py $(ARGS)
-
-compiled: $(VENV)/.installed-for-development  ## The rules compiled with mypyc, in build/compiled, for those who simulate much (docs/internals/testing.md).
-	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable ".[compiled]"
-	$(BIN)/python tools/compile.py build/compiled
-	$(BIN)/pytest tests/sim/test_compiled.py
-	@echo "compiled; use it so: PYTHONPATH=$(CURDIR)/build/compiled $(BIN)/quorate sim --seeds 0:1000"
 
 clean:  ## Remove the virtual environment and what tools have cached. Clusters' folders stay.
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist
