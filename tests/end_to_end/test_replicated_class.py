@@ -1,9 +1,10 @@
-"""The README's Python class, as printed, in an empty folder."""
+"""The README's Python class and the examples that use its cluster, in an empty folder."""
 
 from __future__ import annotations
 
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -13,7 +14,8 @@ from typing import Any
 import pytest
 
 pytestmark = pytest.mark.processes
-README = Path(__file__).parent.parent.parent / "README.md"
+ROOT = Path(__file__).parents[2]
+COORDINATION = ROOT / "docs" / "guide" / "coordination.md"
 
 LATER = """
 import asyncio
@@ -21,7 +23,7 @@ import quorate
 from account import Account
 
 async def main():
-    async with quorate.connect("bank-data/client") as cluster:
+    async with quorate.connect("quorate-data/client") as cluster:
         alice, bob = cluster.open(Account, "alice"), cluster.open(Account, "bob")
         print(await quorate.aio(alice.deposit)(5))
         print(await cluster.together(quorate.call(alice.deposit, -5), quorate.call(bob.deposit, 5)))
@@ -38,12 +40,13 @@ def test_the_readmes_class_survives_the_primary(
     start_cluster: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The replicas import the same file, and do not run the program at its end."""
-    source = re.findall(r"```python\n(.*?)```", README.read_text(), re.DOTALL)[0]
-    (tmp_path / "bank.py").write_text(source)
+    for example in (ROOT / "examples").glob("*.py"):
+        shutil.copy(example, tmp_path)
+    source = (tmp_path / "bank.py").read_text()
     (tmp_path / "account.py").write_text(source[: source.index("with quorate")])
     (tmp_path / "later.py").write_text(LATER)
     monkeypatch.chdir(tmp_path)
-    cluster = start_cluster("--service", "bank", with_redis=False, directory=tmp_path / "bank-data").wait_until_up()
+    cluster = start_cluster("--service", "bank", with_redis=False, directory=tmp_path / "quorate-data").wait_until_up()
 
     def run(name: str) -> str:
         command = [sys.executable, name]
@@ -57,3 +60,5 @@ def test_the_readmes_class_survives_the_primary(
         "[15, 5]",
         "a `def` method cannot be called from asyncio: write `await quorate.aio(alice.deposit)(5)`",
     ]
+    shown = dict(re.findall(r"^\$ python (\S+)\n(.*?)```", COORDINATION.read_text(), re.DOTALL | re.MULTILINE))
+    assert {name: run(name) for name in ("lock.py", "semaphore.py", "jobs.py")} == shown

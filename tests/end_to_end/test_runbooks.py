@@ -20,7 +20,7 @@ import quorate
 from quorate.cli.operations import encode_words
 from quorate.config import Settings
 from quorate.folder import create_cluster, load_cluster
-from quorate.local.addresses import free_ports
+from quorate.local.addresses import free_ports, hold
 from quorate.services.versions import version_of
 
 pytestmark = pytest.mark.processes
@@ -97,6 +97,54 @@ def operator(tmp_path: Path, helpers: Any) -> Iterator[Operator]:
     operator.kill()
 
 
+IMPATIENT = """
+import runpy
+import quorate
+
+connect_sync = quorate.connect_sync
+
+def connect_and_wait(folder):
+    cluster = connect_sync(folder)
+    cluster.open(quorate.Counter, "opens a session").add()
+    print("connected", flush=True)
+    input()
+    timeouts = iter([0.3])  # the first try need not wait for 30 seconds
+    cluster.ask = lambda operation, only_reads: cluster.invoke(operation, next(timeouts, 30))
+    return cluster
+
+quorate.connect_sync = connect_and_wait
+runpy.run_path("retry.py")
+"""
+
+
+def test_four_folders_and_a_retry_after_a_timeout(operator: Operator, tmp_path: Path) -> None:
+    """Two replicas pause, so the first try of examples/retry.py times out. The deposit counts once."""
+    shutil.copy(PAGES.parents[1] / "examples" / "retry.py", tmp_path)
+    port = free_ports(1)[0]
+    while not all(hold(port + number) for number in (1, 2, 3)):
+        port = free_ports(1)[0]
+    init, *starts = commands_of("cluster.md", "Four folders on one machine")
+    for command in (f"{init} --port-base {port}", *starts):
+        operator.run(command)
+    operator.wait_for("quorate-data/client")
+    assert operator.run("python retry.py") == "5\n"
+
+    paused = list(operator.replicas.values())[2:]
+    pipes: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    with subprocess.Popen([sys.executable, "-c", IMPATIENT], cwd=tmp_path, **pipes) as program:
+        assert program.stdout.readline() == "connected\n"
+        for replica in paused:
+            replica.send_signal(signal.SIGSTOP)
+        print(file=program.stdin, flush=True)
+        assert program.stdout.readline() == "timed out, trying again\n"
+        for replica in paused:
+            replica.send_signal(signal.SIGCONT)
+        assert program.stdout.read() == "10\n"
+
+    operator.kill("quorate-data/replica-3")
+    assert operator.run("python retry.py") == "15\n"
+
+
 def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> None:
     """With TLS, an added and a revoked client, and each time with writes since the last checkpoint."""
     create_cluster(tmp_path / "shop", [("127.0.0.1", port) for port in free_ports(4)], "redis", SETTINGS)
@@ -120,7 +168,7 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
     operator.follow("trouble.md", "A disk died")
     operator.wait_for("shop")
     operator.kill("replica-2")
-    operator.follow("trouble.md", "A replica was broken into")
+    operator.follow("trouble.md", "A replica was compromised")
     operator.wait_for("shop")
 
     operator.kill("replica-1")  # its folder will be whole, and behind

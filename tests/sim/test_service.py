@@ -204,7 +204,6 @@ def test_checkpoints_are_equal_or_the_service_is_named(judge: ServiceJudge) -> N
 
 
 def test_the_example_of_the_documentation_is_sound(tmp_path: Path) -> None:
-    page = (Path(__file__).parents[2] / "docs" / "guide" / "bytes.md").read_text()
-    (tmp_path / "stock.py").write_text(page.split("```python\n")[1].split("```")[0])
+    (tmp_path / "stock.py").write_text((Path(__file__).parents[2] / "examples" / "stock.py").read_text())
     result = sim("--service", "stock:Stock", "--seeds", "0:4")
     assert result.exit_code == 0, result.output
