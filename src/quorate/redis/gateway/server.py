@@ -65,7 +65,7 @@ async def serve_redis(
 class RespServer:
     """A listening socket and its clients."""
 
-    def __init__(self, users: Users, limits: GatewayLimits, cluster: ClusterFacts) -> None:
+    def __init__(self, users: Users, limits: GatewayLimits, cluster: ClusterFacts = ClusterFacts()) -> None:  # noqa: B008
         clock = asyncio.get_running_loop().time
         self.limits = limits
         self.settings = GatewaySettings(_affordable_clients(limits.clients))

@@ -1,4 +1,4 @@
-"""Programs that import the laboratory by the names of version 0.1 go on working."""
+"""Programs that import a module by an earlier name go on working."""
 
 from __future__ import annotations
 
