@@ -33,7 +33,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "storage": {"config", "errors", "messages", "native"},
     "services": {"config", "core", "errors", "messages", "native", "nesting", "objects", "service_import", "state"},
     # Each service has a package. Its engine runs in the replicas.
-    "redis": set(),
+    "redis": {"services"},
     "redis.rdb": set(),
     "redis.engine": {"config", "core", "errors", "messages", "native", "nesting", "redis.rdb", "state"},
     "client": {"auth", "config", "core", "errors", "folder", "messages", "native", "net", "objects", "service_import"},
@@ -49,7 +49,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
     "lab.sim": {
         *("auth", "client", "compiled_replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
-        *("net", "redis.engine", "services", "state"),
+        *("net", "services", "state"),
     },
     "lab.run_file": {"core", "errors", "lab.sim", "messages"},
     "lab.page": {
@@ -74,19 +74,22 @@ MAY_IMPORT: dict[str, set[str]] = {
             "messages",
             "net",
         ),
-        *("redis.engine", "runtime", "services"),
+        *("runtime", "services"),
     },
     "lab.chaos": {
         *("client", "config", "core", "errors", "folder", "lab.attack", "lab.sim", "local", "objects", "runtime"),
-        *("redis.engine", "services", "storage"),
+        *("services", "storage"),
     },
     # Outermost: nothing but the command line imports them.
     "gateways": set(),
     "redis.gateway": {"client", "config", "errors", "folder", "gateways", "messages", "native", "redis.engine"},
+    "redis.text": {"errors"},
+    "redis.tools": {"messages", "redis.engine", "services"},
+    "redis.lab": {"client", "errors", "lab.attack", "lab.chaos", "lab.sim", "redis.engine"},
     "redis.migration": {"errors", "gateways", "redis.engine", "redis.gateway", "redis.rdb"},
     "backup": {
         *("auth", "client", "config", "core", "errors", "folder", "messages", "runtime", "service_import"),
-        *("redis.engine", "services", "storage"),
+        *("services", "storage"),
     },
     "cli": {
         *("auth", "backup", "client", "config", "core", "errors", "folder", "gateways", "generals", "local"),
@@ -255,9 +258,9 @@ def test_the_cores_state_is_its_own(part: str) -> None:
 
 
 def test_the_laboratory_is_no_part_of_production() -> None:
-    """Only the commands that open it import anything of it."""
+    """Only the commands that open it, and the services' workloads for it, import anything of it."""
     for path in FILES:
-        if path.relative_to(SOURCE).parts[0] != "lab" and name_of(path) not in COMMANDS_OF_THE_LABORATORY:
+        if "lab" not in path.relative_to(SOURCE).parts and name_of(path) not in COMMANDS_OF_THE_LABORATORY:
             assert "lab" not in {module[0] for module in of_package(path)}, name_of(path)
 
 

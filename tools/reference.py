@@ -84,8 +84,10 @@ def _help(command: click.Command, name: str) -> str:
     context = click.Context(command, info_name=name, max_content_width=WIDTH, terminal_width=WIDTH)
     text = "\n".join(line.rstrip() for line in command.get_help(context).splitlines())
     own = f"### {name}\n\n```text\n{text}\n```\n"
-    below = command.commands.items() if isinstance(command, click.Group) else ()
-    return "\n".join([own, *(_help(part, f"{name} {part_name}") for part_name, part in below)])
+    if not isinstance(command, click.Group):
+        return own
+    below = {part: command.get_command(context, part) for part in command.commands or command.list_commands(context)}
+    return "\n".join([own, *(_help(found, f"{name} {part}") for part, found in below.items() if found)])
 
 
 def settings() -> str:

@@ -21,8 +21,8 @@ from pathlib import Path
 from typing import Any, Final
 
 import quorate
-from quorate.cli.operations import redis_operation
 from quorate.local.addresses import LOOPBACK, free_ports, why_not_free
+from quorate.redis.tools import redis_operation
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 EARLIER: Final = "af37676"

@@ -9,10 +9,10 @@ import pytest
 
 from chaos.engine import Engine
 from quorate.lab.chaos import waiting_callers
-from quorate.lab.chaos.deliveries import wrong_with_messages, wrong_with_queue
 from quorate.lab.chaos.history import Deed
-from quorate.lab.chaos.waiting_callers import WaitingCallers
 from quorate.redis.gateway import serve_redis
+from quorate.redis.lab.deliveries import wrong_with_messages, wrong_with_queue
+from quorate.redis.lab.waiting_callers import WaitingCallers
 
 LOOPBACK = "127.0.0.1"
 

@@ -14,9 +14,10 @@ from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed
 from quorate.lab.chaos import workload as workload_module
 from quorate.lab.chaos.judge import final_values, wrong_in
-from quorate.lab.chaos.redis_clients import DirectDoor, Door, GatewayDoor, ScriptDoor, Unreached, read_reply
-from quorate.lab.chaos.workload import Workload
+from quorate.lab.chaos.workload import Unreached, Workload
 from quorate.redis.gateway import serve_redis
+from quorate.redis.lab.callers import RedisCaller
+from quorate.redis.lab.doors import DirectDoor, Door, GatewayDoor, ScriptDoor, read_reply
 
 LOOPBACK = "127.0.0.1"
 DEEDS = 400
@@ -33,7 +34,7 @@ async def work(engine: Engine) -> tuple[Workload, list[str]]:
             doors[f"direct {caller}"] = DirectDoor(cast(AsyncClient, engine), 5.0)
             doors[f"gateway {caller}"] = GatewayDoor(LOOPBACK, server.address[1], 5.0)
             doors[f"script {caller}"] = ScriptDoor(LOOPBACK, server.address[1], 5.0)
-        workload = Workload(doors, seed=1)
+        workload = Workload({name: RedisCaller(door) for name, door in doors.items()}, seed=1)
         stack.push_async_callback(workload.close)
         workload.start()
         while len(workload.deeds) < DEEDS:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.cli.operations import encode_words, has_failed, redis_operation
-from quorate.cli.resp_text import format_replies, is_error, raw_replies
 from quorate.errors import RequestFailed
 from quorate.redis.engine.operation import Pipeline, decode_operation
+from quorate.redis.text import format_replies, is_error, raw_replies
+from quorate.services.registry import describe
 
 
 @pytest.mark.parametrize(
@@ -51,13 +51,12 @@ def test_what_is_no_reply_is_an_error_of_ours() -> None:
 def test_words_become_an_operation_of_the_service() -> None:
     command = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$3\r\n\xc3\xa9!\r\n"
 
-    assert decode_operation(encode_words("redis", ["SET", "k", "é!"])) == Pipeline(0, 2, command)
-    assert encode_words("counter", ["add", "5"]) == b"add 5"
-    assert decode_operation(redis_operation([b"GET"])) == Pipeline(0, 2, b"*1\r\n$3\r\nGET\r\n")
+    assert decode_operation(describe("redis").encode([b"SET", b"k", "é!".encode()])) == Pipeline(0, 2, command)
+    assert describe("counter").encode([b"add", b"5"]) == b"add 5"
 
 
 def test_only_redis_says_that_it_failed() -> None:
     assert is_error(b"-ERR\r\n")
-    assert has_failed("redis", b"-ERR\r\n")
-    assert not has_failed("redis", b"+OK\r\n")
-    assert not has_failed("counter", b"-1")
+    assert describe("redis").is_error(b"-ERR\r\n")
+    assert not describe("redis").is_error(b"+OK\r\n")
+    assert not describe("counter").is_error(b"-1")

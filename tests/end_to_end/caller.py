@@ -20,8 +20,8 @@ from collections.abc import Callable
 import redis
 
 import quorate
-from quorate.cli.operations import encode_words
-from quorate.cli.resp_text import raw_replies
+from quorate.redis.text import raw_replies
+from quorate.redis.tools import redis_operation
 
 KEYS = 4
 PATIENCE_SECONDS = 20.0
@@ -40,7 +40,7 @@ def main() -> None:
 
             def command(*words: str) -> str:
                 call = client.query if words[0] == "GET" else client.invoke
-                return raw_replies(call(encode_words("redis", words), PATIENCE_SECONDS)).decode()
+                return raw_replies(call(redis_operation([word.encode() for word in words]), PATIENCE_SECONDS)).decode()
 
             call_until_closed(name, command, (quorate.RequestFailed,))
 

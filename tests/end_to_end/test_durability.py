@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from end_to_end.calling import Caller, assert_linearizable, await_progress
-from quorate.cli.operations import encode_words
 from quorate.client.sync import connect_sync
 from quorate.config import Settings
 from quorate.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
+from quorate.redis.tools import redis_operation
 from quorate.runtime.durability import storage_of
 from quorate.storage import log_file
 
@@ -88,7 +88,7 @@ def fill(directory: Path) -> None:
     """Enough for a few stable checkpoints."""
     with connect_sync(directory / "client") as client:
         for number in range(20):
-            assert client.invoke(encode_words("redis", ["SET", f"key-{number}", "x"])) == b"+OK\r\n"
+            assert client.invoke(redis_operation([b"SET", b"key-%d" % number, b"x"])) == b"+OK\r\n"
 
 
 def test_what_was_written_is_there_after_everything_was_killed(start_cluster: Any, helpers: Any) -> None:

@@ -10,8 +10,8 @@ import pytest
 from end_to_end.calling import Caller, assert_linearizable, await_progress
 from quorate.lab.attack.callers import now
 from quorate.lab.attack.control import Lie, Told, ask, tell
-from quorate.lab.chaos.waiting_callers import WaitingCallers
 from quorate.local.addresses import LOOPBACK
+from quorate.redis.lab.waiting_callers import WaitingCallers
 
 pytestmark = pytest.mark.processes
 

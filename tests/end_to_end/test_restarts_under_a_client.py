@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from quorate.cli.operations import redis_operation
 from quorate.client import awaits
 from quorate.client.aio import connect
 from quorate.net.handshake import NO_HALF
+from quorate.redis.tools import redis_operation
 
 pytestmark = pytest.mark.processes
 

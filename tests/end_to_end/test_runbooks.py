@@ -17,10 +17,10 @@ import pytest
 from msgspec.structs import replace
 
 import quorate
-from quorate.cli.operations import encode_words
 from quorate.config import Settings
 from quorate.folder import create_cluster, load_cluster
 from quorate.local.addresses import free_ports, hold
+from quorate.redis.tools import redis_operation
 from quorate.services.versions import version_of
 
 pytestmark = pytest.mark.processes
@@ -87,7 +87,7 @@ class Operator:
 
     def redis(self, client: str, *commands: str) -> list[bytes]:
         with quorate.connect_sync(self.place / client) as cluster:
-            return [cluster.invoke(encode_words("redis", tuple(command.split())), 60) for command in commands]
+            return [cluster.invoke(redis_operation(command.encode().split()), 60) for command in commands]
 
 
 @pytest.fixture

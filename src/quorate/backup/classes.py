@@ -9,8 +9,9 @@ from pathlib import Path as FilePath
 from quorate.errors import ConfigurationError
 from quorate.messages.tree import Path
 from quorate.service_import import search_current_folder
-from quorate.services.loading import BUILT_IN, source_of
+from quorate.services.loading import source_of
 from quorate.services.objects import VERSION_KEY, ObjectsService
+from quorate.services.registry import BUILT_IN
 from quorate.services.sources import root_of, split, whole_source
 from quorate.services.versions import IMPORTS, IMPORTS_END, folder_of, staged, version_of, with_imports
 

@@ -23,7 +23,7 @@ from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
 from quorate.folder import CLUSTER_FILE, client_folder_of, load_configuration
 from quorate.messages.access import AccessRow, decode_rows
 from quorate.messages.tree import Path
-from quorate.redis.engine.operation import DATABASES
+from quorate.services.registry import describe
 from quorate.services.upgrades import versions_named_in
 from quorate.services.versions import version_of
 
@@ -177,10 +177,11 @@ def verify(
     except BackupRefused as error:
         raise reader.refused(f"{error}, by {anchor.source}") from None
     leaves = size = keys = 0
+    count_keys = describe(theirs.service).count_keys
     version, has_versions = reader.supplement.first_version, classes.has_versions(theirs.service)
     for path, data in reader.leaves():
         take(path, data)
-        leaves, size, keys = leaves + 1, size + len(data), keys + _keys_of(path, data)
+        leaves, size, keys = leaves + 1, size + len(data), keys + (count_keys(path, data) if count_keys else 0)
         version = (classes.version_in(path, data) or version) if has_versions else None
         tell(reader.position)
     return Summary(
@@ -194,7 +195,7 @@ def verify(
         sessions=sessions,
         leaves=leaves,
         state_bytes=size,
-        keys=keys if theirs.service == "redis" else None,
+        keys=keys if count_keys else None,
         file_bytes=reader.size,
         tail=tail,
         version=version,
@@ -249,16 +250,3 @@ def _tables_of(reader: BackupReader) -> tuple[list[AccessRow], int, Epochs]:
         return list(decode_rows(reader.tables.access)), tables.session_count(), Epochs(reader.tables)
     except MalformedMessage as error:
         raise reader.refused(f"its tables are those of another version of Quorate: {error}") from None
-
-
-def _keys_of(path: Path, data: bytes) -> int:
-    """How many keys a leaf of a Redis database has: the header of a msgpack array says so."""
-    if not path or path[0] >= DATABASES or not data:
-        return 0
-    match data[0]:
-        case 0xDC:
-            return int.from_bytes(data[1:3], "big") // 2
-        case 0xDD:
-            return int.from_bytes(data[1:5], "big") // 2
-        case first:
-            return (first & 0x0F) // 2

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import os
 import shlex
 import sys
 import time
@@ -16,7 +17,6 @@ import uvloop
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
-from quorate.cli.operations import REDIS, encode_words, has_failed, redis_operation, result_for_people
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
@@ -24,9 +24,8 @@ from quorate.client.aio import AsyncClient, connect
 from quorate.client.waiting import ClientLimits
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.folder import load_client
+from quorate.services.registry import describe
 
-KEYS: Final = 10_000
-VALUE_BYTES: Final = 32
 WARM_UP_SECONDS: Final = 0.5
 PERCENTILES: Final = {"p50": 0.5, "p90": 0.9, "p99": 0.99, "p99.9": 0.999}
 _ANSWER_SECONDS: Final = 30.0
@@ -40,7 +39,7 @@ class Load:
 
     def __init__(self, client: AsyncClient, operations: Iterator[bytes], only_reads: bool = False) -> None:
         self._call = client.query if only_reads else client.invoke
-        self._service = client.configuration.service
+        self._service = describe(client.configuration.service)
         self._operations = operations
         self._is_measuring = False
         self._is_over = False
@@ -78,8 +77,8 @@ class Load:
             operation = next(self._operations)
             began = time.perf_counter()
             result = await self._call(operation, _ANSWER_SECONDS)
-            if has_failed(self._service, result):
-                raise RequestFailed(f"the operation is refused: {result_for_people(self._service, result)}")
+            if self._service.is_error(result):
+                raise RequestFailed(f"the operation is refused: {self._service.for_people(result)}")
             if self._is_measuring:
                 self.latencies.append(time.perf_counter() - began)
 
@@ -103,7 +102,8 @@ async def _sleep_or_fail(seconds: float, workers: Sequence[asyncio.Task[None]]) 
 @click.option("--seconds", default=5.0, show_default=True, type=Seconds(0.1), help="How long to measure.")
 @click.option(
     "--operation",
-    help=f"What to repeat.  [default for redis: SET of {VALUE_BYTES} bytes to {KEYS} keys; with --reads GET of them]",
+    help="What to repeat.  [default: the service's own load; for redis SET of 32 bytes to 10,000 keys, or with --reads "
+    "GET of them]",
 )
 @click.option("--reads", "only_reads", is_flag=True, help="It only reads: it is not ordered where that is not needed.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
@@ -135,12 +135,12 @@ def bench(
 
 
 def _operations(service: str, operation: str | None, only_reads: bool) -> Iterator[bytes]:
+    description = describe(service)
     if operation is not None:
-        return itertools.repeat(encode_words(service, _words(operation)))
-    if service != REDIS:
+        return itertools.repeat(description.encode([os.fsencode(word) for word in _words(operation)]))
+    if description.load is None:
         raise ConfigurationError(f"the cluster replicates {service}: name what to repeat, with --operation")
-    verb, *value = [b"GET"] if only_reads else [b"SET", b"x" * VALUE_BYTES]
-    return itertools.cycle([redis_operation([verb, b"key:%06d" % number, *value]) for number in range(KEYS)])
+    return description.load(only_reads)
 
 
 def _words(operation: str) -> list[str]:

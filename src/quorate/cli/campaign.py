@@ -32,6 +32,7 @@ from quorate.lab.sim.explore import names_in
 from quorate.lab.sim.profiles import MIXED, PROFILES
 from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
 from quorate.lab.sim.switches import OFF
+from quorate.services.registry import BUILT_IN
 
 STRATEGIES: Final = {
     **dict.fromkeys(REPLICA_STRATEGIES, "replica"),
@@ -46,7 +47,9 @@ _REPORT_SECONDS: Final = 60.0
 @click.option("--profile", default=MIXED, show_default=True, help=f"All in turn, or one of {', '.join(PROFILES)}.")
 @click.option("--replicas", default="4,7,10", show_default=True, metavar="N,...", help="Sizes of clusters, in turn.")
 @click.option("--strategies", default="", metavar="NAME,...", help="How every traitor lies.  [default: by the seed]")
-@click.option("--service", default="", help="redis, counter, or your own, as module:Class.  [default: registers]")
+@click.option(
+    "--service", default="", help=f"{', '.join(BUILT_IN)}, or your own: module or module:Class.  [default: registers]"
+)
 @click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
 @click.option("--scheduler", metavar="ADDRESS", help="A Dask scheduler.  [default: one on this machine]")
 @click.option("--rules", type=click.Choice(RULES), metavar="NAME", default="python", help=RULES_HELP)

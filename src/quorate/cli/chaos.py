@@ -12,12 +12,11 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from random import SystemRandom
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 import click
 import msgspec
 
-from quorate.cli.operations import REDIS
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.client.aio import AsyncClient, connect
@@ -25,17 +24,17 @@ from quorate.core.quorum import Quorums, quorums_of
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
-from quorate.lab.chaos.course import Course, SideBySide, Work
+from quorate.lab.chaos.course import Course, Work
 from quorate.lab.chaos.members import CLIENTS, GATEWAYS, make_members
 from quorate.lab.chaos.plan import WORDS, Step, draw_plan
 from quorate.lab.chaos.processes import LocalMachines
 from quorate.lab.chaos.verdict import Verdict
-from quorate.lab.chaos.waiting_callers import WaitingCallers
 from quorate.lab.chaos.watch import Watch
-from quorate.lab.chaos.workload import callers_of_redis
+from quorate.lab.chaos.workload import callers_of_registers
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.stopping import until_stopped
 from quorate.messages.protocol import REPLICAS_MAX
+from quorate.services.registry import DEFAULT_SERVICE, describe
 
 BAD: Final = 1
 _SEEDS: Final = 1_000_000_000
@@ -72,7 +71,7 @@ class Terms(NamedTuple):
 )
 @click.option(
     "--service",
-    default=REDIS,
+    default=DEFAULT_SERVICE,
     show_default=True,
     help="What is replicated: redis, objects, or a module with replicated classes.",
 )
@@ -169,20 +168,14 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
     plan = terms.plan()
     progress = _Progress(folder)
     again = f"quorate chaos --seed {terms.seed} --seconds {terms.seconds:g} --replicas {terms.replicas}"
-    again += "" if terms.service == REDIS else f" --service {terms.service}"
+    again += f" --service {terms.service}"
     again += f" --in-python {terms.in_python}" if terms.in_python else ""
     progress.tell(0, f"seed {terms.seed}; the same plan again: {again}")
     if terms.why_no_partitions is not None:
         progress.tell(0, f"no partitions, for there can be no network namespaces here: {terms.why_no_partitions}")
-    is_redis = terms.service == REDIS
-    gateways = [(LOOPBACK, port) for port in free_ports(len(GATEWAYS))] if is_redis else []
+    gateways = [(LOOPBACK, port) for port in free_ports(len(GATEWAYS))] if describe(terms.service).gateway else []
     async with _cluster(folder, terms, gateways) as (machines, clients):
-        if is_redis:
-            waiting = WaitingCallers(gateways, terms.seed)
-            work: Work = SideBySide([callers_of_redis(clients, gateways, terms.seed), waiting])
-        else:
-            work = callers_of_classes(clients, terms.service, terms.seed)
-        course = Course(machines, clients[0], work, progress.tell)
+        course = Course(machines, clients[0], _callers(terms, clients, gateways), progress.tell)
         try:
             await course.run(plan, terms.seconds)
         finally:
@@ -191,6 +184,16 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
         (folder / "verdict.json").write_bytes(msgspec.json.format(msgspec.json.encode(verdict)))
         (folder / "reports.json").write_text(json.dumps(course.reports(), indent=1, default=dict))
         return verdict
+
+
+def _callers(terms: Terms, clients: Sequence[AsyncClient], gateways: Sequence[tuple[str, int]]) -> Work:
+    """The service's own callers; or else callers of registers, in its dialect; or else those of replicated classes."""
+    description = describe(terms.service)
+    if description.callers:
+        return cast(Work, description.callers(clients, gateways, terms.seed))
+    if description.dialect:
+        return callers_of_registers(clients, description.dialect(), terms.seed)
+    return callers_of_classes(clients, terms.service, terms.seed)
 
 
 @asynccontextmanager

@@ -16,7 +16,8 @@ from quorate.objects.determinism import Finding, examine, has_replicated_class
 from quorate.objects.samples import sample_call
 from quorate.service_import import import_service, search_current_folder
 from quorate.services.conformance import check as run_twice
-from quorate.services.loading import BUILT_IN, load_service
+from quorate.services.loading import load_service
+from quorate.services.registry import BUILT_IN
 
 _CALLS: Final = 200
 

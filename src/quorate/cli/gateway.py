@@ -9,7 +9,7 @@ import os
 import signal
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 import click
 import uvloop
@@ -34,6 +34,7 @@ from quorate.redis.gateway.limits import SHORT_COMMAND_BYTES
 from quorate.redis.gateway.scanner import split_arguments
 from quorate.redis.gateway.users import DEFAULT, Users
 from quorate.runtime.telemetry import configure_logging
+from quorate.services.registry import describe, descriptions, resolve
 
 REDIS: Final = "redis"
 PASSWORD_FILE: Final = "redis.password"
@@ -44,7 +45,20 @@ PASSWORD_SECONDS: Final = 2.0
 """How often the gateway looks whether a password has changed."""
 
 
-@click.group()
+class _Gateways(click.Group):
+    """Has a command for each service with a gateway, under the service's name."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        """The services that have a gateway."""
+        return [name for name, description in descriptions().items() if description.gateway]
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        """Import the command."""
+        found = describe(cmd_name).gateway
+        return None if found is None else cast(click.Command, resolve(found.command))
+
+
+@click.group(cls=_Gateways)
 def gateway() -> None:
     """Run a gateway: programs that speak another protocol use the cluster through it.
 
@@ -53,7 +67,7 @@ def gateway() -> None:
     """
 
 
-@gateway.command()
+@click.command()
 @click.argument("client_dir", type=click.Path(path_type=Path))
 @click.option(
     "--client",

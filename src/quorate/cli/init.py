@@ -19,6 +19,7 @@ from quorate.folder import ClusterFolder, create_cluster
 from quorate.local.addresses import PORT_MAX
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.services.loading import load_service
+from quorate.services.registry import BUILT_IN, DEFAULT_SERVICE
 
 
 @click.command()
@@ -41,9 +42,9 @@ from quorate.services.loading import load_service
 @click.option("--port-base", default=7100, show_default=True, help="Replica i listens on this port plus i.")
 @click.option(
     "--service",
-    default="redis",
+    default=DEFAULT_SERVICE,
     show_default=True,
-    help="redis, counter, or your own: bank for the replicated classes of bank.py, or module:Class.",
+    help=f"{', '.join(BUILT_IN)}, or your own: bank for the replicated classes of bank.py, or module:Class.",
 )
 @click.option(
     "--request-authentication",

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 from pathlib import Path
 
 import click
 
-from quorate.cli.operations import encode_words, has_failed, result_for_people, result_for_programs
 from quorate.cli.options import Seconds
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.folder import load_client
+from quorate.services.registry import describe
 
 REFUSED = 1
 
@@ -55,13 +56,10 @@ def invoke(folder: Path, operation: tuple[str, ...], timeout: float) -> None:
     is no client's folder.
     """
     _, configuration = load_client(folder, ask_passphrase)
-    service = configuration.service
-    result = asyncio.run(_invoke(folder, encode_words(service, operation), timeout))
-    if sys.stdout.isatty():
-        click.echo(result_for_people(service, result))
-    else:
-        click.echo(result_for_programs(service, result))
-    if has_failed(service, result):
+    service = describe(configuration.service)
+    result = asyncio.run(_invoke(folder, service.encode([os.fsencode(word) for word in operation]), timeout))
+    click.echo(service.for_people(result) if sys.stdout.isatty() else service.for_programs(result))
+    if service.is_error(result):
         sys.exit(REFUSED)
 
 

@@ -25,6 +25,7 @@ from quorate.lab.sim.shrink import shrink
 from quorate.lab.sim.switches import OFF
 from quorate.lab.sim.trace import Tracer
 from quorate.lab.sim.world import Outcome, World
+from quorate.services.registry import BUILT_IN
 
 
 @click.command()
@@ -33,7 +34,9 @@ from quorate.lab.sim.world import Outcome, World
 @click.option("--replicas", default=4, show_default=True, help="How many replicas.")
 @click.option("--profile", default=MIXED, show_default=True, help=f"One of {', '.join([MIXED, *PROFILES])}.")
 @click.option("--strategies", default="", metavar="NAME,...", help="How every traitor lies.  [default: by the seed]")
-@click.option("--service", default="", help="redis, counter, or your own, as module:Class.  [default: registers]")
+@click.option(
+    "--service", default="", help=f"{', '.join(BUILT_IN)}, or your own: module or module:Class.  [default: registers]"
+)
 @click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
 @click.option("--reads", type=click.Choice(["on", "off"]), help="The read-only path.  [default: by the seed]")
 @click.option(

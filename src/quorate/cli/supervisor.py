@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from quorate.cli.operations import REDIS
 from quorate.cli.output import own_name, printable, say
 from quorate.cli.status import ask_all
 from quorate.cli.versions import switch
@@ -23,6 +22,7 @@ from quorate.monitor.health import LOST_VOTES, NORMAL, RECOVERING, Answer, NoAns
 from quorate.runtime.durability import STORAGE_FOLDER
 from quorate.runtime.inspection import CONNECTED
 from quorate.services.loading import source_of
+from quorate.services.registry import Gateway, describe
 
 PROGRESS_SECONDS: Final = 10.0
 """How often the start says which replicas it waits for."""
@@ -36,9 +36,10 @@ OK: Final = 0
 FAILED: Final = 1
 
 
-class Gateway(NamedTuple):
-    """Where Redis clients connect."""
+class Listener(NamedTuple):
+    """A service's gateway, and where its clients connect."""
 
+    gateway: Gateway
     host: str
     port: int
 
@@ -52,12 +53,13 @@ class Supervisor:
     def __init__(
         self,
         cluster: ClusterFolder,
-        gateway: Gateway | None,
+        listener: Listener | None,
         log_level: str,
         is_laboratory: bool = False,
     ) -> None:
         self._cluster = cluster
-        self._gateway = gateway
+        self._service = cluster.configuration.service
+        self._listener = listener
         self._log_level = log_level
         self._is_laboratory = is_laboratory
         self._quorums = quorums_of(cluster.configuration.replica_count)
@@ -108,8 +110,8 @@ class Supervisor:
             )
         await self._await_replicas(client)
         await self._use_present_classes(client)
-        if self._gateway is not None:
-            await self._start_gateway(self._gateway)
+        if self._listener is not None:
+            await self._start_gateway(self._listener)
         if self._is_laboratory:
             await self._start_page()
 
@@ -165,13 +167,13 @@ class Supervisor:
     def _pid(self, replica_id: int) -> int:
         return self._replicas[replica_id].pid
 
-    async def _start_gateway(self, gateway: Gateway) -> None:
-        arguments = ["gateway", "redis", str(self._cluster.client()), "--listen", str(gateway)]
+    async def _start_gateway(self, listener: Listener) -> None:
+        arguments = ["gateway", self._service, str(self._cluster.client()), "--listen", str(listener)]
         arguments += ["--log-level", self._log_level]
         child = await self._children.start("the gateway", arguments, self._gateway_ended, output=PIPE)
         if not await child.first_line():  # that connections are accepted there may be the work of another program
             await asyncio.Event().wait()  # it ends: `_gateway_ended` tells that, and ends this
-        say(f"the gateway is up: Redis protocol at {gateway}, pid {child.pid}")
+        say(f"the gateway is up: {listener.gateway.protocol} protocol at {listener}, pid {child.pid}")
 
     async def _start_page(self) -> None:
         """The lab page. The cluster does not need it, so nobody minds if it ends."""
@@ -186,13 +188,12 @@ class Supervisor:
         directory, client = shlex.quote(str(self._cluster.path)), shlex.quote(str(self._cluster.client()))
         say()
         say("Try:")
-        if self._gateway is not None:
-            host, port = self._gateway
-            at = "" if (host, port) == ("127.0.0.1", 6379) else f" -h {host} -p {port}"
-            say(f"  redis-cli{at} set greeting hello    # of Debian's redis-tools, or any other Redis client")
-            say(f"  {command} invoke {client} -- GET greeting    # without the gateway: no single replica is believed")
+        if self._listener is not None:
+            gateway, host, port = self._listener
+            for example in gateway.examples(host, port, f"{command} invoke {client} --"):
+                say(f"  {example}")
         say(f"  {command} status {directory}")
-        if self._cluster.configuration.service == REDIS:
+        if describe(self._service).load:
             say(f"  {command} bench {directory}")
         if self._is_laboratory:
             say(
@@ -245,7 +246,7 @@ class Supervisor:
         self._finish(FAILED)
 
     def _gateway_command(self) -> str:
-        return f"{own_name()} gateway redis {self._cluster.client()} --listen {self._gateway}"
+        return f"{own_name()} gateway {self._service} {self._cluster.client()} --listen {self._listener}"
 
 
 def describe_failed_switch(report: Mapping[str, Any], error: QuorateError) -> str:

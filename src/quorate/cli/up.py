@@ -18,7 +18,7 @@ from quorate.cli.init import describe_group
 from quorate.cli.output import printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.renewal import start_new_history
-from quorate.cli.supervisor import Gateway, Supervisor
+from quorate.cli.supervisor import Listener, Supervisor
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
@@ -37,9 +37,9 @@ from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.durability import check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
 from quorate.services.loading import load_service
+from quorate.services.registry import BUILT_IN, DEFAULT_SERVICE, Gateway, describe
 
 DEFAULT_REPLICAS: Final = 4
-DEFAULT_SERVICE: Final = "redis"
 Durability = Literal["sync", "async", "memory"]
 
 
@@ -67,13 +67,19 @@ class Wanted(NamedTuple):
     show_default=True,
     help="The cluster's folder; made when there is none.",
 )
-@click.option("--redis", default=f"{LOOPBACK}:6379", show_default=True, help="Where Redis clients connect.")
-@click.option("--no-redis", is_flag=True, help="No gateway for Redis clients.")
+@click.option(
+    "--gateway",
+    "--redis",
+    "address",
+    metavar="HOST:PORT",
+    help=f"Where the service's gateway listens, if it has one.  [default for redis: {LOOPBACK}:6379]",
+)
+@click.option("--no-gateway", "--no-redis", "no_gateway", is_flag=True, help="Start no gateway.")
 @click.option("--fresh", is_flag=True, help="Start from an empty state, whatever the folder holds.")
 @click.option(
     "--service",
-    help="redis, counter, or your own: bank for the replicated classes of bank.py, or module:Class. It counts when the "
-    f"folder is made.  [default: {DEFAULT_SERVICE}]",
+    help=f"{', '.join(BUILT_IN)}, or your own: bank for the replicated classes of bank.py, or module:Class. It counts "
+    f"when the folder is made.  [default: {DEFAULT_SERVICE}]",
 )
 @click.option(
     "--durability",
@@ -97,8 +103,8 @@ class Wanted(NamedTuple):
 def up(
     replicas: int | None,
     directory: Path,
-    redis: str,
-    no_redis: bool,
+    address: str | None,
+    no_gateway: bool,
     fresh: bool,
     service: str | None,
     durability: Durability | None,
@@ -106,7 +112,9 @@ def up(
     lab: bool,
     log_level: str,
 ) -> None:
-    """Start a cluster on this machine: a process for each replica, and a gateway that speaks the Redis protocol.
+    """Start a cluster on this machine: a process for each replica, and the service's gateway.
+
+    By default the service is Redis, and its gateway speaks the Redis protocol.
 
     Runs until Ctrl-C or SIGTERM, which stops everything. A process that ends is reported and not started again.
 
@@ -122,12 +130,13 @@ def up(
     replicated = (service or DEFAULT_SERVICE) if found is None else found.configuration.service
     for warning in warnings_of(replicated):
         click.echo(printable(f"warning: {warning}"), err=True)
-    gateway = None if no_redis or replicated != "redis" else _gateway(redis)
+    gateway = describe(replicated).gateway
+    listener = None if no_gateway or gateway is None else _listener(gateway, address)
     kept = durability or ("memory" if lab else DEFAULT_DURABILITY)  # what a traitor keeps is nothing to begin from
     cluster = found or _make_cluster(directory, Wanted(replicas, replicated, kept, lab, tls))
     with hold_folder(directory):
-        cluster = _prepare(cluster, fresh, gateway)
-        sys.exit(uvloop.run(_run(cluster, gateway, log_level, lab)))
+        cluster = _prepare(cluster, fresh, listener)
+        sys.exit(uvloop.run(_run(cluster, listener, log_level, lab)))
 
 
 def _find_cluster(directory: Path, wanted: Wanted) -> ClusterFolder | None:
@@ -195,26 +204,29 @@ def _compare(directory: Path, configuration: ClusterConfiguration, wanted: Wante
         )
 
 
-def _gateway(redis: str) -> Gateway:
-    host, port = parse_address(redis, "--redis")
+def _listener(gateway: Gateway, address: str | None) -> Listener:
+    address, option = f"{LOOPBACK}:{gateway.port}" if address is None else address, gateway.option
+    host, port = parse_address(address, option)
     reason = why_not_free(host, port)
     if reason is not None:
         free = {TAKEN: f"{host}:{port % PORT_MAX + 1}", DENIED: f"{host}:{6000 + port}"}
         other = free.get(reason, f"{LOOPBACK}:{port}")
-        raise ConfigurationError(f"--redis {redis}: {reason}; name another, for example --redis {other}")
+        raise ConfigurationError(f"{option} {address}: {reason}; name another, for example {option} {other}")
     hold(port)  # or a replica of a new cluster may be given it
-    return Gateway(host, port)
+    return Listener(gateway, host, port)
 
 
-def _prepare(cluster: ClusterFolder, fresh: bool, gateway: Gateway | None) -> ClusterFolder:
+def _prepare(cluster: ClusterFolder, fresh: bool, listener: Listener | None) -> ClusterFolder:
     """Check that nothing of the cluster runs. If its state was only in memory and is gone, start a new history."""
     for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):
         if is_running(folder):
             raise ConfigurationError(
                 f"replica {replica_id} of {cluster.path} runs already: stop it, or choose another --dir"
             )
-        if gateway == (member.host, member.port):
-            raise ConfigurationError(f"--redis {gateway}: replica {replica_id} listens there; name another port")
+        if listener and (listener.host, listener.port) == (member.host, member.port):
+            raise ConfigurationError(
+                f"{listener.gateway.option} {listener}: replica {replica_id} listens there; name another port"
+            )
         reason = why_not_free(member.host, member.port)
         if reason is not None:
             remedy = (
@@ -256,9 +268,9 @@ def _was_in_memory(cluster: ClusterFolder) -> bool:
     )
 
 
-async def _run(cluster: ClusterFolder, gateway: Gateway | None, log_level: str, lab: bool) -> int:
+async def _run(cluster: ClusterFolder, listener: Listener | None, log_level: str, lab: bool) -> int:
     """Start everything, wait for the end, and stop everything. Returns the exit code."""
-    supervisor = Supervisor(cluster, gateway, log_level, lab)
+    supervisor = Supervisor(cluster, listener, log_level, lab)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         loop.add_signal_handler(number, supervisor.ask_to_stop)

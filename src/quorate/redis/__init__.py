@@ -1,1 +1,26 @@
-"""The Redis service: its engine, its gateway, the RDB format, and import and export."""
+"""The Redis service: its engine, its gateway, the RDB format, import and export, and its workloads for the
+laboratory."""
+
+from typing import Final
+
+from quorate.services.registry import Description, Gateway, lazy
+
+DESCRIPTION: Final = Description(
+    service="quorate.redis.engine:RedisService",
+    gateway=Gateway(
+        protocol="Redis",
+        command="quorate.cli.gateway:redis",
+        port=6379,
+        option="--redis",
+        examples=lazy("quorate.redis.tools:examples"),
+    ),
+    encode=lazy("quorate.redis.tools:redis_operation"),
+    for_people=lazy("quorate.redis.text:format_replies"),
+    for_programs=lazy("quorate.redis.text:raw_replies"),
+    is_error=lazy("quorate.redis.text:is_error"),
+    load=lazy("quorate.redis.tools:load"),
+    count_keys=lazy("quorate.redis.tools:count_keys"),
+    sample_operation=lazy("quorate.redis.lab.samples:sample_operation"),
+    dialect=lazy("quorate.redis.lab.dialect:RedisStrings"),
+    callers=lazy("quorate.redis.lab.callers:callers_of_redis"),
+)

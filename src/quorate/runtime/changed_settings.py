@@ -26,7 +26,7 @@ from quorate.messages.records import (
     StableRecord,
     ViewRecord,
 )
-from quorate.services.loading import BUILT_IN
+from quorate.services.registry import describe
 
 _BY_BACKUP: Final = (
     "To change it, run `quorate backup` with the old value and without clients; then stop the replicas, edit "
@@ -151,7 +151,7 @@ def _state_of(shown: str) -> str | None:
     service = shown.strip('"')
     if ":" in service:
         return None
-    return service if ":" in BUILT_IN.get(service, "") else "objects"
+    return service if ":" in describe(service).service else "objects"
 
 
 def _misfits(settings: Settings, stored: Stored) -> Iterator[tuple[str, str]]:

@@ -15,7 +15,8 @@ from quorate import native
 from quorate.folder import ReplicaFolder
 from quorate.runtime.changed_settings import values_of
 from quorate.runtime.skipped import read_skipped
-from quorate.services.loading import BUILT_IN, source_of
+from quorate.services.loading import source_of
+from quorate.services.registry import BUILT_IN
 from quorate.services.versions import version_of
 from quorate.storage.conditions import Period
 

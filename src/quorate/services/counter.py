@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, Final
+
 from quorate.core.ports import Context
+from quorate.services.registry import Description
 from quorate.services.table import TableService
 from quorate.state import Shape
+
+if TYPE_CHECKING:
+    from random import Random
 
 _TOTAL = b"total"
 
@@ -41,3 +47,10 @@ class CounterService(TableService):
     def only_reads(self, operation: bytes) -> bool:
         """Only `add` changes something."""
         return operation.split()[:1] != [b"add"]
+
+
+def _sample_operation(random: Random) -> bytes:
+    return random.choice((b"get", b"add %d" % random.randint(-9, 9), b"add many"))
+
+
+DESCRIPTION: Final = Description(service="quorate.services.counter:CounterService", sample_operation=_sample_operation)

@@ -16,13 +16,9 @@ from quorate.errors import ConfigurationError
 from quorate.objects.classes import Kind, kinds_in
 from quorate.service_import import import_service, search_current_folder
 from quorate.services.objects import ObjectsService, service_of
+from quorate.services.registry import BUILT_IN, describe
 from quorate.services.versions import Versions
 
-BUILT_IN: Final = {
-    "redis": "quorate.redis.engine:RedisService",
-    "counter": "quorate.services.counter:CounterService",
-    "objects": "quorate.batteries",
-}
 _KNOWN: Final = (
     f"known are {', '.join(sorted(BUILT_IN))} and your own: `module` for its replicated classes, or `module:Class`"
 )
@@ -40,7 +36,7 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
 
     If the class has a class method `for_settings`, it makes the service and is given the cluster's settings.
     """
-    module_name, separator, class_name = BUILT_IN.get(name, name).partition(":")
+    module_name, separator, class_name = describe(name).service.partition(":")
     if not module_name or (separator and not class_name) or not all(map(str.isidentifier, module_name.split("."))):
         raise ConfigurationError(f"there is no service {name!r}; {_KNOWN}")
     try:

@@ -22,10 +22,13 @@ from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, OF_SERVICE, VE
 from quorate.objects.containers import Map
 from quorate.objects.samples import sample_call
 from quorate.objects.surroundings import Surroundings, surround
+from quorate.services.registry import Description
 from quorate.services.table import TableService
 from quorate.services.versions import Versions
 from quorate.state import Table
 
+DESCRIPTION: Final = Description(service="quorate.batteries")
+"""The built-in service `objects`: the classes that come with Quorate, and no others."""
 _TRAVELS: Final = (str, bytes, int, float, bool, type(None))
 """Arguments of exceptions that the caller gets as they are."""
 _NAMES_MAX: Final = 10_000

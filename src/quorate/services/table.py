@@ -137,3 +137,16 @@ class TableService:
         """From now on put the contents of every leaf that changes into *into*, from where they are written to the
         disk."""
         self.table.record_changes(into)
+
+
+def keys_in_leaf(path: Path, leaf: bytes) -> int:
+    """The number of keys in a leaf of a table. The header of its msgpack array says so; the rest may be anything."""
+    if not leaf:
+        return 0
+    match leaf[0]:
+        case 0xDC:
+            return int.from_bytes(leaf[1:3], "big") // 2
+        case 0xDD:
+            return int.from_bytes(leaf[1:5], "big") // 2
+        case first:
+            return (first & 0x0F) // 2

@@ -27,6 +27,7 @@ from quorate.lab.chaos.workload import PATIENCE_SECONDS, CallersAtWork, patient_
 from quorate.objects.calls import decode_calls, encode_all
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
+from quorate.services.registry import descriptions
 
 CALLS_MAX: Final = 40
 """After so many calls of one object a caller goes on with another one."""
@@ -179,8 +180,9 @@ class ClassCallers(CallersAtWork):
 def _classes(service: str) -> ObjectsService:
     found = load_service(service)
     if not isinstance(found, ObjectsService):
+        able = ", on ".join(name for name, one in descriptions().items() if one.callers or one.dialect)
         raise ConfigurationError(
-            f"--service {service}: chaos works on redis, on objects, and on a module with replicated classes"
+            f"--service {service}: chaos works on {able}, on objects, and on a module with replicated classes"
         )
     return found
 

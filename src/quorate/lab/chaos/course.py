@@ -28,7 +28,7 @@ _MICROSECONDS: Final = 1_000_000
 
 
 class Work(Protocol):
-    """The callers of a service: `workload.Workload` for Redis, `class_callers.ClassCallers` for replicated classes."""
+    """The callers of a service: a `workload.Workload`, or `class_callers.ClassCallers` for replicated classes."""
 
     @property
     def deeds(self) -> Sequence[Deed]:

@@ -83,7 +83,8 @@ class LocalMachines:
 
     async def _start_gateway(self, gateway: int) -> None:
         host, port = self._gateway_addresses[gateway]
-        arguments = ["gateway", "redis", str(self._cluster.path / GATEWAYS[gateway]), "--listen", f"{host}:{port}"]
+        service, folder = self._cluster.configuration.service, self._cluster.path / GATEWAYS[gateway]
+        arguments = ["gateway", service, str(folder), "--listen", f"{host}:{port}"]
         arguments += ["--timeout", str(_GATEWAY_SECONDS), "--wait", str(_PATIENCE_SECONDS)]
         self._gateways[gateway] = await self._start(GATEWAYS[gateway], arguments, ())
 

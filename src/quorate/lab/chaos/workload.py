@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from random import Random
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed
 from quorate.lab.attack.callers import Callers, now
+from quorate.lab.attack.dialects import Dialect
 from quorate.lab.chaos.history import ACCOUNTS, ADDENDS, Deed, Transfer, addend
 from quorate.lab.chaos.judge import final_values, wrong_in
-from quorate.lab.chaos.redis_clients import Command, DirectDoor, Door, GatewayDoor, Reply, ScriptDoor, Unreached
-from quorate.lab.sim.register import ABSENT, DONE, REFUSED
+from quorate.lab.sim.register import ABSENT, DONE
 
 PATIENCE_SECONDS: Final = (60.0, 2.0)
 """How long each caller of a client or a gateway waits for an answer. Callers that wait for a short time may never learn
@@ -29,20 +29,20 @@ _SHARES: Final = (
     ("audit", 1.0),
 )
 """How often each kind of operation comes, added up."""
+_REGISTER_SHARES: Final = (("read", 0.3), ("write", 0.55), ("swap", 0.75), ("append", 1.0))
+"""The same for a dialect, which knows no additions and no transfers."""
 _KINDS: Final = {"append": "log", "transfer": "ledger", "audit": "ledger"}
 """Which keys an operation is about, if these are not registers."""
 
 
-def callers_of_redis(clients: Sequence[AsyncClient], gateways: Sequence[tuple[str, int]], seed: int) -> Workload:
-    """A few callers for each client and each gateway."""
-    doors: dict[str, Door] = {}
-    for one, seconds in enumerate(PATIENCE_SECONDS):
-        for index, client in enumerate(clients):
-            doors[f"client {index}-{one}"] = DirectDoor(client, seconds)
-        for index, (host, port) in enumerate(gateways):
-            doors[f"gateway {index}-{one}"] = GatewayDoor(host, port, seconds)
-            doors[f"script {index}-{one}"] = ScriptDoor(host, port, seconds)
-    return Workload(doors, seed)
+def callers_of_registers(clients: Sequence[AsyncClient], dialect: Dialect, seed: int) -> Workload:
+    """A few callers for each client, who use a service as registers."""
+    callers = {
+        f"client {index}-{one}": DialectCaller(client, dialect, seconds)
+        for one, seconds in enumerate(PATIENCE_SECONDS)
+        for index, client in enumerate(clients)
+    }
+    return Workload(callers, seed, _REGISTER_SHARES)
 
 
 def patient_among(callers: Iterable[str]) -> list[str]:
@@ -55,6 +55,39 @@ class Answer(NamedTuple):
 
     result: str
     balances: tuple[int, ...] | None = None
+
+
+class Unreached(RequestFailed):
+    """There was no connection, so nothing was sent."""
+
+
+class Caller(Protocol):
+    """Translates the operations of a workload for a service, and has them executed."""
+
+    async def execute(self, operation: str) -> Answer:
+        """Have one operation executed. Raises RequestFailed, after which it may have been executed or not."""
+
+    async def close(self) -> None:
+        """Close the connection."""
+
+
+class DialectCaller:
+    """Uses this library's client, and waits so many seconds for each answer."""
+
+    def __init__(self, client: AsyncClient, dialect: Dialect, seconds: float) -> None:
+        self._client = client
+        self._dialect = dialect
+        self._seconds = seconds
+
+    async def execute(self, operation: str) -> Answer:
+        """Have an operation on a register executed."""
+        return Answer((await self._dialect.perform(self._invoke, operation.encode())).decode())
+
+    async def close(self) -> None:
+        """Nothing: whoever made the client closes it."""
+
+    async def _invoke(self, operation: bytes) -> bytes:
+        return await self._client.invoke(operation, self._seconds)
 
 
 class CallersAtWork:
@@ -75,11 +108,12 @@ class CallersAtWork:
 
 
 class Workload(CallersAtWork):
-    """A caller for each door, with one operation at a time."""
+    """Callers by their names, each with one operation at a time."""
 
-    def __init__(self, doors: dict[str, Door], seed: int) -> None:
+    def __init__(self, callers: Mapping[str, Caller], seed: int, shares: Sequence[tuple[str, float]] = _SHARES) -> None:
         super().__init__()
-        self._doors = doors
+        self._named = callers
+        self._shares = shares
         self._random = Random(f"workload {seed}")
         self._deeds: list[Deed] = []
         self._begun = 0
@@ -99,21 +133,21 @@ class Workload(CallersAtWork):
     @property
     def patient(self) -> Collection[str]:
         """The callers that wait for a long time."""
-        return patient_among(self._doors)
+        return patient_among(self._named)
 
     async def close(self) -> None:
-        """Close the doors."""
-        for door in self._doors.values():
-            await door.close()
+        """Close the callers' connections."""
+        for caller in self._named.values():
+            await caller.close()
 
     def start(self) -> None:
         """Let the callers begin."""
-        self._callers.run(self._call(caller) for caller in self._doors)
+        self._callers.run(self._call(caller) for caller in self._named)
 
     async def read_all(self) -> None:
-        """Read every key that was ever used once more, through the first door. These reads are part of the history."""
+        """Read every key that was ever used once more, by the first caller. These reads are part of the history."""
         keys = sorted({deed.key for deed in self._deeds})
-        caller = next(iter(self._doors))
+        caller = next(iter(self._named))
         waiting = iter(keys)
 
         async def read() -> None:
@@ -126,7 +160,7 @@ class Workload(CallersAtWork):
 
     async def touch(self) -> None:
         """Make one more write, after the end."""
-        await self._perform(next(iter(self._doors)), f"write touched {len(self._deeds)}", "the end")
+        await self._perform(next(iter(self._named)), f"write touched {len(self._deeds)}", "the end")
 
     # -------------------------------------------------------------------------------------------- a caller
 
@@ -143,7 +177,7 @@ class Workload(CallersAtWork):
         operation = wanted.replace("transfer ", "append ").replace("audit ", "read ")
         deed = Deed(name, operation, now(), failure="the caller stopped waiting")
         try:
-            answer = await _execute(self._doors[caller], wanted)
+            answer = await self._named[caller].execute(wanted)
         except Unreached:
             return None
         except BaseException as error:
@@ -162,7 +196,7 @@ class Workload(CallersAtWork):
         self._begun += 1
         number, age, random = self._begun, self._begun // DEEDS_PER_AGE, self._random
         draw = random.random()
-        verb = next(verb for verb, share in _SHARES if draw < share)
+        verb = next(verb for verb, share in self._shares if draw < share)
         key = f"{_KINDS.get(verb, 'register')}-{age}"
         match verb:
             case "append":
@@ -180,65 +214,3 @@ class Workload(CallersAtWork):
         if verb == "swap":
             return f"swap {key} {self._values.get(key, ABSENT.decode())} {number}"
         return f"read {key}" if verb == "read" else f"write {key} {number}"
-
-
-# ------------------------------------------------------------------------------------- the words of Redis
-
-
-async def _execute(door: Door, operation: str) -> Answer:
-    """Have the operation executed. Raises RequestFailed."""
-    verb, key, *words = operation.encode().split(b" ")
-    match verb:
-        case b"read":
-            return Answer(_text(await door.run([b"GET", key])))
-        case b"write":
-            return Answer(_expect(await door.run([b"SET", key, *words]), b"OK", DONE))
-        case b"add":
-            return Answer(str(await door.run([b"INCRBY", key, *words])))
-        case b"append":
-            return Answer(_text((await door.together([[b"APPEND", key, *words], [b"GET", key]]))[-1]))
-        case b"swap":
-            old = None if words[0] == ABSENT else words[0]
-            return Answer((DONE if await door.swap(key, old, words[1]) else REFUSED).decode())
-        case b"transfer":
-            replies = await door.together([*_postings(key, words[0]), [b"APPEND", key, words[0]], _audit(key)])
-            return _audited(replies[-1])
-        case b"audit":
-            return _audited(await door.run(_audit(key)))
-    raise AssertionError(operation)
-
-
-def _accounts(ledger: bytes) -> list[bytes]:
-    return [b"account-%d-of-%b" % (account, ledger) for account in range(ACCOUNTS)]
-
-
-def _postings(ledger: bytes, entry: bytes) -> list[Command]:
-    _, source, target, amount = entry.removesuffix(b".").split(b":")
-    accounts = _accounts(ledger)
-    return [[b"DECRBY", accounts[int(source)], amount], [b"INCRBY", accounts[int(target)], amount]]
-
-
-def _audit(ledger: bytes) -> Command:
-    return [b"MGET", ledger, *_accounts(ledger)]
-
-
-def _audited(reply: Reply) -> Answer:
-    if not isinstance(reply, list):
-        raise RequestFailed(f"MGET was answered by {reply!r}")
-    ledger, *balances = map(_text, reply)
-    return Answer(ledger, tuple(0 if one == ABSENT.decode() else int(one) for one in balances))
-
-
-def _text(reply: Reply) -> str:
-    """The string in a reply. ABSENT: there is none."""
-    if reply is None:
-        return ABSENT.decode()
-    if not isinstance(reply, bytes):
-        raise RequestFailed(f"the service answered {reply!r}")
-    return reply.decode()
-
-
-def _expect(reply: Reply, wanted: bytes, result: bytes) -> str:
-    if reply != wanted:
-        raise RequestFailed(f"the service answered {reply!r}")
-    return result.decode()

@@ -8,6 +8,7 @@ from typing import Final, Protocol, TypeAlias, TypeVar
 
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed
+from quorate.lab.chaos.workload import Unreached
 from quorate.redis.engine.operation import (
     Pipeline,
     Transaction,
@@ -22,10 +23,6 @@ Command = Sequence[bytes]
 Reply: TypeAlias = "bytes | int | list[Reply] | None"
 _T = TypeVar("_T")
 _END: Final = b"\r\n"
-
-
-class Unreached(RequestFailed):
-    """There was no connection, so nothing was sent."""
 
 
 class Door(Protocol):

@@ -11,11 +11,11 @@ from typing import Final
 
 from quorate.errors import RequestFailed
 from quorate.lab.attack.callers import now
-from quorate.lab.chaos.deliveries import wrong_with_messages, wrong_with_queue
 from quorate.lab.chaos.history import Deed
-from quorate.lab.chaos.redis_clients import GatewayDoor, Reply, Unreached, as_list, read_reply
-from quorate.lab.chaos.workload import PATIENCE_SECONDS, CallersAtWork
+from quorate.lab.chaos.workload import PATIENCE_SECONDS, CallersAtWork, Unreached
 from quorate.redis.engine.operation import encode_command
+from quorate.redis.lab.deliveries import wrong_with_messages, wrong_with_queue
+from quorate.redis.lab.doors import GatewayDoor, Reply, as_list, read_reply
 
 _QUEUE: Final = "queue"
 _CHANNEL: Final = "news"

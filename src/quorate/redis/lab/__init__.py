@@ -1,0 +1,1 @@
+"""The workloads with which `quorate sim`, `attack` and `chaos` test Redis."""

@@ -1,0 +1,100 @@
+"""The callers of `quorate chaos`: its workload in Redis commands, through the library, the gateways and Lua."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from quorate.client.aio import AsyncClient
+from quorate.errors import RequestFailed
+from quorate.lab.chaos.course import SideBySide, Work
+from quorate.lab.chaos.history import ACCOUNTS
+from quorate.lab.chaos.workload import PATIENCE_SECONDS, Answer, Workload
+from quorate.lab.sim.register import ABSENT, DONE, REFUSED
+from quorate.redis.lab.doors import Command, DirectDoor, Door, GatewayDoor, Reply, ScriptDoor
+from quorate.redis.lab.waiting_callers import WaitingCallers
+
+
+def callers_of_redis(clients: Sequence[AsyncClient], gateways: Sequence[tuple[str, int]], seed: int) -> Work:
+    """A few callers for each client and each gateway, and those that block at the gateways."""
+    doors: dict[str, Door] = {}
+    for one, seconds in enumerate(PATIENCE_SECONDS):
+        for index, client in enumerate(clients):
+            doors[f"client {index}-{one}"] = DirectDoor(client, seconds)
+        for index, (host, port) in enumerate(gateways):
+            doors[f"gateway {index}-{one}"] = GatewayDoor(host, port, seconds)
+            doors[f"script {index}-{one}"] = ScriptDoor(host, port, seconds)
+    workload = Workload({name: RedisCaller(door) for name, door in doors.items()}, seed)
+    return SideBySide([workload, WaitingCallers(gateways, seed)])
+
+
+class RedisCaller:
+    """Sends the operations of the workload through a door. Satisfies `lab.chaos.workload.Caller`."""
+
+    def __init__(self, door: Door) -> None:
+        self._door = door
+
+    async def execute(self, operation: str) -> Answer:
+        """Have the operation executed. Raises RequestFailed."""
+        return await _execute(self._door, operation)
+
+    async def close(self) -> None:
+        """Close the door."""
+        await self._door.close()
+
+
+async def _execute(door: Door, operation: str) -> Answer:
+    verb, key, *words = operation.encode().split(b" ")
+    match verb:
+        case b"read":
+            return Answer(_text(await door.run([b"GET", key])))
+        case b"write":
+            return Answer(_expect(await door.run([b"SET", key, *words]), b"OK", DONE))
+        case b"add":
+            return Answer(str(await door.run([b"INCRBY", key, *words])))
+        case b"append":
+            return Answer(_text((await door.together([[b"APPEND", key, *words], [b"GET", key]]))[-1]))
+        case b"swap":
+            old = None if words[0] == ABSENT else words[0]
+            return Answer((DONE if await door.swap(key, old, words[1]) else REFUSED).decode())
+        case b"transfer":
+            replies = await door.together([*_postings(key, words[0]), [b"APPEND", key, words[0]], _audit(key)])
+            return _audited(replies[-1])
+        case b"audit":
+            return _audited(await door.run(_audit(key)))
+    raise AssertionError(operation)
+
+
+def _accounts(ledger: bytes) -> list[bytes]:
+    return [b"account-%d-of-%b" % (account, ledger) for account in range(ACCOUNTS)]
+
+
+def _postings(ledger: bytes, entry: bytes) -> list[Command]:
+    _, source, target, amount = entry.removesuffix(b".").split(b":")
+    accounts = _accounts(ledger)
+    return [[b"DECRBY", accounts[int(source)], amount], [b"INCRBY", accounts[int(target)], amount]]
+
+
+def _audit(ledger: bytes) -> Command:
+    return [b"MGET", ledger, *_accounts(ledger)]
+
+
+def _audited(reply: Reply) -> Answer:
+    if not isinstance(reply, list):
+        raise RequestFailed(f"MGET was answered by {reply!r}")
+    ledger, *balances = map(_text, reply)
+    return Answer(ledger, tuple(0 if one == ABSENT.decode() else int(one) for one in balances))
+
+
+def _text(reply: Reply) -> str:
+    """The string in a reply. ABSENT: there is none."""
+    if reply is None:
+        return ABSENT.decode()
+    if not isinstance(reply, bytes):
+        raise RequestFailed(f"the service answered {reply!r}")
+    return reply.decode()
+
+
+def _expect(reply: Reply, wanted: bytes, result: bytes) -> str:
+    if reply != wanted:
+        raise RequestFailed(f"the service answered {reply!r}")
+    return result.decode()

@@ -1,0 +1,39 @@
+"""What `quorate up`, `invoke`, `bench` and `verify` need to know about Redis."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from quorate.messages.tree import Path
+from quorate.redis.engine.operation import DATABASES, Pipeline, encode_command, encode_operation
+from quorate.services.table import keys_in_leaf
+
+KEYS: Final = 10_000
+VALUE_BYTES: Final = 32
+
+
+def redis_operation(words: Sequence[bytes]) -> bytes:
+    """One Redis command, in database 0."""
+    return encode_operation(Pipeline(0, 2, encode_command(words)))
+
+
+def load(only_reads: bool) -> Iterator[bytes]:
+    """SET, or GET, of one key after the other."""
+    verb, *value = [b"GET"] if only_reads else [b"SET", b"x" * VALUE_BYTES]
+    return itertools.cycle([redis_operation([verb, b"key:%06d" % number, *value]) for number in range(KEYS)])
+
+
+def count_keys(path: Path, leaf: bytes) -> int:
+    """The number of keys in a leaf. The tables after the databases hold none."""
+    return keys_in_leaf(path, leaf) if path and path[0] < DATABASES else 0
+
+
+def examples(host: str, port: int, invoke: str) -> list[str]:
+    """A write through the gateway, and a read without it."""
+    at = "" if (host, port) == ("127.0.0.1", 6379) else f" -h {host} -p {port}"
+    return [
+        f"redis-cli{at} set greeting hello    # of Debian's redis-tools, or any other Redis client",
+        f"{invoke} GET greeting    # without the gateway: no single replica is trusted",
+    ]

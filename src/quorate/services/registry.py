@@ -1,0 +1,103 @@
+"""The registry of services: what the commands need to know about each one.
+
+A service that comes with Quorate describes itself in its own package, and has one line in `BUILT_IN`. No command asks
+which service it works on; it asks the description. CONTRIBUTING.md shows how to add one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
+
+from quorate.messages.tree import Path
+
+if TYPE_CHECKING:
+    from random import Random
+
+BUILT_IN: Final = {
+    "redis": "quorate.redis",
+    "counter": "quorate.services.counter",
+    "objects": "quorate.services.objects",
+}
+"""The module that has the `DESCRIPTION` of each service, by the service's name in `cluster.toml`."""
+DEFAULT_SERVICE: Final = "redis"
+
+
+def _as_text(result: bytes) -> str:
+    return result.decode("utf-8", "backslashreplace")
+
+
+class Gateway(NamedTuple):
+    """A server that lets the clients of another protocol use a service."""
+
+    protocol: str
+    """The protocol's name, for people."""
+    command: str
+    """The click command behind `quorate gateway SERVICE`, as `module:name`. It takes a client's folder, `--listen`,
+    `--timeout`, `--wait` and `--log-level`, and prints one line when it listens."""
+    port: int
+    """Where `quorate up` lets it listen by default."""
+    option: str = "--gateway"
+    """The option of `quorate up` that error messages name for its address."""
+    examples: Callable[[str, int, str], Sequence[str]] = lambda host, port, invoke: ()
+    """Command lines that `quorate up` suggests. *invoke* is the start of a `quorate invoke` for this cluster."""
+
+
+class Description(NamedTuple):
+    """What the commands know about a service. The defaults suit one whose operations and results are text.
+
+    Every replica loads its service's description, so functions that only commands need should be `lazy`."""
+
+    service: str
+    """What replicas run: `module:Class`, or a module with replicated classes."""
+    gateway: Gateway | None = None
+    """For `up`, `gateway` and `chaos`."""
+    encode: Callable[[Sequence[bytes]], bytes] = b" ".join
+    """For `invoke` and `bench`: the operation that the words of a command line stand for."""
+    for_people: Callable[[bytes], str] = _as_text
+    """A result as it is shown in a terminal."""
+    for_programs: Callable[[bytes], bytes] = bytes
+    """A result as it goes into a pipe."""
+    is_error: Callable[[bytes], bool] = lambda result: False
+    """Whether a result says that the operation has failed."""
+    load: Callable[[bool], Iterator[bytes]] | None = None
+    """For `bench` without `--operation`: endless writes, or reads if the argument is true."""
+    count_keys: Callable[[Path, bytes], int] | None = None
+    """For `backup` and `verify`: the number of keys in a leaf of the state. The leaf is not verified yet."""
+    sample_operation: Callable[[Random], bytes] | None = None
+    """For `sim` and `campaign`: draws one operation. A method of this name on the service comes first."""
+    dialect: Callable[[], Any] | None = None
+    """For `attack` and `chaos`: makes the `lab.attack.dialects.Dialect` that uses the service as registers."""
+    callers: Callable[[Sequence[Any], Sequence[tuple[str, int]], int], Any] | None = None
+    """For `chaos`, instead of the dialect: makes a `lab.chaos.course.Work` from clients, the gateways' addresses and a
+    seed."""
+
+
+def describe(name: str) -> Description:
+    """The description of a service. A user's service has the defaults, and is not imported here."""
+    if name not in BUILT_IN:
+        return Description(name)
+    return cast(Description, import_module(BUILT_IN[name]).DESCRIPTION)
+
+
+def descriptions() -> dict[str, Description]:
+    """All built-in services, by their names."""
+    return {name: describe(name) for name in BUILT_IN}
+
+
+@cache
+def resolve(target: str) -> Any:
+    """Import what `module:name` stands for."""
+    module, _, name = target.partition(":")
+    return getattr(import_module(module), name)
+
+
+def lazy(target: str) -> Callable[..., Any]:
+    """The function or class `module:name`. Its module is imported at the first call."""
+
+    def call(*arguments: object) -> Any:
+        return resolve(target)(*arguments)
+
+    return call
