@@ -98,6 +98,13 @@ def test_a_rules_function_exists_and_says_so(row: list[str]) -> None:
     assert row[0] in Path(module.__file__ or "").read_text()
 
 
+def test_the_map_of_rules_names_every_module_that_carries_one() -> None:
+    page = (ROOT / "docs" / "internals" / "architecture.md").read_text()
+    cells = re.findall(r"^\| (.*?) \|", page.partition("## Where each rule lives")[2].partition("\n## ")[0], re.M)
+    carriers = {row[3].strip("`").split(".")[1] for row in RULES if row[3].startswith("`core.")}
+    assert carriers - set(re.findall(r"`(\w+)`", " ".join(cells))) == set()
+
+
 def rust_functions_of(row: list[str]) -> list[str]:
     return [] if row[4] == "-" else [name.strip("`") for name in row[4].split(", ")]
 
