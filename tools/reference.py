@@ -11,31 +11,12 @@ from typing import Any, Final
 import click
 import msgspec
 
-from quorate.cli.main import COMMANDS, cli
+from quorate.cli.main import GROUPS, cli
 from quorate.config import SETTING_CLASSES, SETTING_COMMENTS, Settings
 from quorate.folder import DEFAULT_DURABILITY
 
 FOLDER: Final = Path(__file__).resolve().parents[1] / "docs" / "reference"
 WIDTH: Final = 100
-
-_GROUPS: Final = {
-    "Run a cluster": (
-        "up",
-        "init",
-        "replica",
-        "recover",
-        "skip",
-        "upgrade",
-        "gateway",
-        "status",
-        "invoke",
-        "client",
-        "bench",
-    ),
-    "Backups": ("backup", "verify", "restore"),
-    "The laboratory": ("lab", "sim", "campaign", "explore", "twins", "attack", "chaos", "lab-replica", "generals"),
-}
-"""The commands in the order of the page. One that is missing here is put behind the others."""
 
 _COMMANDS: Final = """# Commands
 
@@ -68,14 +49,10 @@ milliseconds, those that end in `_bytes_max` bytes. The class of a setting says
 def commands() -> str:
     """The page of all commands."""
     context = click.Context(cli)
-    grouped = {name for names in _GROUPS.values() for name in names}
-    rest = tuple(name for name in COMMANDS if name not in grouped)
     page = [_COMMANDS]
-    for title, names in {**_GROUPS, "More": rest}.items():
-        present = {name: command for name in names if (command := cli.get_command(context, name))}
-        if present:
-            page.append(f"## {title}\n")
-            page += [_help(command, f"quorate {name}") for name, command in present.items()]
+    for title, names in GROUPS.items():
+        page.append(f"## {title}\n")
+        page += [_help(command, f"quorate {name}") for name in names if (command := cli.get_command(context, name))]
     return "\n".join(page)
 
 

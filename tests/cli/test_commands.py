@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import os
+import re
 import socket
 import stat
 import subprocess
@@ -19,7 +20,7 @@ from msgspec.structs import replace
 
 from quorate.cli.bench import Load
 from quorate.cli.gateway import connects
-from quorate.cli.main import COMMANDS, cli
+from quorate.cli.main import COMMANDS, GROUPS, cli
 from quorate.errors import InvariantViolation, RequestFailed
 from quorate.folder import ClusterFolder, load_cluster
 from quorate.local import addresses
@@ -38,7 +39,10 @@ def test_the_help_lists_all_commands_and_imports_none(monkeypatch: pytest.Monkey
     result = quorate("--help")
 
     assert result.exit_code == 0
-    assert all(name in result.output for name in COMMANDS)
+    sections = re.findall(r"^(\w.*):\n((?:  .*\n)+)", result.output, re.MULTILINE)
+    listed = {title: re.findall(r"^  (\w\S*)", lines, re.MULTILINE) for title, lines in sections if title != "Options"}
+    assert listed == {title: list(group) for title, group in GROUPS.items()}
+    assert [name for name in COMMANDS if name not in result.output] == ["lab-replica"]
     assert "Exit codes" in result.output
 
 

@@ -60,11 +60,17 @@ class Terms(NamedTuple):
 
 @click.command()
 @click.argument("what", nargs=-1, metavar="[STRATEGY [DIR]]")
-@click.option("--replica", "replicas", type=click.IntRange(0), multiple=True, help="Who attacks; by default who suits.")
+@click.option(
+    "--replica",
+    "replicas",
+    type=click.IntRange(0),
+    multiple=True,
+    help="The replica that attacks; by default a suitable one.",
+)
 @click.option("--all", "whole_matrix", is_flag=True, help="Every attack, or those named, each on a cluster of its own.")
 @click.option("--list", "lists", is_flag=True, help="List the attacks, and what to expect of each.")
 @click.option("--seconds", type=Seconds(0.1), default=3.0, show_default=True, help="How long an attack lasts.")
-@click.option("--seed", type=int, default=1, show_default=True, help="Of the attackers' chance.")
+@click.option("--seed", type=int, default=1, show_default=True, help="Of the attackers' randomness.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
 @click.option("--markdown", is_flag=True, help="With --all: print the table in Markdown, for documents.")
 @click.option("--inside-namespaces", is_flag=True, hidden=True)

@@ -67,7 +67,7 @@ _fingerprint = click.option(
     "--replace", "may_replace", is_flag=True, help="FILE may exist; it is replaced once the new one is whole."
 )
 @click.option(
-    "--timeout", default=60.0, show_default=True, type=Seconds(), help="Seconds for which nothing may come, at most."
+    "--timeout", default=60.0, show_default=True, type=Seconds(), help="Give up after so many seconds without progress."
 )
 @_json
 @passphrase_option
@@ -77,8 +77,8 @@ def backup(
     """Write all data of a cluster, with the signatures that vouch for it, to FILE.
 
     Of a running cluster: DIRECTORY is the folder of a client that is an administrator, or a whole cluster's folder,
-    whose client is one. All that was acknowledged before is in the backup. No replica is believed: what is fetched is
-    verified against what a quorum signed.
+    whose client is one. All that was acknowledged before is in the backup. No single replica is trusted: what is
+    fetched is verified against what a quorum signed.
 
     Of a stopped cluster: name the folders that its replicas ran from, as many as you have. If f + 1 of them are whole,
     all that was acknowledged is in the backup; otherwise it says what may be missing.
@@ -153,7 +153,8 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     \b
     Example:  quorate verify shop.backup --keys quorate-data
 
-    Exit codes: 0 it holds; 1 it is damaged, or not vouched for by these keys; 2 it is no backup, or an option is wrong.
+    Exit codes: 0 it is valid; 1 it is damaged, or not vouched for by these keys; 2 it is no backup, or an option is
+    wrong.
     """
     with open_backup(file) as reader, _bar("verifying", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)

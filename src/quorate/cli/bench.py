@@ -105,7 +105,7 @@ async def _sleep_or_fail(seconds: float, workers: Sequence[asyncio.Task[None]]) 
     help="What to repeat.  [default: the service's own load; for redis SET of 32 bytes to 10,000 keys, or with --reads "
     "GET of them]",
 )
-@click.option("--reads", "only_reads", is_flag=True, help="It only reads: it is not ordered where that is not needed.")
+@click.option("--reads", "only_reads", is_flag=True, help="The operation only reads: use the read-only path.")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
 @passphrase_option
 def bench(

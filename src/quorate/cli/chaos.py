@@ -73,14 +73,14 @@ class Terms(NamedTuple):
     "--service",
     default=DEFAULT_SERVICE,
     show_default=True,
-    help="What is replicated: redis, objects, or a module with replicated classes.",
+    help="What is replicated: a built-in service such as redis or objects, or a module with replicated classes.",
 )
 @click.option(
     "--in-python",
     type=click.IntRange(0),
     default=0,
     show_default=True,
-    help="So many of the replicas run without the compiled parts.",
+    help="So many of the replicas run without the native extension.",
 )
 @click.option("--plan", "plans", is_flag=True, help="Print what a seed does to whom, and do nothing.")
 @click.option("--output", type=click.Path(path_type=Path), help="A new folder for everything that there is to see.")
@@ -97,11 +97,11 @@ def chaos(
     as_json: bool,
     inside_namespaces: bool,
 ) -> None:
-    """Maltreat a cluster of its own on this machine while clients work, and judge.
+    """Inject faults into a new cluster on this machine while clients work, and check what they saw.
 
     From a seed replicas are killed, stopped, paused, cut off and damaged, up to f at a time, those that have not
     recovered counted in; and now and then all of them are killed. Meanwhile callers read, write and transfer, through
-    two gateways and with the library, also in Lua scripts; others wait for elements of a queue, and for messages. Then:
+    two gateways and with the library, also in Lua scripts; others use blocking commands and pub/sub. Then:
     nothing acknowledged is lost, nothing was executed or delivered twice, what callers saw is linearizable, and all
     replicas come to one state without help.
 

@@ -28,7 +28,7 @@ _CALLS: Final = 200
 @click.option("--quick", is_flag=True, help="Read the source only, and run nothing.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def check(context: click.Context, module: str, quick: bool, as_json: bool) -> None:
-    """Find what would make replicas of the classes in MODULE come to different results.
+    """Find non-determinism in the classes of MODULE: what would make replicas come to different results.
 
     First the source is read: clocks, random numbers, files, the order of sets, and state outside of the fields. Then
     two processes execute the same calls, made up from the types of the methods, and their answers are compared.

@@ -41,7 +41,7 @@ _directory = click.argument("directory", type=click.Path(path_type=Path))
 
 @click.group()
 def client() -> None:
-    """Let clients into the cluster, list them, and shut them out.
+    """Access control: add, list and revoke the clients of a cluster.
 
     DIRECTORY is the folder of a client that is an administrator, or a whole cluster's folder, whose client is one. All
     replicas change at the same sequence number.
@@ -66,7 +66,7 @@ def client() -> None:
     multiple=True,
     help="It may only use keys that begin with this; the option may be repeated.",
 )
-@click.option("--admin", is_flag=True, help="It may let clients in and shut them out.")
+@click.option("--admin", is_flag=True, help="Make it an administrator, who may add and revoke clients.")
 @click.option(
     "--encrypt-keys",
     is_flag=True,
@@ -75,7 +75,7 @@ def client() -> None:
 @click.option(
     "--authority",
     type=click.Path(path_type=Path),
-    help="With TLS, the folder of what signs its certificate; the cluster's own, if it is beside the client's folder.",
+    help="With TLS, the folder of the certificate authority; the cluster's own, if it is beside the client's folder.",
 )
 @_timeout
 @passphrase_option
@@ -90,7 +90,7 @@ def add(
     authority: Path | None,
     timeout: float,
 ) -> None:
-    """Let the client NAME in: make its folder, with a new key pair, and submit the public key.
+    """Add the client NAME: make its folder, with a new key pair, and submit the public key.
 
     The private key is made here and never leaves the folder. When no answer came in time, the same command again
     submits the key that is in the folder.
@@ -199,7 +199,7 @@ def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
 @_timeout
 @passphrase_option
 def revoke(directory: Path, name_or_key: str, timeout: float) -> None:
-    """Shut a client out, for good: by its name, or by the first digits of its public key.
+    """Revoke a client permanently: by its name, or by the first digits of its public key.
 
     From one sequence number on, every replica refuses its requests, closes its sessions and its links. Its key never
     comes back; its name may be given to another.
@@ -207,7 +207,7 @@ def revoke(directory: Path, name_or_key: str, timeout: float) -> None:
     \b
     Example:  quorate client revoke quorate-data reports
 
-    Exit codes: 0 it is shut out; 1 it was refused, or no answer came in time; 2 there is no such client.
+    Exit codes: 0 it is revoked; 1 it was refused, or no answer came in time; 2 there is no such client.
     """
 
     async def find_and_revoke(access: Administration) -> tuple[AccessRow, int]:

@@ -43,7 +43,7 @@ def explore(
     weaken: str | None,
     as_json: bool,
 ) -> None:
-    """Explore small worlds exhaustively: four replicas of the real core, one of them a traitor.
+    """Model checking of small worlds: four replicas of the real core, one of them a traitor.
 
     Within the bounds every message may be late, lost or repeated, every timer may expire at any time, and the traitor
     may send anything that its keys allow. 'No state is left' means that no interleaving breaks safety there.
@@ -58,7 +58,7 @@ def explore(
               quorate explore --traitors 0,3 --powers PRE-PREPARE,PREPARE,COMMIT
               quorate explore --weaken f+1-commits
 
-    Exit codes: 0 every rule held; 1 one was broken, and the steps to it are told; 2 the command line is wrong.
+    Exit codes: 0 every rule held; 1 one was broken, and the steps to it are printed; 2 the command line is wrong.
     """
     weakened = None if weaken is None else WEAKENED[weaken]
     groups = [(weakened.traitor,)] if weakened is not None and traitors is None else _groups(traitors, views)

@@ -74,7 +74,7 @@ def gateway() -> None:
     "clients",
     multiple=True,
     metavar="NAME=FOLDER",
-    help="After AUTH NAME, commands are those of this client; its password stands in FOLDER/redis.password.",
+    help="After AUTH NAME, commands are those of this client; its password is in FOLDER/redis.password.",
 )
 @click.option("--listen", default=f"{LOOPBACK}:6379", show_default=True, help="Where Redis clients connect.")
 @click.option(
@@ -95,13 +95,13 @@ def gateway() -> None:
 @click.option(
     "--tls-cert",
     type=click.Path(path_type=Path),
-    help="Speak TLS (rediss://) and show this certificate, in PEM, with those that signed it.",
+    help="Use TLS (rediss://) and present this certificate, in PEM, with those that signed it.",
 )
 @click.option("--tls-key", type=click.Path(path_type=Path), help="The private key of --tls-cert.")
 @click.option(
     "--tls-ca",
     type=click.Path(path_type=Path),
-    help="Let in only clients with a certificate that one of these authorities signed.",
+    help="Mutual TLS: accept only clients with a certificate from one of these authorities.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Say where it listens as JSON.")
 @click.option(
@@ -109,7 +109,7 @@ def gateway() -> None:
     type=click.Choice(["debug", "info", "warning", "error"]),
     default="warning",
     show_default=True,
-    help="What is told on standard error.",
+    help="What is logged on standard error.",
 )
 @passphrase_option
 def redis(
@@ -135,7 +135,7 @@ def redis(
               redis-cli -p 6380 set greeting hello
 
     \b
-    With users of their own, and a password for who is none of them:
+    With named users, and a password for the default user:
               (umask 077; openssl rand -hex 16 > quorate-data/client/redis.password)
               quorate gateway redis quorate-data/client --client shop=shop --client reports=reports
 

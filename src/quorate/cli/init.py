@@ -51,14 +51,14 @@ from quorate.services.registry import BUILT_IN, DEFAULT_SERVICE
     type=click.Choice(["signature", "mac"]),
     default="signature",
     show_default=True,
-    help="How clients prove themselves.",
+    help="How clients authenticate their requests.",
 )
 @click.option(
     "--replica-authentication",
     type=click.Choice(["mac", "signature"]),
     default="mac",
     show_default=True,
-    help="How replicas prove themselves in the normal case.",
+    help="How replicas authenticate messages in the normal case.",
 )
 @click.option(
     "--durability",
@@ -105,7 +105,7 @@ def init(
     prepares that, for any cluster: it writes a new incarnation into every folder of DIRECTORY, removes what its
     replicas had kept on disk, leaves all else as it is, and says what to copy.
 
-    --tls makes an authority in DIRECTORY/authority, and a certificate for each member that it signs.
+    --tls makes a certificate authority in DIRECTORY/authority, and a certificate for each member that it signs.
     --renew-certificates has it sign new ones, also for added clients, while the cluster runs or not. Keep that folder
     somewhere safe.
 

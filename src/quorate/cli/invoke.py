@@ -40,19 +40,20 @@ class _Operation(click.Command):
     default=10.0,
     show_default=True,
     type=Seconds(),
-    help="Seconds to wait for an answer that can be believed.",
+    help="Seconds to wait for an answer that can be trusted.",
 )
 @passphrase_option
 def invoke(folder: Path, operation: tuple[str, ...], timeout: float) -> None:
-    """Have the cluster execute OPERATION once, as the client of FOLDER.
+    """Execute OPERATION once, as the client of FOLDER.
 
     For the service redis OPERATION is a command; for any other its words, joined by spaces. The answer is printed
-    once f+1 replicas vouch for it: quoted in a terminal, as it is in a pipe.
+    once a quorum of replicas (2f+1 of 3f+1) has sent the same one; with read_only_path off, f+1 final replies are
+    enough. It is quoted in a terminal, and unchanged in a pipe. After a timeout the operation may still be executed.
 
     \b
     Example:  quorate invoke quorate-data/client -- SET greeting hello
 
-    Exit codes: 0 executed; 1 Redis answered with an error, the service failed, or no answer came in time; 2 FOLDER
+    Exit codes: 0 executed; 1 the service answered with an error or failed, or no answer came in time; 2 FOLDER
     is no client's folder.
     """
     _, configuration = load_client(folder, ask_passphrase)

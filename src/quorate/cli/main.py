@@ -41,37 +41,52 @@ class _Command(NamedTuple):
     help: str
 
 
-COMMANDS: Final = {
-    "up": _Command("quorate.cli.up:up", "Start a cluster on this machine, with a gateway for Redis clients."),
-    "init": _Command("quorate.cli.init:init", "Make the folders of a new cluster."),
-    "replica": _Command("quorate.cli.replica:replica", "Run one replica."),
-    "recover": _Command(
-        "quorate.cli.recover:recover", "Let a replica recover that was broken into, or has a new disk."
-    ),
-    "check": _Command("quorate.cli.check:check", "Find what would make the replicas of a Python class differ."),
-    "skip": _Command("quorate.cli.skip:skip", "Skip a batch of operations that ends every replica."),
-    "gateway": _Command("quorate.cli.gateway:gateway", "Run a gateway from another protocol."),
-    "redis": _Command("quorate.cli.redis:redis", "Move data from a Redis server into a cluster, and back."),
-    "status": _Command("quorate.cli.status:status", "Show what each replica thinks."),
-    "invoke": _Command("quorate.cli.invoke:invoke", "Have one operation executed."),
-    "client": _Command("quorate.cli.client:client", "Let clients in, list them, shut them out."),
-    "stage": _Command("quorate.cli.versions:stage", "Keep a new version of a Python class for a running cluster."),
-    "upgrade": _Command("quorate.cli.upgrade:upgrade", "Switch a cluster to a new version of its classes or state."),
-    "backup": _Command("quorate.cli.backup:backup", "Write a checkpoint, with who vouches for it, to a file."),
-    "verify": _Command("quorate.cli.backup:verify_backup", "Check a backup, without a cluster."),
-    "restore": _Command("quorate.cli.backup:restore", "Make a cluster that begins with a backup."),
-    "bench": _Command("quorate.cli.bench:bench", "Measure throughput and latency."),
-    "lab": _Command("quorate.cli.lab:lab", "Watch the protocol run in your browser, and break it."),
-    "attack": _Command("quorate.cli.attack:attack", "Turn replicas of a running laboratory into traitors, and judge."),
-    "chaos": _Command("quorate.cli.chaos:chaos", "Maltreat a cluster of processes while clients work, and judge."),
-    "lab-replica": _Command("quorate.lab.attack.replica:lab_replica", "Run one replica of a laboratory."),
-    "sim": _Command("quorate.cli.sim:sim", "Run the protocol in simulated, hostile worlds."),
-    "campaign": _Command("quorate.cli.campaign:campaign", "Run very many simulated worlds, and make a report."),
-    "twins": _Command("quorate.cli.twins:twins", "Run replicas twice under one identity, divided in every way."),
-    "explore": _Command("quorate.cli.explore:explore", "Explore small worlds of the protocol exhaustively."),
-    "play": _Command("quorate.cli.play:play", "Play a lesson on PBFT: who says what to whom."),
-    "generals": _Command("quorate.cli.generals:generals", "The Byzantine Generals: OM(m) and SM(m)."),
+GROUPS: Final = {
+    "Run a cluster": {
+        "up": _Command("quorate.cli.up:up", "Start a cluster on this machine, with a gateway for Redis clients."),
+        "init": _Command("quorate.cli.init:init", "Make the folders of a new cluster."),
+        "replica": _Command("quorate.cli.replica:replica", "Run one replica."),
+        "gateway": _Command("quorate.cli.gateway:gateway", "Run a gateway for the clients of another protocol."),
+    },
+    "Use it": {
+        "invoke": _Command("quorate.cli.invoke:invoke", "Execute one operation."),
+        "bench": _Command("quorate.cli.bench:bench", "Measure throughput and latency."),
+        "redis": _Command("quorate.cli.redis:redis", "Import data from Redis, or export it."),
+        "check": _Command("quorate.cli.check:check", "Find non-determinism in replicated classes."),
+    },
+    "Operate it": {
+        "status": _Command("quorate.cli.status:status", "Show the health of each replica, and what to do."),
+        "client": _Command("quorate.cli.client:client", "Access control: add, list and revoke clients."),
+        "stage": _Command("quorate.cli.versions:stage", "Stage a new version of replicated classes."),
+        "upgrade": _Command("quorate.cli.upgrade:upgrade", "Switch to staged classes, or finish a rolling upgrade."),
+        "recover": _Command("quorate.cli.recover:recover", "Recover a replica that was compromised or lost its disk."),
+        "skip": _Command("quorate.cli.skip:skip", "Skip a batch of operations that crashes every replica."),
+    },
+    "Back it up": {
+        "backup": _Command("quorate.cli.backup:backup", "Write a signed backup of a cluster to a file."),
+        "verify": _Command("quorate.cli.backup:verify_backup", "Check a backup, without a cluster."),
+        "restore": _Command("quorate.cli.backup:restore", "Restore a cluster from a backup."),
+    },
+    "Test the protocol": {
+        "sim": _Command("quorate.cli.sim:sim", "Run deterministic simulations with faults."),
+        "campaign": _Command("quorate.cli.campaign:campaign", "Run very many simulations, and make a report."),
+        "explore": _Command("quorate.cli.explore:explore", "Model checking: explore small clusters exhaustively."),
+        "twins": _Command("quorate.cli.twins:twins", "Run replicas twice under one identity, in every partition."),
+        "attack": _Command("quorate.cli.attack:attack", "Turn replicas of a running laboratory into traitors."),
+        "chaos": _Command("quorate.cli.chaos:chaos", "Inject faults into real processes, and check linearizability."),
+    },
+    "Learn the protocol": {
+        "lab": _Command("quorate.cli.lab:lab", "Watch the protocol run in your browser, and break it."),
+        "play": _Command("quorate.cli.play:play", "Play a lesson on PBFT: who says what to whom."),
+        "generals": _Command("quorate.cli.generals:generals", "The Byzantine Generals: OM(m) and SM(m)."),
+    },
 }
+"""The commands under their headings, for `quorate --help` and for the manual's reference."""
+LISTED: Final = {name: command for group in GROUPS.values() for name, command in group.items()}
+COMMANDS: Final = LISTED | {
+    "lab-replica": _Command("quorate.lab.attack.replica:lab_replica", "Run one replica of a laboratory."),
+}
+"""These too, which only Quorate itself starts."""
 
 
 class LazyGroup(click.Group):
@@ -93,15 +108,17 @@ class LazyGroup(click.Group):
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Find the command. If there is none, suggest those with a similar name."""
-        alike = get_close_matches(args[0], COMMANDS)
+        alike = get_close_matches(args[0], LISTED)
         if alike and args[0] not in COMMANDS:
             ctx.fail(f"No such command {args[0]!r}. Did you mean {' or '.join(map(repr, alike))}?")
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """The list of commands in the help, from the table."""
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, command.help) for name, command in COMMANDS.items()])
+        """The commands in the help, group by group, with one column for all their lines."""
+        width = max(map(len, LISTED))
+        for title, group in GROUPS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), command.help) for name, command in group.items()])
 
     def invoke(self, ctx: click.Context) -> object:
         """Run the command. An error of Quorate becomes one line and an exit code."""
@@ -117,7 +134,7 @@ class LazyGroup(click.Group):
 def cli() -> None:
     """Byzantine fault tolerance for Python: Castro and Liskov's PBFT.
 
-    A cluster of 3f+1 replicas stays right while f of them crash, lie or are broken into.
+    A cluster of 3f+1 replicas stays right while f of them crash, lie or are compromised.
 
     \b
     Example:  quorate up

@@ -18,11 +18,11 @@ from quorate.runtime.lifetime import hold_folder
 @click.option("--clean", is_flag=True, help="Keep nothing of its state: it is fetched whole from the others.")
 @passphrase_option
 def recover(folder: Path, clean: bool) -> None:
-    """Let the replica of FOLDER recover when it starts next.
+    """Let the replica of FOLDER recover at its next start, after it was compromised or lost its disk.
 
-    Stop it first, and mend what was wrong with its machine. Then it believes none of its votes, checks its state
+    Stop it first, and fix what was wrong with its machine. Then it trusts none of its votes, checks its state
     against what a quorum signed and fetches what differs, draws new session keys, and has the others forget what it
-    signed before. Until it is as good as any other again it is silent: recover one replica at a time, or f at most.
+    signed before. Until its recovery is complete it is silent: recover one replica at a time, or f at most.
 
     A replica whose folder is new, because its disk is, has to recover too, or it would contradict what it forgot.
 

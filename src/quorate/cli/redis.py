@@ -33,7 +33,7 @@ _REDIS: Final = "redis"
 
 @click.group()
 def redis() -> None:
-    """Move data from a Redis server into a cluster, and back.
+    """Migrate data: import it from a Redis server or an RDB file, or export it to one.
 
     \b
     Example:  quorate redis import redis://localhost:6379 quorate-data
@@ -65,7 +65,7 @@ def import_(source: str, directory: Path, may_replace: bool, as_json: bool, **tl
     """Copy all keys and functions from SOURCE into the cluster in DIRECTORY, and compare them.
 
     SOURCE is an RDB file, or the address of a running server: redis://USER:PASSWORD@HOST:PORT, rediss:// for TLS. The
-    password may also stand in the environment, as REDISCLI_AUTH. DIRECTORY is the cluster's folder or a client's; by
+    password may also be in the environment, as REDISCLI_AUTH. DIRECTORY is the cluster's folder or a client's; by
     default ./quorate-data. Values, databases, expiry times, streams with their groups, and functions are kept.
 
     Stop writing to the server before you begin. If the cluster has data already, --replace is needed: keys of the same

@@ -47,7 +47,7 @@ DEFECT = 3
     type=click.Choice(["debug", "info", "warning", "error"]),
     default="info",
     show_default=True,
-    help="What is logged; debug tells every step of the protocol.",
+    help="What is logged; debug logs every step of the protocol.",
 )
 @passphrase_option
 def replica(folder: Path, log_format: LogFormat, log_level: str) -> None:

@@ -75,7 +75,7 @@ def sim(
     replay: str | None,
     as_json: bool,
 ) -> None:
-    """Run whole clusters in simulated, hostile worlds and judge what they do.
+    """Deterministic simulation: run whole clusters in hostile worlds, and check safety and liveness.
 
     Each seed is a world of its own: network, clocks, crashes, traitors and clients all follow from it. First anything
     may happen; then all but the traitors heals, and every request has to be answered.

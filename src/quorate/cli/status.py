@@ -71,18 +71,18 @@ _NOT_LET_IN: Final = (Refusal.CLUSTER, Refusal.UNKNOWN_KEY, Refusal.CERTIFICATE,
 )
 @passphrase_option
 def status(directory: Path, as_json: bool, timeout: float) -> None:
-    """Ask every replica of the cluster in DIRECTORY how it is: each answers for itself.
+    """Check the health of the cluster in DIRECTORY. Each replica answers for itself.
 
     DIRECTORY is the cluster's folder or a client's; by default ./quorate-data.
 
     \b
     Example:  quorate status quorate-data --json
 
-    Below the table stand the problems, each with what to do, and then what is worth knowing. In the JSON document
+    Below the table are the problems, each with its remedy, and then notes. In the JSON document
     `faults_left` is how many more replicas may fail; below zero, the cluster has stopped.
 
-    Exit codes: 0 all replicas are well; 1 one is unreachable or unwell, or the cluster does not work; 2 DIRECTORY is
-    no client's folder.
+    Exit codes: 0 all replicas are healthy; 1 one is unreachable or unhealthy, or the cluster does not work; 2 DIRECTORY
+    is no client's folder.
     """
     key_pair, configuration = load_client(directory, ask_passphrase)
     report = assess(configuration, asyncio.run(_ask(directory, configuration, timeout)))

@@ -24,7 +24,9 @@ SHOWN_MAX = 10
 
 @click.command()
 @click.option("--replicas", default=4, show_default=True, help="How many replicas; f of them run twice.")
-@click.option("--phases", default=3, show_default=True, help="Run every way to divide the group in so many phases.")
+@click.option(
+    "--phases", default=3, show_default=True, help="Run every way to partition the network in so many phases."
+)
 @click.option("--samples", default=0, metavar="N", help="Instead of all scenarios, run N long ones drawn from seeds.")
 @click.option("--rounds", default=12, show_default=True, help="How many phases a sample has.")
 @click.option("--seed", default=0, show_default=True, help="The first sample's seed.")
@@ -43,7 +45,7 @@ def twins(
     scenario: str | None,
     as_json: bool,
 ) -> None:
-    """Run f replicas twice under one identity, and divide the group in every way there is.
+    """Run f replicas twice under one identity, and partition the network in every possible way.
 
     Both copies are honest; together they equivocate, vote twice and forget. In each phase two sides hear nothing of
     each other, clients ask both, and time-outs change views; then all heals. The replicas that run once must agree,

@@ -98,7 +98,7 @@ class Wanted(NamedTuple):
     type=click.Choice(["debug", "info", "warning", "error"]),
     default="warning",
     show_default=True,
-    help="What the replicas and the gateway tell on standard error.",
+    help="What the replicas and the gateway log on standard error.",
 )
 def up(
     replicas: int | None,

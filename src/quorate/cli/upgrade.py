@@ -35,10 +35,10 @@ def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) 
     With MODULE, all replicas change at the same sequence number to the version of MODULE that is in the current
     folder. Every replica needs it before: see `quorate stage`.
 
-    Without MODULE it is the format of the state. First install the new version of Quorate at every replica, one after
-    the other: each is stopped, and started again with its folder. The cluster works all the time, and goes on with the
-    format that it has. Then this command has all replicas switch at the same sequence number. There is no way back:
-    from then on an older version cannot take part.
+    Without MODULE it switches the format of the state, which ends a rolling upgrade. First install the new version of
+    Quorate at every replica, one after the other: each is stopped, and started again with its folder. The cluster works
+    all the time, and goes on with the format that it has. Then this command has all replicas switch at the same
+    sequence number. There is no way back: from then on an older version cannot take part.
 
     Nothing is changed unless every replica answers and has the new version or knows the new format.
 

@@ -32,7 +32,7 @@ class Switched(NamedTuple):
 @click.argument("module")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def stage(module: str, as_json: bool) -> None:
-    """Keep the present version of MODULE, so that a running cluster can change to it.
+    """Stage the present version of MODULE, so that a running cluster can change to it.
 
     Run this on each machine, in the folder in which its replica is started, after you have put the new file there.
     Nothing changes yet: `quorate upgrade DIRECTORY MODULE` lets all replicas change to the new version at once. The

@@ -121,7 +121,7 @@ class LabFittings(Fittings):
         )
 
 
-@click.command()
+@click.command(hidden=True)
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option(
     "--log-level",

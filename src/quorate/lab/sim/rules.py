@@ -25,8 +25,8 @@ from quorate.messages.records import Record
 RulesName = Literal["python", "compiled", "mixed", "compared"]
 RULES: Final[tuple[str, ...]] = get_args(RulesName)
 RULES_HELP: Final = (
-    "The rules that replicas run: python, compiled, mixed (every second replica is compiled), or compared (both, turn "
-    "by turn).  [default: python]"
+    "The core that replicas run: python, compiled (the native core), mixed (the native core at every second replica), "
+    "or compared (both, turn by turn).  [default: python]"
 )
 
 STATE_EVERY: Final = 251
