@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
+import warnings
+from collections.abc import Awaitable, Callable
 from compileall import compile_dir
 from pathlib import Path
 from typing import Final
 
 import pytest
+import uvloop
 from hypothesis import settings
 
 import quorate
@@ -54,3 +58,29 @@ def cluster_folder(tmp_path: Path) -> ClusterFolder:
     return create_cluster(
         tmp_path / "cluster", [("127.0.0.1", 7100 + index) for index in range(4)], "redis", Settings()
     )
+
+
+@pytest.fixture
+def new_loop() -> Callable[[], asyncio.AbstractEventLoop]:
+    """Makes the event loop of `run`."""
+    return uvloop.new_event_loop
+
+
+@pytest.fixture
+def run(new_loop: Callable[[], asyncio.AbstractEventLoop]) -> Callable[[Awaitable[None]], None]:
+    """Runs a coroutine, with a time limit."""
+
+    def run_it(scenario: Awaitable[None]) -> None:
+        async def limited() -> None:
+            async with asyncio.timeout(20):
+                await scenario
+
+        with asyncio.Runner(loop_factory=new_loop) as runner:
+            try:
+                runner.run(limited())
+            except BaseException:
+                # What a failed test leaves open: closing uvloop would stop half-way at the warning, and hang.
+                warnings.simplefilter("ignore", ResourceWarning)
+                raise
+
+    return run_it

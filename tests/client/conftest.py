@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import secrets
-import warnings
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from hashlib import sha256
 from pathlib import Path
 
 import pytest
-import uvloop
 from msgspec.structs import replace
 
 from quorate.auth.authenticator import ReplicaAuthenticator
@@ -200,23 +197,3 @@ def fake_cluster(tmp_path: Path) -> MakeCluster:
             await cluster.stop()
 
     return make
-
-
-@pytest.fixture
-def run() -> Callable[[Awaitable[None]], None]:
-    """Runs a coroutine on uvloop, with an end to it."""
-
-    def run_it(scenario: Awaitable[None]) -> None:
-        async def limited() -> None:
-            async with asyncio.timeout(20):
-                await scenario
-
-        with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-            try:
-                runner.run(limited())
-            except BaseException:
-                # What a failed test leaves open: closing uvloop would stop half-way at the warning, and hang.
-                warnings.simplefilter("ignore", ResourceWarning)
-                raise
-
-    return run_it

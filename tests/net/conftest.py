@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import warnings
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import NamedTuple
 
 import pytest
@@ -98,20 +97,6 @@ def make_recorder() -> Callable[[], Recorder]:
 
 
 @pytest.fixture(params=[uvloop.new_event_loop, asyncio.new_event_loop], ids=["uvloop", "asyncio"])
-def run(request: pytest.FixtureRequest) -> Callable[[Awaitable[None]], None]:
-    """Runs a coroutine on each kind of event loop, with an end to it."""
-
-    def run_it(scenario: Awaitable[None]) -> None:
-        async def limited() -> None:
-            async with asyncio.timeout(20):
-                await scenario
-
-        with asyncio.Runner(loop_factory=request.param) as runner:
-            try:
-                runner.run(limited())
-            except BaseException:
-                # What a failed test leaves open: closing uvloop would stop half-way at the warning, and hang.
-                warnings.simplefilter("ignore", ResourceWarning)
-                raise
-
-    return run_it
+def new_loop(request: pytest.FixtureRequest) -> Callable[[], asyncio.AbstractEventLoop]:
+    """Here `run` uses each kind of event loop."""
+    return request.param
