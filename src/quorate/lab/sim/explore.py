@@ -18,6 +18,7 @@ from quorate.lab.sim.plan import Plan, liars_of, troubles_of
 from quorate.lab.sim.profiles import MIXED, PROFILES, draw_plan
 from quorate.lab.sim.rules import RulesName, check_rules
 from quorate.lab.sim.sample_operations import sampler_of
+from quorate.lab.sim.sums import Sums
 from quorate.lab.sim.switches import check_switches, without
 from quorate.lab.sim.world import Outcome, World
 
@@ -99,19 +100,14 @@ class SeedReport(NamedTuple):
         return self.campaign.command(self.plan.seed)
 
 
-class Totals:
+class Totals(Sums):
     """What all seeds have done together."""
 
     def __init__(self) -> None:
+        super().__init__()
         self.seeds = 0
         self.failed: list[SeedReport] = []
-        self.messages = 0
-        self.virtual_time = 0
-        self.views = 0
-        self.completed = 0
-        self.executed = 0
         self.unauthentic = 0
-        self.seconds = 0.0
         self.profiles: Counter[str] = Counter()
         self.strategies: Counter[str] = Counter()
         self.networks: Counter[str] = Counter()
@@ -125,13 +121,8 @@ class Totals:
         self.seeds += 1
         if report.verdict is not None:
             self.failed.append(report)
-        self.messages += outcome.messages
-        self.virtual_time += outcome.time
-        self.views += outcome.views
-        self.completed += outcome.completed
-        self.executed += outcome.executed
+        self.count(outcome, report.seconds)
         self.unauthentic += outcome.unauthentic
-        self.seconds += report.seconds
         self.profiles[plan.profile] += 1
         self.strategies.update(name for liar in liars_of(plan) for name in set(liar.strategies))
         self.strategies.update(name for client in plan.clients for name in set(client.strategies))

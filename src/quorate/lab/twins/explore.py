@@ -14,6 +14,7 @@ from quorate.errors import ConfigurationError
 from quorate.lab.sim.checkers import Verdict
 from quorate.lab.sim.cores import spread
 from quorate.lab.sim.rules import RulesName
+from quorate.lab.sim.sums import Sums
 from quorate.lab.twins.scenario import CUTS, Fate, Phase, Scenario, make_group
 from quorate.lab.twins.splits import count_sequences, groups, sequences
 from quorate.lab.twins.world import Outcome, TwinsWorld, rules_of
@@ -101,23 +102,18 @@ def run_scenarios(scenarios: Iterable[Scenario], jobs: int = 1, rules: RulesName
     return spread(partial(run_scenario, rules=rules), scenarios, jobs, 16)
 
 
-class Totals:
+class Totals(Sums):
     """What all scenarios have done together."""
 
     def __init__(self) -> None:
+        super().__init__()
         self.scenarios = 0
         self.failed: list[Report] = []
-        self.messages = 0
-        self.virtual_time = 0
-        self.executed = 0
-        self.completed = 0
-        self.views = 0
         self.highest_view = 0
         self.stopped_copies = 0
         self.quorum_phases = 0
         self.live_phases = 0
         self.longest_healing = 0
-        self.seconds = 0.0
         self.authentication: Counter[str] = Counter()
 
     def add(self, report: Report) -> None:
@@ -126,15 +122,10 @@ class Totals:
         self.scenarios += 1
         if report.verdict is not None:
             self.failed.append(report)
-        self.messages += outcome.messages
-        self.virtual_time += outcome.time
-        self.executed += outcome.executed
-        self.completed += outcome.completed
-        self.views += outcome.views
+        self.count(outcome, report.seconds)
         self.highest_view = max(self.highest_view, outcome.views)
         self.stopped_copies += outcome.stopped_copies
         self.quorum_phases += outcome.quorum_phases
         self.live_phases += outcome.live_phases
         self.longest_healing = max(self.longest_healing, outcome.healed_after)
-        self.seconds += report.seconds
         self.authentication[report.scenario.authentication] += 1
