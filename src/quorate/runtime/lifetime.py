@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from quorate.errors import ConfigurationError
-from quorate.storage.log_file import replace_file
+from quorate.storage.log_file import rename_durably
 
 LOCK_FILE: Final = "lock"
 MARKER_FILE: Final = "started"
@@ -95,7 +95,7 @@ def mark_started(folder: Path, incarnation: str) -> None:
             file.write(f"{incarnation}\n")
             file.flush()
             os.fsync(file.fileno())
-        replace_file(replacement, path)
+        rename_durably(replacement, path)
     except OSError as error:
         raise ConfigurationError(
             f"{path} cannot be written: {error.strerror}; a replica writes to its folder"

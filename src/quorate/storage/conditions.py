@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from quorate.storage.log_file import Kind, LogFile, Owner, read_log_file, replace_file
+from quorate.storage.log_file import Kind, LogFile, Owner, read_log_file, rename_durably
 from quorate.storage.sectors import SECTOR
 
 CONDITIONS_FILE: Final = "conditions.log"
@@ -54,4 +54,4 @@ def write_conditions(folder: Path, owner: Owner, conditions: Conditions) -> None
         file.sync()
     finally:
         file.close()
-    replace_file(file.path, path)
+    rename_durably(file.path, path)

@@ -133,7 +133,7 @@ def read_log_file(path: Path, kind: Kind, owner: Owner, place: int = 0) -> tuple
     return [group for _, group in contents.groups], contents.damage
 
 
-def replace_file(new: Path, path: Path) -> None:
+def rename_durably(new: Path, path: Path) -> None:
     """Put *new*, which is on disk, in the place of *path*, for good."""
     new.replace(path)
     sync_folder(path.parent)

@@ -17,7 +17,7 @@ import msgspec
 from msgspec import Struct
 
 from quorate.messages.tree import Path
-from quorate.storage.log_file import ROOM_BYTES, STATE, LogFile, Owner, read_log_file, replace_file
+from quorate.storage.log_file import ROOM_BYTES, STATE, LogFile, Owner, read_log_file, rename_durably
 from quorate.storage.patrol import Damage, Patrol
 
 SEGMENT_BYTES: Final = 16 << 20
@@ -190,7 +190,7 @@ class StateLog:
         self._file = LogFile(new, STATE, self._owner, number, self._room)
         self._file.append(_encode([Rewind(self._version)]))
         self._file.sync()
-        replace_file(new, self._path(number))
+        rename_durably(new, self._path(number))
         self._newest = number
         self._used[number] = self._file.used
 

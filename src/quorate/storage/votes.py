@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from quorate.messages.records import Record
-from quorate.storage.log_file import ROOM_BYTES, VOTES, LogFile, Owner, damaged, read_log_file, replace_file
+from quorate.storage.log_file import ROOM_BYTES, VOTES, LogFile, Owner, damaged, read_log_file, rename_durably
 from quorate.storage.memory import MemoryJournal
 from quorate.storage.patrol import Damage, Patrol
 
@@ -97,7 +97,7 @@ class FileJournal:
             for group in _groups(self._kept.records()):
                 file.append(_encode(group))
             file.sync()
-            replace_file(new, self.path)
+            rename_durably(new, self.path)
         except OSError:
             if file is not None:
                 file.close()
