@@ -7,6 +7,7 @@ import json
 import pytest
 
 from quorate.cli import output
+from quorate.wording import counted
 
 
 @pytest.mark.parametrize(
@@ -43,7 +44,7 @@ def test_no_line_of_a_table_ends_with_spaces(capsys: pytest.CaptureFixture[str])
 
 
 def test_one_is_not_many() -> None:
-    assert [output.counted(count, "seed") for count in (0, 1, 2, 2000)] == [
+    assert [counted(count, "seed") for count in (0, 1, 2, 2000)] == [
         "0 seeds",
         "1 seed",
         "2 seeds",

@@ -28,13 +28,14 @@ from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
 from quorate.cli.init import addresses_of, describe_group
 from quorate.cli.options import Seconds
-from quorate.cli.output import counted, print_json, say
+from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.folder import AUTHORITY_FOLDER, client_folder_of, load_client
 from quorate.messages.protocol import REPLICAS_MAX
+from quorate.wording import counted
 
 _SECOND: Final = 1_000_000
 _KILOBYTE: Final = 1000

@@ -18,7 +18,7 @@ import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from quorate.cli.output import counted, print_json, say
+from quorate.cli.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
 from quorate.lab.campaign.crew import assemble, cores
@@ -33,6 +33,7 @@ from quorate.lab.sim.profiles import MIXED, PROFILES
 from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
 from quorate.lab.sim.switches import OFF
 from quorate.services.registry import BUILT_IN
+from quorate.wording import counted
 
 STRATEGIES: Final = {
     **dict.fromkeys(REPLICA_STRATEGIES, "replica"),

@@ -53,7 +53,6 @@ from quorate.generals.table import table as cells_of
 from quorate.generals.three_worlds import same_views
 from quorate.generals.words import (
     conclusion,
-    counted,
     explanation_line,
     headline,
     search_lines,
@@ -62,6 +61,7 @@ from quorate.generals.words import (
     verdict_lines,
     views_line,
 )
+from quorate.wording import counted
 
 DEFECT: Final = 1
 """Exit code: IC1 or IC2 is broken where a theorem promises them."""

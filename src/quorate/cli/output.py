@@ -114,11 +114,6 @@ def print_trimmed(table: Table, width: int | None) -> None:
     _write("\n".join(line.rstrip() for line in capture.get().splitlines()))
 
 
-def counted(count: int, noun: str) -> str:
-    """`1 seed`, `2 seeds`."""
-    return f"{count:,} {noun}" if count == 1 else f"{count:,} {noun}s"
-
-
 def split_columns(widths: list[int], room: int | None) -> list[list[int]]:
     """Which columns belong to which table, so that each fits into *room* if possible. The first column is in all of
     them."""

@@ -15,7 +15,7 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from quorate.backup.place import put_in_place, refuse_existing
-from quorate.cli.output import counted, print_json, say
+from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.client.request_sizes import largest_operation
@@ -27,6 +27,7 @@ from quorate.redis.migration.place import ClusterPlace, Place, refuse_old_format
 from quorate.redis.migration.reading import Reading, libraries_of
 from quorate.redis.migration.server import SCHEMES, ServerPlace, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
+from quorate.wording import counted
 
 _REDIS: Final = "redis"
 

@@ -12,7 +12,7 @@ import msgspec
 from click.core import ParameterSource
 from rich.progress import Progress
 
-from quorate.cli.output import counted, print_json, say
+from quorate.cli.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.lab.run_file.recorder import record_run
 from quorate.lab.sim.explore import Campaign, SeedReport, Totals, names_in, run_seeds
@@ -26,6 +26,7 @@ from quorate.lab.sim.switches import OFF
 from quorate.lab.sim.trace import Tracer
 from quorate.lab.sim.world import Outcome, World
 from quorate.services.registry import BUILT_IN
+from quorate.wording import counted
 
 
 @click.command()

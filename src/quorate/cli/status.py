@@ -13,7 +13,7 @@ import click
 
 from quorate.auth.keys import KeyPair
 from quorate.cli.options import Seconds
-from quorate.cli.output import counted, print_json, print_table, printable, say
+from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.renewal import REMEDY
 from quorate.client.aio import AsyncClient, connect
@@ -35,6 +35,7 @@ from quorate.monitor.health import (
 )
 from quorate.net.handshake import Refusal
 from quorate.net.tls import credentials_of
+from quorate.wording import counted
 
 UNHEALTHY: Final = 1
 _COLUMNS: Final = {

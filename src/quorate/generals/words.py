@@ -11,16 +11,13 @@ from quorate.generals.problem import Run
 from quorate.generals.search import SearchResult
 from quorate.generals.three_worlds import World
 from quorate.generals.vector import VectorRun
+from quorate.wording import counted
 
 
 def numbers(generals: Iterable[int]) -> str:
     """As in "1, 2 and 4"."""
     words = [str(general) for general in generals]
     return f"{', '.join(words[:-1])} and {words[-1]}" if len(words) > 1 else "".join(words)
-
-
-def counted(count: int, noun: str) -> str:
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
 def spoken(utterance: Utterance) -> str:
