@@ -34,8 +34,8 @@ def pytest_configure(config: pytest.Config) -> None:
     the tests start would do it again, which takes half of its start."""
     if not native.is_used and os.environ.get("QUORATE_NATIVE") != "0":
         raise pytest.UsageError(
-            f"the tests need the compiled parts, and {native.why_not}; "
-            "`make native-checked` builds them, and QUORATE_NATIVE=0 tests without them"
+            f"the tests need the native extension, and {native.why_not}; "
+            "`make native-checked` builds it, and QUORATE_NATIVE=0 tests without it"
         )
     if not hasattr(config, "workerinput"):
         compile_dir(Path(quorate.__file__).parent, quiet=2)

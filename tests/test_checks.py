@@ -43,7 +43,7 @@ def test_a_build_that_fails_is_an_error_except_for_make_up(build):
     failed = build("echo no such crate; false", "checked")
     assert (failed.returncode, "no such crate" in failed.stderr) == (1, True)
     for_up = build("false", "release", "60")
-    assert (for_up.returncode, "runs without its native extension" in for_up.stderr) == (0, True)
+    assert (for_up.returncode, "the native extension is not built" in for_up.stderr) == (0, True)
 
 
 def test_each_profile_gets_its_own_build(build, tmp_path):

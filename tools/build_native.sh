@@ -27,7 +27,7 @@ give_up() {
     echo "the native extension is not built: $1 (QUORATE_NATIVE=0 does without it)" >&2
     exit 1
   fi
-  echo "Quorate runs without its native extension, several times slower: $1" >&2
+  echo "the native extension is not built: $1" >&2  # `quorate up` says what follows from that
   exit 0
 }
 

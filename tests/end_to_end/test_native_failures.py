@@ -96,4 +96,4 @@ def test_an_exception_hands_over_at_each_start(tmp_path, monkeypatch, helpers):
         helpers.eventually(lambda: in_python(helpers, tmp_path / "cluster", "OverflowError"), "Python again", 60)
         assert client.invoke(b"INCR n", 60) == b":2\r\n"
     told = helpers.quorate("status", str(tmp_path / "cluster")).stdout
-    assert "runs without its compiled parts: the process crashed with them (OverflowError" in " ".join(told.split())
+    assert "runs without its native extension: the process crashed with it (OverflowError" in " ".join(told.split())

@@ -45,7 +45,7 @@ def test_the_next_process_does_without_compiled_parts() -> None:
     code = "from quorate import native; print(native.is_used, native.why_not)"
     environment = {**os.environ, native.CRASH: "Segmentation fault"}
     told = subprocess.run([sys.executable, "-c", code], env=environment, check=True, capture_output=True, text=True)
-    assert told.stdout.startswith("False the process crashed with them (Segmentation fault)")
+    assert told.stdout.startswith("False the process crashed with it (Segmentation fault)")
 
 
 def test_a_panic_is_none_of_pythons_errors() -> None:

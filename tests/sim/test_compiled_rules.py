@@ -77,6 +77,6 @@ def test_without_compiled_parts_the_error_says_what_to_do(monkeypatch: pytest.Mo
     plan = tmp_path / "plan.json"
     plan.write_bytes(encode_plan(Campaign("calm", rules="mixed").plan(CALM)))
     monkeypatch.setattr(native, "is_used", False)
-    with pytest.raises(ConfigurationError, match=r"--rules mixed needs the compiled parts \(`make native`\)"):
+    with pytest.raises(ConfigurationError, match=r"--rules mixed needs the native extension \(`make native`\)"):
         CliRunner().invoke(sim, ["--replay", str(plan)], catch_exceptions=False)
     assert CliRunner().invoke(sim, ["--replay", str(plan), "--rules", "python"]).exit_code == 0

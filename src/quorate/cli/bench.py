@@ -17,6 +17,7 @@ import uvloop
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
+from quorate.cli.native_notice import tell_if_native_is_missing
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
@@ -125,6 +126,7 @@ def bench(
     """
     _, configuration = load_client(directory, ask_passphrase)
     load = _operations(configuration.service, operation, only_reads)
+    tell_if_native_is_missing()
     latencies, elapsed = uvloop.run(_measure(directory, load, only_reads, clients, seconds))
     report = summarise(latencies, elapsed)
     if as_json:

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple, cast
 import click
 import msgspec
 
+from quorate.cli.native_notice import tell_if_native_is_missing
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.client.aio import AsyncClient, connect
@@ -128,6 +129,7 @@ def chaos(
         return
     if output is not None and output.exists():
         raise ConfigurationError(f"--output {output} exists; name a new folder")
+    tell_if_native_is_missing()
     why_not = None if inside_namespaces else namespaces.why_not()
     if why_not is None and not inside_namespaces:
         _enter_namespaces(Terms(seconds, seed, replicas, service, in_python, None), output, as_json)

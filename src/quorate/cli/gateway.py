@@ -16,6 +16,7 @@ import uvloop
 
 import quorate
 from quorate.cli.gateway_tls import GatewayCertificate, certificate_of
+from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
@@ -148,6 +149,7 @@ def redis(
     or the address cannot be had.
     """
     configure_logging("text", log_level)
+    log_if_native_is_missing()
     host, port = parse_address(listen, "--listen")
     certificate = certificate_of(tls_cert, tls_key, tls_ca)
     _, configuration = load_client(client_dir, ask_passphrase)

@@ -13,6 +13,7 @@ import click
 import uvloop
 
 from quorate import native
+from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError, UnknownStateFormat
 from quorate.folder import load_replica
@@ -64,6 +65,7 @@ def replica(folder: Path, log_format: LogFormat, log_level: str) -> None:
     """
     configure_logging(log_format, log_level)
     loaded = load_replica(folder, ask_passphrase)
+    log_if_native_is_missing()
     if native.is_used:
         crash = take_crash(loaded.path)
         if crash is not None:

@@ -233,7 +233,7 @@ def _remarks(replica: Mapping[str, Any], report: Mapping[str, Any]) -> list[str]
         way = f"it is at {replica['low_watermark']} of {point}" if point else "its request is not executed yet"
         remarks.append(f"recovers, for it has lost its votes: {replica['votes_lost']}; {way}, and it counts as failed")
     if "crashed" in (replica["compiled_parts"] or ""):
-        remarks.append(f"runs without its compiled parts: {replica['compiled_parts']}")
+        remarks.append(f"runs without its native extension: {replica['compiled_parts']}")
     if replica["storage_trouble"] is not None:
         remarks.append(f"does not vote: {replica['storage_trouble']}; once that is mended, it goes on by itself")
     if replica["service_trouble"] is not None:

@@ -15,6 +15,7 @@ from quorate.auth.files import is_empty
 from quorate.backup.restore import UNFINISHED_FILE
 from quorate.cli.check import warnings_of
 from quorate.cli.init import describe_group
+from quorate.cli.native_notice import tell_if_native_is_missing
 from quorate.cli.output import printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.renewal import start_new_history
@@ -128,6 +129,7 @@ def up(
         raise ConfigurationError("a laboratory's callers have no certificates: leave out --tls, or --lab")
     found = _find_cluster(directory, Wanted(replicas, service, durability, lab, tls))
     replicated = (service or DEFAULT_SERVICE) if found is None else found.configuration.service
+    tell_if_native_is_missing()
     for warning in warnings_of(replicated):
         click.echo(printable(f"warning: {warning}"), err=True)
     gateway = describe(replicated).gateway

@@ -81,7 +81,7 @@ class Observed(Rules):
 def check_rules(name: RulesName) -> None:
     """Raise ConfigurationError if these rules cannot be run here."""
     if name != "python" and not native.is_used:
-        raise ConfigurationError(f"--rules {name} needs the compiled parts (`make native`), and {native.why_not}")
+        raise ConfigurationError(f"--rules {name} needs the native extension (`make native`), and {native.why_not}")
 
 
 def rules_named(name: RulesName, seed: int, run_with: Callable[[Rules], object]) -> Rules:

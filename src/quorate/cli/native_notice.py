@@ -1,0 +1,71 @@
+"""Tells whoever runs or measures a cluster without the native extension how to install it, once."""
+
+from __future__ import annotations
+
+import json
+import logging
+import os
+import shlex
+import sys
+from pathlib import PurePosixPath
+from typing import Final
+from urllib.parse import unquote, urlsplit
+
+import click
+
+from quorate import native
+
+TOLD: Final = "QUORATE_NATIVE_TOLD"
+"""A variable of the environment. The processes that a command starts inherit it, and do not repeat the notice."""
+
+
+def tell_if_native_is_missing() -> None:
+    """Say it on standard error."""
+    if _is_due():
+        click.echo(
+            f"warning: Quorate runs without its native extension, several times slower: {native.why_not}.\n"
+            f"  Install it (QUORATE_NATIVE=0 silences this): {install_command(_origin())}",
+            err=True,
+        )
+
+
+def log_if_native_is_missing() -> None:
+    """Say it in the log, for a process whose standard error has nothing but log lines."""
+    if _is_due():
+        fields = {"reason": native.why_not, "effect": "several times slower", "install": install_command(_origin())}
+        logging.getLogger("quorate").warning("native-extension-missing", extra={"fields": fields})
+
+
+def install_command(origin: str | None) -> str:
+    """The command that installs the extension from where Quorate came. *origin* is its `direct_url.json` (PEP 610).
+
+    It never asks a package index for the extension: anybody could publish a package of that name there."""
+    match json.loads(origin or "null"):
+        case {"url": url, "vcs_info": {"vcs": vcs, "commit_id": commit}}:
+            wanted = [f"quorate-native @ {vcs}+{url}@{commit}#subdirectory=native"]
+        case {"url": url, "dir_info": _}:
+            wanted = [str(_path_of(url) / "native")]
+        case {"url": url} if url.startswith("file:") and url.endswith(".whl"):
+            wanted = ["--no-index", "--find-links", str(_path_of(url).parent), "quorate-native"]
+        case _:
+            wanted = ["--no-index", "--find-links", "FOLDER_OF_THE_WHEELS", "quorate-native"]
+    replace = ["--force-reinstall"] * ("quorate_native" in sys.modules)  # another build may have the same version
+    return shlex.join([sys.executable, "-m", "pip", "install", *replace, *wanted])
+
+
+def _is_due() -> bool:
+    """Whether this process has to say it. It is not due again afterwards."""
+    if not native.is_missing or TOLD in os.environ:
+        return False
+    os.environ[TOLD] = "1"
+    return True
+
+
+def _origin() -> str | None:
+    from importlib.metadata import distributions  # slow to import, and seldom needed
+
+    return next((found.read_text("direct_url.json") for found in distributions(name="quorate")), None)
+
+
+def _path_of(url: str) -> PurePosixPath:
+    return PurePosixPath(unquote(urlsplit(url).path))
