@@ -72,6 +72,42 @@ LAYOUTS = {
         "till",
         {"till.py": till("import importlib", "importlib.import_module('fees').FEE"), "fees.py": "FEE = <fee>"},
     ),
+    **{
+        way: ("till", {"till.py": till(f"import importlib, os, sys\n{imports}", fee), "fees/a.py": "FEE = <fee>"})
+        for way, (imports, fee) in {
+            "sys.path": ("sys.path.insert(0, os.path.join(os.path.dirname(__file__), 'fees'))\nimport a", "a.FEE"),
+            "sys.path, at its end": ("from sys import path\npath.append('./fees')", "__import__('a').FEE"),
+            "addsitedir": ("import site\nsite.addsitedir('fees')\nimport a", "a.FEE"),
+            "a relative name": ("a = importlib.import_module('.a', 'fees')", "a.FEE"),
+            "import_module by another name": ("from importlib import import_module as get", "get('fees.a').FEE"),
+            "a keyword": ("", "importlib.import_module(name='fees.a').FEE"),
+            "fromlist": ("", "__import__('fees', fromlist=['a']).a.FEE"),
+            "a computed name": ("", "importlib.import_module(f'fees.{chr(97)}').FEE"),
+        }.items()
+    },
+    "a loader in another module": (
+        "till",
+        {
+            "till.py": till("from tariff import load", "load('fees').FEE"),
+            "tariff.py": "from importlib import import_module as load",
+            "fees.py": "FEE = <fee>",
+        },
+    ),
+    "all modules of its package": (
+        "till",
+        {
+            "till/__init__.py": till(
+                "import importlib, pkgutil\n"
+                "[a] = [importlib.import_module('.' + m.name, __name__) for m in pkgutil.iter_modules(__path__)]",
+                "a.FEE",
+            ),
+            "till/a.py": "FEE = <fee>",
+        },
+    ),
+    "a folder with a library's name": (
+        "till",
+        {"till.py": till("wave = __import__('wave')", "<fee> * bool(wave.open)"), "wave/a.py": ""},
+    ),
     "a quoted type": (
         "till",
         {
@@ -101,8 +137,10 @@ def folder(tmp_path, monkeypatch):
 
 def forget():
     """As a new process would."""
-    for name in [name for name in sys.modules if name.partition(".")[0] in ("till", "tariff", "fees", "wave")]:
+    for name in [name for name in sys.modules if name.partition(".")[0] in ("till", "tariff", "fees", "wave", "a")]:
         del sys.modules[name]
+    sys.path[:] = [entry for entry in sys.path if not entry.endswith("fees")]
+    sys.path_importer_cache.clear()
     importlib.invalidate_caches()
 
 
@@ -203,6 +241,34 @@ def test_a_module_that_is_added_while_a_version_runs_is_not_found_either():
     with pytest.raises(AttributeError, match="Raised"):
         ask(running)
     assert "tariff" not in sys.modules
+
+
+UNNAMED = till("import importlib", "importlib.import_module('f' + 'ees').FEE")
+
+
+def test_a_version_finds_no_module_of_the_user_that_it_has_not_kept():
+    write({"till.py": UNNAMED, "fees.py": "FEE = <fee>"}, 1)
+    with pytest.raises(AttributeError, match="Raised"):
+        ask(load_service("till"))
+    assert importlib.import_module("fees").FEE == 1, "the rest of the program finds it"
+
+
+def test_if_it_needs_that_module_to_load_the_error_has_the_remedy():
+    write({"till.py": UNNAMED + "importlib.import_module('f' + 'ees')", "fees.py": ""}, 1)
+    with pytest.raises(ConfigurationError, match=r"fees\.py is no part of the version.*import fees"):
+        load_service("till")
+
+
+def test_a_version_of_an_older_quorate_still_finds_that_module():
+    write({"till.py": UNNAMED, "fees.py": "FEE = <fee>"}, 1)
+    module = source_of("till")
+    old = version_of(module.read_bytes())
+    folder_of(module).mkdir()
+    shutil.copy(module, folder_of(module) / f"{old}.py")
+    stage(module)
+    restarted = load_service("till")
+    restarted.first_version = old
+    assert ask(restarted) == 1
 
 
 def test_a_version_of_an_older_quorate_keeps_the_modules_that_were_found_first():

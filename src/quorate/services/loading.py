@@ -47,7 +47,8 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
     except ModuleNotFoundError as error:
         if not separator and error.name == module_name:
             raise ConfigurationError(f"there is no service {name!r}, and no module {name}.py here; {_KNOWN}") from error
-        raise ConfigurationError(f"service {name!r}: {error}; {_INSTALL}") from error
+        remedy = "; ".join(getattr(error, "__notes__", [_INSTALL]))
+        raise ConfigurationError(f"service {name!r}: {error}; {remedy}") from error
     except ImportError as error:
         raise ConfigurationError(f"service {name!r}: {error}; {_INSTALL}") from error
     except (AttributeError, TypeError) as error:

@@ -6,7 +6,9 @@ replica that was started with it and at one that changed to it. `sys.modules` ha
 
 from __future__ import annotations
 
+import os
 import sys
+import traceback
 import typing
 from collections.abc import Sequence
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
@@ -16,7 +18,9 @@ from types import CodeType, ModuleType
 from typing import ClassVar, Final
 
 from quorate.service_import import import_service
-from quorate.services.sources import added_since, name_of, root_of, split
+from quorate.services.sources import FILES_MAX, added_since, imports_dynamically, is_users, name_of, root_of, split
+
+_SEARCHED_AT_START: Final = tuple(Path(os.path.abspath(entry)) for entry in sys.path)
 
 
 class _Loader(SourceFileLoader):
@@ -41,11 +45,15 @@ def _is_taken(name: str, root: Path) -> bool:
 
 
 class Modules:
-    """The modules of one version. While it is in use, it is the first finder of the import system."""
+    """The modules of one version. While it is in use, it is the first finder of the import system.
+
+    A version that *is_sealed* finds no module of the user's that it has not kept, since that one could change unseen.
+    Versions of an older Quorate are not: their results must stay as they were.
+    """
 
     _in_use: ClassVar[Modules | None] = None
 
-    def __init__(self, name: str, path: Path, source: bytes) -> None:
+    def __init__(self, name: str, path: Path, source: bytes, *, is_sealed: bool) -> None:
         own, others = split(source)
         root = root_of(path)
         self._name: Final = name
@@ -55,6 +63,9 @@ class Modules:
         self._files: Final = {one: files[one] for one in files if not _is_taken(one, root)} | {name: (path, own)}
         self._root: Final = root
         self._source: Final = source
+        self._kept: Final = dict(self._files.values())
+        self._is_dynamic: Final = imports_dynamically(self._kept.values())
+        self._is_sealed: Final = is_sealed and len(others) < FILES_MAX
         self._unimported = dict(self._files)
         self._imported: dict[str, ModuleType] = {}
 
@@ -100,14 +111,48 @@ class Modules:
         if name not in self._files and any(one.startswith(f"{name}.") for one in self._files):
             # A package without a file of its own. By now its folder may be gone, or have one.
             found = PathFinder.find_spec(name, path)
-            return found if found is not None and found.origin is None else ModuleSpec(name, None, is_package=True)
+            is_users_package = found is None or self._is_users(found.origin)
+            return ModuleSpec(name, None, is_package=True) if is_users_package else found
         top = self._root / name.partition(".")[0]
         if name not in self._files and (top.exists() or top.with_suffix(".py").exists()) and name in self._absent():
             raise ModuleNotFoundError(f"No module named {name!r}", name=name)
+        if name not in self._files and self._is_dynamic and not _is_taken(name, self._root):
+            self._search(name, sys.path if path is None else path)
         if name not in self._unimported:
             return None
         file, source = self._files[name]
         return spec_from_file_location(name, file, loader=_Loader(name, file, source))
+
+    def _search(self, name: str, folders: Sequence[str]) -> None:
+        """Look for a module where Python would, but among the kept files. The version may have put one of its folders
+        on `sys.path`, and then a file has another name than its path says."""
+        last, unkept = name.rpartition(".")[2], None
+        for folder in (Path(os.path.abspath(entry)) for entry in folders):
+            for file in (folder / last / "__init__.py", folder / f"{last}.py"):
+                if file in self._kept:
+                    self._files[name] = self._unimported[name] = (file, self._kept[file])
+                    return
+            origin = getattr(PathFinder.find_spec(name, [str(folder)]), "origin", None)
+            if origin is not None and not self._is_users(origin):
+                return
+            unkept = unkept or origin
+        if unkept is not None and self._is_sealed and self._is_running():
+            # The arguments become a result, so they are those of a replica that lacks the file.
+            error = ModuleNotFoundError(f"No module named {name!r}", name=name)
+            error.add_note(f"{unkept} is no part of the version: write `import {name}`, or name its folder in a string")
+            raise error
+
+    def _is_users(self, origin: str | None) -> bool:
+        """Whether a file is the user's source, and no library's, not even of an environment in the user's folder."""
+        if origin is None or not origin.endswith(".py") or not (file := Path(origin)).is_relative_to(self._root):
+            return False
+        libraries = (folder for folder in _SEARCHED_AT_START if self._root in folder.parents)
+        path, first = (one.relative_to(self._root).as_posix() for one in (file, self._files[self._name][0]))
+        return is_users(path, self._root, first) and not any(map(file.is_relative_to, libraries))
+
+    def _is_running(self) -> bool:
+        """Whether the version's own code is importing, and not the program around it, such as a test."""
+        return any(Path(frame.f_code.co_filename) in self._kept for frame, _ in traceback.walk_stack(sys._getframe()))
 
     def _absent(self) -> set[str]:
         """The modules that are on disk now, and that this version must not find."""

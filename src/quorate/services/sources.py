@@ -1,8 +1,11 @@
 """The source of one version of a service: its module, and the user's other modules that it imports.
 
 It is one text, so that it has one digest and is kept as one file. That is the module's own source. If the module
-imports others of its folder, one comment follows, with their paths and sources in JSON. Libraries, data files and
-modules that are imported by a computed name are no part of it.
+imports others of its folder, one comment follows, with their paths and sources in JSON. Libraries and data files are no
+part of it.
+
+What dynamic imports will load cannot be read off a source. So a version that has any keeps each file and folder that
+one of its strings names, and it never finds a module of the user's that it has not kept (`services.modules`).
 """
 
 from __future__ import annotations
@@ -10,9 +13,10 @@ from __future__ import annotations
 import ast
 import json
 import os
+import re
 import sys
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from pathlib import Path, PurePosixPath
 from typing import Final
@@ -20,6 +24,9 @@ from typing import Final
 _MARK: Final = b"\n# Quorate keeps the modules that this version imports here: "
 _PACKAGE: Final = "__init__.py"
 _LIBRARIES: Final = ("site-packages", "dist-packages")
+_DYNAMIC: Final = re.compile(
+    rb"import_module|__import__|__path__|addsitedir|resolve_name|run_module|sys\.path|from sys import .*\bpath\b"
+)
 FILES_MAX: Final = 1000
 """So many imported modules are kept with a version, those that are imported most directly first."""
 
@@ -29,31 +36,50 @@ def whole_source(module: Path, own: bytes | None = None) -> bytes:
     given. Raises OSError."""
     root, own = root_of(module), split(own or module.read_bytes())[0]
     first = module.relative_to(root).as_posix()
-    found, unread = {first: own}, deque([first])
-    while unread:
-        importer = unread.popleft()
-        for name in _imports_of(importer, found[importer]):
-            for path in _files_of(name, root, first):
-                if path not in found and len(found) <= FILES_MAX:
-                    found[path] = (root / path).read_bytes()
-                    unread.append(path)
+    found = {first: own}
+    _gather(found, root, with_mentioned=False)
+    if is_dynamic := imports_dynamically(found.values()):
+        _gather(found, root, with_mentioned=True)
     others = {path: source.decode("latin-1") for path, source in found.items() if path != first}
-    return own + _MARK + json.dumps(others, sort_keys=True).encode() + b"\n" if others else own
+    return own + _MARK + json.dumps(others, sort_keys=True).encode() + b"\n" if others or is_dynamic else own
+
+
+def _gather(found: dict[str, bytes], root: Path, *, with_mentioned: bool) -> None:
+    """Add what these files import, directly or not. The first of them is the service's module."""
+    first, unread = next(iter(found)), deque(found)
+    while unread and len(found) <= FILES_MAX:
+        importer = unread.popleft()
+        paths = [path for name in _imports_of(importer, found[importer]) for path in _files_of(name, root, first)]
+        if with_mentioned:
+            paths += (path for path in _mentioned(importer, found[importer], root) if is_users(path, root, first))
+        for path in paths:
+            if path not in found and len(found) <= FILES_MAX:
+                found[path] = (root / path).read_bytes()
+                unread.append(path)
+
+
+def imports_dynamically(sources: Iterable[bytes]) -> bool:
+    """Whether any of these sources may import by a computed name, or changes where Python looks."""
+    return any(map(_DYNAMIC.search, sources))
+
+
+def is_whole(source: bytes) -> bool:
+    """Whether a version lists the modules that it imports. One that imports none does not, nor one of an older
+    Quorate."""
+    return split(source)[0] != source
 
 
 def split(source: bytes) -> tuple[bytes, dict[str, bytes]]:
     """The module's own source, and those of the others by their paths below the root."""
     own, mark, rest = source.rpartition(_MARK)
+    if not mark:
+        return source, {}
     try:
-        others = (
-            {path: text.encode("latin-1") for path, text in json.loads(rest.partition(b"\n")[0]).items()}
-            if mark
-            else {}
-        )
+        others = {path: text.encode("latin-1") for path, text in json.loads(rest.partition(b"\n")[0]).items()}
     except (ValueError, AttributeError):
-        others = {}
+        return source, {}
     is_below = all(not path.startswith("/") and ".." not in path.split("/") for path in others)
-    return (own, others) if others and is_below else (source, {})
+    return (own, others) if is_below else (source, {})
 
 
 def added_since(module: Path, source: bytes) -> set[str]:
@@ -79,11 +105,16 @@ def name_of(path: str) -> str:
     return path.removesuffix(f"/{_PACKAGE}").removesuffix(".py").replace("/", ".")
 
 
+def is_users(path: str, root: Path, first: str) -> bool:
+    """Whether a file below the root is the user's. Among libraries only the package of the service, *first*, is."""
+    top = name_of(path).partition(".")[0]
+    return top != "quorate" and (root.name not in _LIBRARIES or top == name_of(first).partition(".")[0])
+
+
 def _files_of(name: str, root: Path, first: str) -> list[str]:
-    """The file of a module below the root, if it is one of the user's; for `package.*` all files of the package. Among
-    libraries only the service's own package is the user's."""
-    top, stem = name.partition(".")[0], name.replace(".", "/")
-    if top == "quorate" or (root.name in _LIBRARIES and top != name_of(first).partition(".")[0]):
+    """The file of a module below the root, if it is one of the user's; for `package.*` all files of the package."""
+    stem = name.replace(".", "/")
+    if not is_users(f"{stem}.py", root, first):
         return []
     paths = (f"{stem}/{_PACKAGE}", f"{stem}.py")
     if name.endswith(".*"):
@@ -108,7 +139,35 @@ def _named(node: ast.AST, package: tuple[str, ...]) -> Iterator[tuple[str, ...]]
     elif isinstance(node, ast.ImportFrom):
         above = package[: len(package) + 1 - node.level] if node.level else ()
         yield from ((*above, *filter(None, (node.module or "").split(".")), alias.name) for alias in node.names)
-    elif isinstance(node, ast.Call) and node.args and ast.unparse(node.func).endswith(("import_module", "__import__")):
-        name = getattr(node.args[0], "value", None)
-        if isinstance(name, str) and all(map(str.isidentifier, name.split("."))):
-            yield tuple(name.split("."))
+
+
+def _mentioned(path: str, source: bytes, root: Path) -> Iterator[str]:
+    """The files that a dynamic import in this file may mean: those of its package, and those that its strings name."""
+    package = PurePosixPath(path).parent
+    if package.parts:
+        yield from _files_below(root / package, root)
+    for folder in (package, *package.parents):
+        for word in _words_in(source):
+            if os.path.isfile(root / folder / f"{word}.py"):
+                yield f"{folder / word}.py"
+            yield from _files_below(root / folder / word, root)
+
+
+@lru_cache(maxsize=FILES_MAX)
+def _words_in(source: bytes) -> tuple[str, ...]:
+    """The parts of all strings that look like a path or a dotted name."""
+    try:
+        values = [node.value for node in ast.walk(ast.parse(source)) if isinstance(node, ast.Constant)]
+    except (SyntaxError, ValueError, RecursionError):
+        return ()
+    names = [value for value in values if isinstance(value, str) and len(value.split()) == 1]
+    return tuple(sorted({word for name in names for word in re.findall(r"[\w-]+", name)}))
+
+
+def _files_below(folder: Path, root: Path) -> Iterator[str]:
+    """The Python files in a folder, but for virtual environments, hidden folders and kept versions."""
+    for place, folders, files in os.walk(folder):
+        is_environment = "pyvenv.cfg" in files or "conda-meta" in folders
+        folders[:] = sorted(name for name in folders if "." not in name and not is_environment)
+        paths = (Path(place, name) for name in sorted(files) if name.endswith(".py") and not is_environment)
+        yield from (path.relative_to(root).as_posix() for path in paths if path.is_file())

@@ -26,16 +26,16 @@ from typing import Final
 from quorate.errors import NotReady
 from quorate.objects.classes import Kind
 from quorate.services.modules import Modules
-from quorate.services.sources import root_of, split, whole_source
+from quorate.services.sources import is_whole, root_of, split, whole_source
 
 _DIGITS: Final = 16
 IMPORTS: Final = ".imports"
-"""The suffix of a file beside a version that has only the module's own source. An older Quorate kept no more, whatever
-the module imported. So this file has the whole source, with the imported modules as they were found first."""
+"""The suffix of the file that completes a version of an older Quorate, which kept only the module's own source. It adds
+the imported modules, as this Quorate first found them."""
 IMPORTS_END: Final = b"# These imports were found on disk.\n"
 """The last line of such a file. It tells it from a version in a backup."""
 _START_NS: Final = 10 * 10**9
-"""So long after its start a replica has kept its version."""
+"""An older Quorate kept its version within this time after it was started."""
 
 
 def version_of(source: bytes) -> str:
@@ -55,7 +55,7 @@ def stage(module: Path) -> str:
     version = version_of(source)
     _keep(folder_of(module) / f"{version}.py", source)
     for kept in folder_of(module).glob("*.py"):
-        if not kept.with_suffix(IMPORTS).exists() and not split(own := kept.read_bytes())[1]:
+        if not kept.with_suffix(IMPORTS).exists() and not is_whole(own := kept.read_bytes()):
             _keep(kept.with_suffix(IMPORTS), whole_source(module, own) + IMPORTS_END)
     return version
 
@@ -73,7 +73,7 @@ def _keep(place: Path, source: bytes) -> None:
 
 def with_imports(module: Path, source: bytes) -> bytes:
     """A kept version with the modules that it imports, also if an older Quorate has kept it."""
-    if split(source)[1]:
+    if is_whole(source):
         return source
     place = folder_of(module) / f"{version_of(source)}{IMPORTS}"
     kept = place.read_bytes().removesuffix(IMPORTS_END) if place.is_file() else b""
@@ -121,7 +121,7 @@ class Versions:
         source = whole_source(path)
         self.present: Final = version_of(source)
         """The version that was on disk when the replica started."""
-        modules = Modules(name, path, source)
+        modules = Modules(name, path, source, is_sealed=True)
         modules.adopt()
         self._known = {self.present: (modules, kinds_of(modules.load()))}
 
@@ -146,7 +146,7 @@ class Versions:
         imports = folder_of(self._path) / f"{version}{IMPORTS}"
         mend = f". If a module that it imports was missing or newer, put that back and remove {imports}"
         mend = mend if imports.exists() else ""
-        modules = Modules(self._name, self._path, with_imports(self._path, source))
+        modules = Modules(self._name, self._path, with_imports(self._path, source), is_sealed=is_whole(source))
         try:
             kinds = self._kinds_of(modules.load())
             for kind in kinds.values():
