@@ -32,11 +32,17 @@ def write_new(path: Path, text: str, mode: int) -> None:
 
 
 def replace_file(path: Path, text: str, mode: int) -> None:
-    """Replace a file, or make it. At every moment one of the two is there as a whole."""
+    """Replace a file, or make it. At every moment one of the two is there as a whole. The new one is on disk when this
+    returns."""
     replacement = path.with_name(f"{path.name}.new")
     replacement.unlink(missing_ok=True)
     write_new(replacement, text, mode)
     replacement.replace(path)
+    folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(folder)  # else a power cut may bring the old file back
+    finally:
+        os.close(folder)
 
 
 def read_text(path: Path, remedy: str) -> str:
