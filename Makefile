@@ -16,7 +16,7 @@ LOCKED := PIP_CONSTRAINT=requirements.lock PIP_BUILD_CONSTRAINT=requirements.loc
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-.PHONY: help up native native-checked wheels test tests-with-clusters tests-beside-them test-long lint lock bench storage campaign chaos fuzz redis-py applications clean
+.PHONY: help up native native-checked wheels test tests-with-clusters tests-beside-them test-long lint site lock bench storage campaign chaos fuzz redis-py applications clean
 
 help:  ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -46,7 +46,7 @@ tests-with-clusters:
 	@report=$$($(BIN)/pytest -m 'processes and not long' --durations 10 2>&1); code=$$?; \
 	  printf '\nthe tests that start clusters:\n%s\n' "$$report"; exit $$code
 
-tests-beside-them:
+tests-beside-them: site
 	$(BIN)/pytest $(BESIDE) --durations 10
 	QUORATE_NATIVE=0 $(BIN)/pytest $(BESIDE) --quiet $(TESTS_IN_PYTHON)
 	for version in $(OTHER_PYTHONS); do \
@@ -61,6 +61,9 @@ lint: $(VENV)/.installed-for-development  ## Lint, format and types, of Python a
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(if $(filter 0,$(QUORATE_NATIVE)),,tools/lint_rust.sh $(VENV))
+
+site: $(VENV)/.installed-for-development  ## Build the manual as a searchable site in build/site; fails on a broken link or anchor.
+	$(BIN)/python tools/build_site.py
 
 lock: $(VENV)/.installed  ## Renew requirements.lock, the versions that tests run with; ARGS="--upgrade-package redis" renews one.
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check uv
