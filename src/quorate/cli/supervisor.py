@@ -200,7 +200,7 @@ class Supervisor:
                 f"  {command} attack equivocate {directory}    # the primary contradicts itself; attack --list has more"
             )
         if self._quorums.faults:
-            meaning = f"replica {self._primary}, the primary: the others elect a new one and go on"
+            meaning = f"replica {self._primary}, the primary: the next one takes over in a view change"
             say(f"  kill -9 {self._pid(self._primary)}    # {meaning}")
         say("Ctrl-C stops everything.")
 
