@@ -67,7 +67,7 @@ def test_n2_a_partition_without_a_quorum(replicas: int, here: list[int]) -> None
     assert outcome.completed >= 200
 
 
-@pytest.mark.parametrize("replicas", [4, 7, 10])
+@pytest.mark.parametrize("replicas", [4, 7, pytest.param(10, marks=pytest.mark.long)])
 def test_n4_f_replicas_and_the_primary_among_them_are_cut_off(replicas: int) -> None:
     """N4: the primary and f - 1 backups hear nobody for a while. The others change view and go on; those who were cut
     off come back to a later state, which they fetch, and to a later view, whichever they had moved to themselves. (That
@@ -181,13 +181,14 @@ def leave_view(stage: Stage, first: int) -> None:
             stage.settle(number)
 
 
-def test_n7_a_thousand_forced_view_changes_under_load() -> None:
+@pytest.mark.parametrize("times", [101, pytest.param(1001, marks=pytest.mark.long)])
+def test_n7_many_forced_view_changes_under_load(times: int) -> None:
     """Fabric #1877 ("busywork"): a view change at every checkpoint, for hours, ended in replicas that did not agree on
-    the view any more. Here more than a thousand, one a checkpoint, each at another point of a request's way: everything
+    the view any more. Here up to a thousand, one a checkpoint, each at another point of a request's way: everything
     is executed once, tables and journals do not grow, timers are what they were."""
-    stage = force_view_changes(1001)
-    assert min(stage.views()) >= 1001
-    assert stage.totals() == [2002] * 4
+    stage = force_view_changes(times)
+    assert min(stage.views()) >= times
+    assert stage.totals() == [2 * times] * 4
     for number in range(4):
         core = stage.core(number)
         assert len(core.log.slots) <= core.log.window
