@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use pyo3::buffer::PyBuffer;
 use pyo3::exceptions::PyException;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::intern;
@@ -89,6 +90,8 @@ type Plans = HashMap<String, HashMap<String, Plan>>;
 #[pyclass(frozen, module = "quorate_native")]
 pub struct DirectCalls {
     table: Py<Table>,
+    /// The sum of the checksums of the rows that were written.
+    stored: PyBuffer<u32>,
     host: Py<PyAny>,
     go_on: Py<PyAny>,
     raised: Py<PyAny>,
@@ -137,6 +140,7 @@ impl DirectCalls {
         let surroundings: Bound<'_, PyModule> = py.import("quorate.objects.surroundings")?;
         Ok(DirectCalls {
             table,
+            stored: PyBuffer::get(get!(host.bind(py), stored_checksums).as_any())?,
             host,
             go_on,
             raised,
@@ -193,6 +197,7 @@ impl DirectCalls {
             Ok((after, answer)) => {
                 if let Some(after) = after {
                     self.table.bind(py).borrow_mut().put_bytes(address, key.as_bytes(), &after);
+                    self.note_stored(py, key.as_bytes(), &after);
                 }
                 Ok(Some(PyBytes::new(py, &answer).into_any()))
             }
@@ -200,6 +205,16 @@ impl DirectCalls {
                 self.raised.bind(py).call1((error.into_value(py), 0)).map(Some)
             }
             Err(error) => Err(error),
+        }
+    }
+
+    /// As in `_Rows.write`.
+    fn note_stored(&self, py: Python<'_>, key: &[u8], row: &[u8]) {
+        let mut checksum = crc32fast::Hasher::new();
+        checksum.update(key);
+        checksum.update(row);
+        if let Some([stored]) = self.stored.as_mut_slice(py) {
+            stored.set(stored.get().wrapping_add(checksum.finalize()));
         }
     }
 

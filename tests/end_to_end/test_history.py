@@ -29,6 +29,23 @@ class Account:
         return self.balance
 """
 
+BANK_WITH_FEES = """
+import pathlib, quorate
+
+FEES = [int(fee) for fee in pathlib.Path("fees.txt").read_text().split()]
+
+@quorate.replicated
+class Account:
+    balance: int = 0
+
+    def deposit(self, amount: int, kind: int) -> None:
+        self.balance += amount - FEES[kind]
+
+    @quorate.reads
+    def get(self) -> int:
+        return self.balance
+"""
+
 TOTAL = """
 import os, time
 from quorate.services.counter import CounterService
@@ -54,11 +71,17 @@ def ask(*operations, timeout=30):
         return [client.invoke(operation, timeout) for operation in operations][-1]
 
 
-def test_a_class_that_is_edited_does_not_change_the_past(up, helpers) -> None:
-    def call(text):
-        program = f"import quorate, bank\nwith quorate.connect_sync('c') as c: print(c.open(bank.Account, 'a').{text})"
-        return int(subprocess.run([sys.executable, "-c", program], capture_output=True, check=True).stdout)
+def call(*texts):
+    calls = ", ".join(f"c.open(bank.Account, 'a').{text}" for text in texts)
+    program = f"import quorate, bank\nwith quorate.connect_sync('c') as c: print([{calls}][-1])"
+    return int(subprocess.run([sys.executable, "-c", program], capture_output=True, check=True).stdout)
 
+
+def troubles(helpers):
+    return [text for replica in helpers.status(Path("c"))["replicas"] if (text := replica["service_trouble"])]
+
+
+def test_a_class_that_is_edited_does_not_change_the_past(up, helpers) -> None:
     Path("bank.py").write_text(BANK)
     cluster = up("bank")
     assert call("deposit(200)") == 200
@@ -105,9 +128,6 @@ def test_a_slow_batch_that_ends_after_skip_is_not_acknowledged_and_then_lost(up,
 
 
 def test_disk_7_a_service_whose_code_is_edited_answers_nothing_until_it_is_put_back(up, helpers) -> None:
-    def troubles():
-        return [text for replica in helpers.status(Path("c"))["replicas"] if (text := replica["service_trouble"])]
-
     Path("total.py").write_text(TOTAL)
     cluster = up("total:Total")
     assert ask(b"add 1", b"add 7") == b"8"
@@ -117,8 +137,9 @@ def test_disk_7_a_service_whose_code_is_edited_answers_nothing_until_it_is_put_b
 
     Path("total.py").write_text(EDITED)
     cluster = up("total:Total")
-    helpers.eventually(lambda: len(troubles()) == 4, "the alarm")
-    assert re.search(r"batch \d+ has other results .* Changed since then: the source of total.py \(was", troubles()[0])
+    helpers.eventually(lambda: len(troubles(helpers)) == 4, "the alarm")
+    cause = r"batch \d+ has other results .* Changed since then: the source of total.py \(was"
+    assert re.search(cause, troubles(helpers)[0])
     helpers.eventually(lambda: "has other results" in cluster.output, "the alarm in the log")
     with pytest.raises(RequestTimeout), connect_sync("c") as client:
         client.query(b"get", 1.5)
@@ -138,6 +159,26 @@ def test_disk_7_a_service_whose_code_is_edited_answers_nothing_until_it_is_put_b
     helpers.eventually(has_fetched, "the recovery of the replica that differs alone", 60)
     cluster.kill_replica(3)
     assert ask(b"get") == b"8"
+
+
+def test_disk_7_a_class_that_returns_the_same_and_stores_something_else_is_noticed(up, helpers) -> None:
+    """No version covers a data file. The second deposit is one that the native core executes and notes."""
+    Path("bank.py").write_text(BANK_WITH_FEES)
+    Path("fees.txt").write_text("0 0")
+    cluster = up("bank")
+    assert call("deposit(100, 0)", "deposit(100, 1)", "get()") == 200
+    cluster.end()
+
+    Path("fees.txt").write_text("0 2")
+    assert helpers.quorate("backup", "c/replica-0", "c/replica-1", "file").returncode == 0
+    assert "other results" in helpers.quorate("restore", "file", "c", "--replace").stderr
+    cluster = up("bank")
+    helpers.eventually(lambda: len(troubles(helpers)) == 4, "the alarm")
+    cluster.end()
+
+    Path("fees.txt").write_text("0 0")
+    up("bank")
+    assert call("get()") == 200
 
 
 def test_disk_6_a_fixed_setting_is_refused_and_can_be_changed_as_the_refusal_says(up, helpers) -> None:

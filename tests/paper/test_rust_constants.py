@@ -118,6 +118,7 @@ EXPECTED = {
     "redis/service:TRACKED_UNTIL": value_of("redis.engine.changes._UNTIL"),
     "replica/attempts:BATCH_BYTES": attempts._BATCH.size,
     "replica/execution:EXECUTED": protocol.Outcome.EXECUTED,
+    "replica/replay:NOTHING_STORED": value_of("core.replay.NOTHING_STORED"),
     "replica/replay:NOTE_BYTES": value_of("core.replay._SEALED").size,
     "replica/replay:SEAL_AT": value_of("core.replay._NOTE").size,
     "state/shape:INNER": value_of("messages.tree._INNER")[0],

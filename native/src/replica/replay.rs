@@ -1,6 +1,8 @@
 //! `core.replay`: the notes by which the next process checks its replay (DISK-7). They are only written here. A batch
 //! that an earlier process has noted is left to Python, which compares.
 
+use std::cell::Cell;
+
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 
@@ -14,10 +16,13 @@ const SEED_AT: usize = 8;
 const CHECKSUM_AT: usize = 24;
 const SEAL_AT: usize = 28;
 const NOTE_BYTES: usize = 32;
+const NOTHING_STORED: u32 = 1;
 
 #[derive(Default)]
 pub struct Replay {
     ring: Option<PyBuffer<u8>>,
+    /// The service's sum of its writes.
+    stored: Option<PyBuffer<u32>>,
     /// The highest sequence number that an earlier process noted.
     pub until: u64,
 }
@@ -27,11 +32,24 @@ impl Replay {
         let replay = get!(core, replay);
         let ring = get!(replay, ring);
         let ring = if ring.is_none() { None } else { Some(PyBuffer::get(&ring)?) };
-        Ok(Replay { ring, until: get!(replay, until).extract()? })
+        let stored = get!(replay, stored);
+        let stored = if stored.is_none() { None } else { Some(PyBuffer::get(&stored)?) };
+        Ok(Replay { ring, stored, until: get!(replay, until).extract()? })
+    }
+
+    fn stored<'a>(&'a self, py: Python<'a>) -> Option<&'a Cell<u32>> {
+        self.stored.as_ref()?.as_mut_slice(py)?.first()
+    }
+
+    /// `Replay.begin`.
+    pub fn begin(&self, py: Python<'_>) {
+        if let Some(stored) = self.stored(py) {
+            stored.set(NOTHING_STORED);
+        }
     }
 
     /// `Replay.note`, for a batch of ordinary requests above `until`.
-    pub fn note(&self, _py: Python<'_>, number: u64, seed: &Digest, executions: &[Execution]) {
+    pub fn note(&self, py: Python<'_>, number: u64, seed: &Digest, executions: &[Execution]) {
         if has_failed() {
             return; // these results may be wrong, and are never answered
         }
@@ -39,7 +57,7 @@ impl Replay {
             return;
         };
         let Some(place) = number.checked_rem((ring.len() / NOTE_BYTES) as u64) else { return };
-        let mut checksum = crc32fast::Hasher::new();
+        let mut checksum = crc32fast::Hasher::new_with_initial(self.stored(py).map_or(0, Cell::get));
         for execution in executions {
             checksum.update(&[0x92, execution.outcome as u8]); // msgpack: a pair, and a small number
             checksum.update(&execution.results.written);

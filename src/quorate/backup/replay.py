@@ -6,6 +6,7 @@ cluster gets the result as a checkpoint, so it may have any other settings.
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Callable, Collection
 from typing import NamedTuple, cast
 
@@ -21,7 +22,7 @@ from quorate.core.execution import run_batch
 from quorate.core.guard import NoAttempts, OwnTrouble
 from quorate.core.log import open_batch
 from quorate.core.ports import Service
-from quorate.core.replay import Replay, ring_bytes
+from quorate.core.replay import Replay, ring_bytes, stored_by
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import NodeKind, Path
@@ -52,9 +53,9 @@ def first_tables(configuration: ClusterConfiguration) -> TablesSnapshot:
     return ReplicatedTables(access, sessions, state_format=configuration.state_format).snapshot()
 
 
-def _replay_of(ring: bytes, window: int) -> Replay:
+def _replay_of(ring: bytes, window: int, stored: array[int] | None) -> Replay:
     """The notes that are whole in a ring, which may have been damaged to any size."""
-    return Replay(memoryview(bytearray(ring) + bytes(-len(ring) % ring_bytes(window))))
+    return Replay(memoryview(bytearray(ring) + bytes(-len(ring) % ring_bytes(window))), stored=stored)
 
 
 class Executor:
@@ -63,6 +64,7 @@ class Executor:
     def __init__(self, configuration: ClusterConfiguration, service: Service, state: State) -> None:
         silent = ReplicaAuthenticator(0, KeyPair(bytes(SEED_BYTES)), configuration)  # nothing is sent
         self._core = Core(0, configuration, cast(Service, WithoutExits(service)), silent, tracing=False)
+        self._core.replay = Replay(stored=stored_by(service))
         self._core.tables.restore(state.tables)
         self._service_name = configuration.service
         self._number = state.sequence_number
@@ -78,12 +80,13 @@ class Executor:
         """Execute the batches, but for the numbers *skipped*. *tell* is given each number before its turn.
 
         Returns the numbers of those whose results are not the ones that the replicas noted."""
-        notes = [_replay_of(ring, self._core.settings.window) for ring in tail.notes if ring]
+        notes = [_replay_of(ring, self._core.settings.window, self._core.replay.stored) for ring in tail.notes if ring]
         different: list[int] = []
         numbered = list(enumerate(tail.batches, self._number + 1))
         self._core.guard.attempts = _Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
         for number, one in numbered:
             tell(number)
+            self._core.replay.begin()
             try:
                 executions = run_batch(self._core, number, open_batch(one.batch))
             except OwnTrouble as error:

@@ -134,6 +134,7 @@ def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execut
     if core.diverged_at is not None or not guard.may_execute(core, sequence_number, batch.digest):
         return None
     core.guard.attempts.begin(sequence_number, batch.digest)
+    core.replay.begin()
     try:
         executions = run_batch(core, sequence_number, batch)
         if not core.guard.is_skipping:

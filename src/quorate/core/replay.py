@@ -5,6 +5,9 @@ A replica that starts again executes the batches above its stable checkpoint onc
 changed meanwhile, all replicas may come to the same new results, and no comparison between them would show it. So each
 replica notes a checksum of every batch's results before it answers, and compares its replay with these notes.
 
+A method may return the same and store something else. So a service can have `stored_checksums`, an array of one
+32-bit number to which it adds a checksum of each of its writes. The batch's checksum then covers these too.
+
 A note names its batch by the seed, which covers the whole order up to it. So the note of a tentative execution counts
 if that batch commits, and is ignored if another one does (TENT-3). The notes are local: no digest covers them.
 
@@ -13,12 +16,13 @@ Its layout, in bytes, integers in little-endian order:
 
      0   8  the sequence number
      8  16  the first bytes of the seed
-    24   4  the CRC-32 of the results
+    24   4  the CRC-32 of the results, which starts from the sum of the writes
     28   4  the CRC-32 of the 28 bytes before. A note that is torn or damaged is no note
 """
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Callable, Iterable
 from struct import Struct
 from typing import TYPE_CHECKING, Final
@@ -32,6 +36,9 @@ if TYPE_CHECKING:
 _NOTE: Final = Struct("<Q16sI")
 _SEALED: Final = Struct(f"<{_NOTE.size}sI")
 
+NOTHING_STORED: Final = 1
+"""Where the sum of a batch's writes starts. It is not 0, which is that of notes that cover results alone."""
+
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -40,17 +47,30 @@ def ring_bytes(window: int) -> int:
     return 2 * window * _SEALED.size
 
 
+def stored_by(service: object) -> array[int] | None:
+    """A service's sum of its writes; None: it keeps none."""
+    return getattr(service, "stored_checksums", None)
+
+
+def _checksum(results: Iterable[bytes], checksum: int) -> int:
+    for result in results:
+        checksum = crc32(result, checksum)
+    return checksum
+
+
 class Replay:
     """The notes of one replica. Without a *ring* nothing is noted. *explain* says for people what may have changed
     since a batch was executed first, and what to do. *raise_if_failed* raises if the process has a defect: its results
-    may be wrong then, and are never answered."""
+    may be wrong then, and are never answered. *stored* is the service's sum of its writes."""
 
     def __init__(
         self,
         ring: memoryview | None = None,
         explain: Callable[[int], str] = lambda _: "",
         raise_if_failed: Callable[[], None] = lambda: None,
+        stored: array[int] | None = None,
     ) -> None:
+        self.stored: Final = stored
         self._raise_if_failed: Final = raise_if_failed
         self.ring: Final = ring
         self._explain: Final = explain
@@ -64,17 +84,21 @@ class Replay:
         self.differs_at = 0
         """The batch whose replay had other results; 0: none had."""
 
+    def begin(self) -> None:
+        """A batch is executed from now on."""
+        if self.stored is not None:
+            self.stored[0] = NOTHING_STORED
+
     def note(self, sequence_number: int, seed: bytes, executions: Iterable[Execution]) -> str | None:
         """DISK-7: a batch was executed. Note its results and return None; or say why they must not be answered."""
         if self.ring is None:
             return None
         self._raise_if_failed()
-        checksum = 0
-        for execution in executions:
-            checksum = crc32(_encode((execution.verdict.outcome, execution.verdict.results)), checksum)
+        results = [_encode((execution.verdict.outcome, execution.verdict.results)) for execution in executions]
+        checksum = _checksum(results, 0 if self.stored is None else self.stored[0])
         earlier = self._earlier.get(sequence_number)
         if earlier is not None and seed.startswith(earlier[0]):
-            if earlier[1] != checksum:
+            if earlier[1] not in (checksum, _checksum(results, 0)):
                 self.differs_at = sequence_number
                 return (
                     f"batch {sequence_number} has other results now than before the restart, so this replica answers "

@@ -18,7 +18,7 @@ from typing import Any, Final
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.compiled_replica import CompiledReplica, replica_for
 from quorate.core.quorum import quorums_of
-from quorate.core.replay import Replay
+from quorate.core.replay import Replay, stored_by
 from quorate.core.replica import Replica
 from quorate.errors import QuorateError
 from quorate.folder import ReplicaFolder
@@ -145,7 +145,8 @@ class Assembly:
         if self.found.conditions is None:
             return None
         window = self.folder.configuration.settings.window
-        results = ResultsFile(storage_of(self.folder), window, self.found.conditions.periods)
+        stored = stored_by(self.found.service)
+        results = ResultsFile(storage_of(self.folder), window, self.found.conditions.periods, stored)
         self.replica.core.replay = results.replay
         return results
 

@@ -31,6 +31,7 @@ class KeptService:
         self.only_reads_in = getattr(inner, "only_reads_in", None)
         self.compiled = getattr(inner, "compiled", None)
         self.execution = getattr(inner, "execution", None)
+        self.stored_checksums = getattr(inner, "stored_checksums", None)
         self.tick = inner.tick
         self.fetch = inner.fetch
         self.next_deadline = inner.next_deadline

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import mmap
 import os
+from array import array
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -39,13 +40,14 @@ def highest_noted(place: Path) -> int:
 
 
 class ResultsFile:
-    """The open file of one replica. *periods* say what executed its batches."""
+    """The open file of one replica. *periods* say what executed its batches, and *stored* is the service's sum of
+    its writes."""
 
-    def __init__(self, place: Path, window: int, periods: Sequence[Period]) -> None:
+    def __init__(self, place: Path, window: int, periods: Sequence[Period], stored: array[int] | None = None) -> None:
         self._path = place / RESULTS_FILE
         self._periods = periods
         self._map = _open(self._path, ring_bytes(window))
-        self.replay: Final = Replay(memoryview(self._map), self._explain, raise_if_failed)
+        self.replay: Final = Replay(memoryview(self._map), self._explain, raise_if_failed, stored)
 
     async def keep_on_disk(self) -> None:
         """Write new notes to the disk now and then, for ever."""

@@ -7,9 +7,11 @@ nothing, and what a method keeps elsewhere is no part of the state.
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Callable, Coroutine, Mapping
 from random import Random
 from typing import Any, Final
+from zlib import crc32
 
 import msgspec
 
@@ -47,7 +49,7 @@ class _Rows:
 
     def __init__(self, table: Table[Any]) -> None:
         self._table = table
-        self._changed: dict[bytes, bytes | None] = {}
+        self._changed: dict[bytes, Any] = {}
         self.changes = 0
         """How many there were."""
 
@@ -60,13 +62,17 @@ class _Rows:
         self._changed[key] = row
         self.changes += 1
 
-    def write(self) -> None:
-        """Write the changes into the table."""
+    def write(self) -> int:
+        """Write the changes into the table. Returns the sum of their checksums, in which order does not count."""
+        checksums = 0
         for key, row in self._changed.items():
+            if row != self._table.get(key):
+                checksums += crc32(row.encode() if isinstance(row, str) else row or b"", crc32(key))
             if row is None:
                 self._table.delete(key)
             else:
                 self._table.put(key, row)
+        return checksums
 
 
 class ObjectsService(TableService):
@@ -82,6 +88,8 @@ class ObjectsService(TableService):
         its log is executed again by the code that answered it."""
         self._is_in_force = False
         """Whether the state is known to say that they are in force."""
+        self.stored_checksums: Final = array("I", [0])
+        """The sum of the checksums of what operations have written. A replay has to come to the same (DISK-7)."""
         self._direct = None
         """Calls most methods without this module's help."""
         if native.is_used:
@@ -115,7 +123,7 @@ class ObjectsService(TableService):
             return self._raised(error, len(values))
         finally:
             surround(before)
-        rows.write()
+        self.stored_checksums[0] = (self.stored_checksums[0] + rows.write()) & 0xFFFF_FFFF
         return encode_plain(Returned(values))
 
     def _raised(self, error: Exception, index: int) -> bytes:
