@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import importlib
+import importlib.util
 import os
 import shutil
 import sys
@@ -16,12 +16,12 @@ import pytest
 from quorate.backup import classes
 from quorate.cli.versions import switch
 from quorate.core.ports import Context
-from quorate.errors import ConfigurationError
+from quorate.errors import ConfigurationError, NotReady
 from quorate.objects.calls import Call, decode_answer, encode, encode_all
 from quorate.objects.classes import SWITCH
 from quorate.services.loading import load_service, source_of
 from quorate.services.sources import split, whole_source
-from quorate.services.versions import folder_of, last_used, stage, version_of
+from quorate.services.versions import Versions, folder_of, last_used, stage, version_of
 
 CLASS = """
 import quorate
@@ -108,6 +108,16 @@ LAYOUTS = {
         "till",
         {"till.py": till("wave = __import__('wave')", "<fee> * bool(wave.open)"), "wave/a.py": ""},
     ),
+    "all modules of a folder without __init__": (
+        "till",
+        {
+            "till.py": till(
+                "import importlib, pkgutil, fees\n[m] = pkgutil.iter_modules(fees.__path__, fees.__name__ + '.')",
+                "importlib.import_module(m.name).FEE",
+            ),
+            "fees/a.py": "FEE = <fee>",
+        },
+    ),
     "a quoted type": (
         "till",
         {
@@ -137,7 +147,8 @@ def folder(tmp_path, monkeypatch):
 
 def forget():
     """As a new process would."""
-    for name in [name for name in sys.modules if name.partition(".")[0] in ("till", "tariff", "fees", "wave", "a")]:
+    tops = ("till", "tariff", "fees", "wave", "a", "library")
+    for name in [name for name in sys.modules if name.partition(".")[0] in tops]:
         del sys.modules[name]
     sys.path[:] = [entry for entry in sys.path if not entry.endswith("fees")]
     sys.path_importer_cache.clear()
@@ -147,7 +158,7 @@ def forget():
 def write(files, fee):
     """Sizes and times stay the same, so cached bytecode looks right."""
     for name, text in files.items():
-        Path(name).parent.mkdir(exist_ok=True)
+        Path(name).parent.mkdir(parents=True, exist_ok=True)
         Path(name).write_text(text.replace("<fee>", str(fee)))
         os.utime(name, (1e9, 1e9))
     importlib.invalidate_caches()
@@ -215,6 +226,95 @@ def test_files_may_go_and_move_between_versions(move, is_restarted):
     assert ask(service) == 2
 
 
+LISTED = "import pkgutil, fees; FEE = len(list(pkgutil.{}(fees.__path__, 'fees.')))"
+SOUGHT = "import importlib.util; FEE = 1 + bool(importlib.util.find_spec('{}'))"
+TRIED = "FEE = 1\nwith suppress(ImportError): import {}; FEE = 2"
+PACKAGE = {"fees/__init__.py": ""}
+VIEWS = {  # code whose FEE is 1 with the first files, and 2 with the second ones too
+    "iter_modules": (LISTED.format("iter_modules"), {**PACKAGE, "fees/a.py": ""}, {"fees/b.py": ""}),
+    "iter_modules, no __init__": (LISTED.format("iter_modules"), {"fees/a.py": ""}, {"fees/b.py": ""}),
+    "walk_packages": (LISTED.format("walk_packages"), {**PACKAGE, "fees/a/__init__.py": ""}, {"fees/a/b.py": ""}),
+    "iter_modules of a path": (
+        "import pkgutil; FEE = len(list(pkgutil.iter_modules(['fees'])))",
+        {"fees/a.py": ""},
+        {"fees/b.py": ""},
+    ),
+    "find_spec": (SOUGHT.format("fees"), {}, {"fees.py": ""}),
+    "find_spec and import": (SOUGHT.format("fees") + "\nif FEE == 2: import fees", {}, {"fees.py": ""}),
+    "find_spec in a package": (SOUGHT.format("fees.a"), PACKAGE, {"fees/a.py": ""}),
+    "a folder": (TRIED.format("fees"), {}, {"fees/a.py": ""}),
+    "a folder and its module": (TRIED.format("fees") + "; import fees.a", {}, {"fees/a.py": ""}),
+    "a folder of data": (TRIED.format("fees"), {}, {"fees/a.txt": ""}),
+    "the standard library": ("import wave; FEE = getattr(wave, 'FEE', 1)", {}, {"wave.py": "FEE = 2"}),
+    "a library": (
+        "import library.part; FEE = library.part.FEE",
+        {},
+        {"library/__init__.py": "", "library/part.py": "FEE = 2"},
+    ),
+}
+
+
+@pytest.mark.parametrize("is_lazy", [False, True], ids=["at its import", "in a method"])
+@pytest.mark.parametrize("is_removed", [False, True], ids=["added", "removed"])
+@pytest.mark.parametrize("view", VIEWS)
+def test_the_import_system_shows_a_version_the_files_that_it_was_kept_with(view, is_removed, is_lazy, tmp_path_factory):
+    code, few, more = VIEWS[view]
+    libraries = tmp_path_factory.mktemp("libraries")
+    write({libraries / "library/__init__.py": "", libraries / "library/part.py": "FEE = 1"}, 0)
+    sys.path.append(str(libraries))
+    head = "from contextlib import suppress\n"
+    source = till(head, lazily=code.replace("\n", "\n        ")) if is_lazy else till(head + code)
+    steps = [(1, few), (2, few | more)][:: -1 if is_removed else 1]
+    fees, service = {}, None
+    for fee, files in steps:
+        for top in filter(os.path.exists, ("fees", "fees.py", "wave.py", "library")):
+            shutil.rmtree(top) if Path(top).is_dir() else Path(top).unlink()
+        write({"till.py": source, **files}, 0)
+        service = service or load_service("till")
+        fees[stage(Path("till.py").absolute())] = fee
+        assert ask(service) == steps[0][0]
+    assert len(fees) == 2
+    for is_restarted in (False, True):
+        if is_restarted:
+            forget()
+            service = load_service("till")
+        for version in [*fees, *fees]:
+            ask(service, SWITCH, version)
+            assert ask(service) == fees[version]
+
+
+def test_a_version_reads_data_files_beside_its_modules():
+    imports = "import fees, pathlib, importlib.resources as resources"
+    fee = "int(resources.files(fees).joinpath('a').read_text() + pathlib.Path(__file__).with_name('b').read_text())"
+    write({"till.py": till(imports, fee), "fees/a": "1", "b": "2"}, 0)
+    assert ask(load_service("till")) == 12
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+def test_only_for_a_version_of_an_older_quorate_is_the_remedy_to_find_its_imports_again(is_old):
+    write({"till.py": till("import tariff", "1")}, 0)
+    module = Path("till.py").absolute()
+    first = version_of(module.read_bytes())
+    write({f"till.versions/{first}.py": module.read_text()}, 0) if is_old else stage(module)
+    write({"till.py": till(fee="2")}, 0)
+    stage(module)
+    with pytest.raises(NotReady, match="tariff") as raised:
+        Versions("till", module, lambda module: {}).kinds(first)
+    assert (".imports" in str(raised.value)) == is_old
+
+
+def test_a_version_of_one_file_finds_no_later_module_after_a_restore_either():
+    write({"till.py": OPTIONAL}, 0)
+    first = stage(source_of("till"))
+    write({"tariff.py": "FEE = 1"}, 0)
+    second, sources = stage(source_of("till")), classes.sources_of("till")
+    empty()
+    classes.unpack("till", sources, second)
+    restarted = load_service("till")
+    restarted.first_version = first
+    assert ask(restarted) == 2
+
+
 def test_an_upgrade_to_a_file_that_cannot_be_used_is_refused_before_the_cluster_hears_of_it():
     write({"till.py": till("import nothing_of_this_name")}, 1)
     client = SimpleNamespace(configuration=SimpleNamespace(service="till"))
@@ -269,6 +369,16 @@ def test_a_version_of_an_older_quorate_still_finds_that_module():
     restarted = load_service("till")
     restarted.first_version = old
     assert ask(restarted) == 1
+    ask(restarted, SWITCH, stage(module))
+    assert "fees" not in sys.modules, "the next version does not inherit it"
+
+
+def test_a_library_that_is_installed_for_editing_below_the_folder_is_found_whole():
+    files = {"till.py": till("import tariff\nfrom library.part import FEE"), "tariff.py": ""}
+    write({**files, "work/library/__init__.py": "", "work/library/part.py": "FEE = 1"}, 0)
+    spec = importlib.util.spec_from_file_location("library", Path("work/library/__init__.py").absolute())
+    sys.meta_path.append(SimpleNamespace(find_spec=lambda name, *_: spec if name == "library" else None))
+    assert ask(load_service("till")) == 1
 
 
 def test_a_version_of_an_older_quorate_keeps_the_modules_that_were_found_first():

@@ -12,7 +12,7 @@ from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of
 from quorate.services.objects import VERSION_KEY, ObjectsService
 from quorate.services.registry import BUILT_IN
-from quorate.services.sources import root_of, split, whole_source
+from quorate.services.sources import is_whole, root_of, split, whole_source
 from quorate.services.versions import IMPORTS, IMPORTS_END, folder_of, staged, version_of, with_imports
 
 
@@ -39,7 +39,7 @@ def sources_of(service: str) -> tuple[bytes, ...]:
     if module is None:
         return ()
     try:
-        imports = [source for source in _read(module, f"*{IMPORTS}") if split(source)[1]]
+        imports = [source for source in _read(module, f"*{IMPORTS}") if is_whole(source)]
         return tuple(sorted({whole_source(module), *_read(module, "*.py"), *imports}))
     except OSError as error:
         raise ConfigurationError(f"{error.filename} cannot be read: {error.strerror}") from error

@@ -25,7 +25,7 @@ from quorate.messages.access import AccessRow, decode_rows
 from quorate.messages.tree import Path
 from quorate.services.registry import describe
 from quorate.services.upgrades import versions_named_in
-from quorate.services.versions import version_of
+from quorate.services.versions import IMPORTS_END, version_of
 
 
 class Anchor(NamedTuple):
@@ -199,7 +199,7 @@ def verify(
         file_bytes=reader.size,
         tail=tail,
         version=version,
-        versions=sorted(map(version_of, reader.supplement.sources)),
+        versions=sorted(version_of(one) for one in reader.supplement.sources if not one.endswith(IMPORTS_END)),
     )
 
 

@@ -18,6 +18,7 @@ import sys
 from collections import deque
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
+from importlib.machinery import PathFinder
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -26,6 +27,7 @@ _PACKAGE: Final = "__init__.py"
 _LIBRARIES: Final = ("site-packages", "dist-packages")
 _DYNAMIC: Final = re.compile(
     rb"import_module|__import__|__path__|addsitedir|resolve_name|run_module|sys\.path|from sys import .*\bpath\b"
+    rb"|find_spec|iter_modules|walk_packages"
 )
 FILES_MAX: Final = 1000
 """So many imported modules are kept with a version, those that are imported most directly first."""
@@ -40,8 +42,14 @@ def whole_source(module: Path, own: bytes | None = None) -> bytes:
     _gather(found, root, with_mentioned=False)
     if is_dynamic := imports_dynamically(found.values()):
         _gather(found, root, with_mentioned=True)
-    others = {path: source.decode("latin-1") for path, source in found.items() if path != first}
-    return own + _MARK + json.dumps(others, sort_keys=True).encode() + b"\n" if others or is_dynamic else own
+    others = {path: source for path, source in found.items() if path != first}
+    return join(own, others) if others or is_dynamic else own
+
+
+def join(own: bytes, others: dict[str, bytes]) -> bytes:
+    """The module's own source, and those of the others by their paths below the root, as one text."""
+    texts = {path: source.decode("latin-1") for path, source in others.items()}
+    return own + _MARK + json.dumps(texts, sort_keys=True).encode() + b"\n"
 
 
 def _gather(found: dict[str, bytes], root: Path, *, with_mentioned: bool) -> None:
@@ -49,17 +57,34 @@ def _gather(found: dict[str, bytes], root: Path, *, with_mentioned: bool) -> Non
     first, unread = next(iter(found)), deque(found)
     while unread and len(found) <= FILES_MAX:
         importer = unread.popleft()
-        paths = [path for name in _imports_of(importer, found[importer]) for path in _files_of(name, root, first)]
+        paths = [path for name in imports_of(importer, found[importer]) for path in _files_of(name, root, first)]
         if with_mentioned:
             paths += (path for path in _mentioned(importer, found[importer], root) if is_users(path, root, first))
         for path in paths:
             if path not in found and len(found) <= FILES_MAX:
                 found[path] = (root / path).read_bytes()
                 unread.append(path)
+    # A version knows its folders by their files. So an imported folder without any is kept as an empty package.
+    for name in sorted({name for path, source in found.items() for name in imports_of(path, source)}):
+        stem = name.replace(".", "/")
+        is_unknown = os.path.isdir(root / stem) and not any(
+            path.startswith((f"{stem}/", f"{stem}.py")) for path in found
+        )
+        if is_unknown and len(found) <= FILES_MAX and is_users(stem, root, first) and not _is_library(name, root):
+            found[f"{stem}/{_PACKAGE}"] = b""
+
+
+def _is_library(name: str, root: Path) -> bool:
+    """Whether a module is a library's, which Python prefers to a folder without `__init__.py`."""
+    top = name.partition(".")[0]
+    elsewhere = [entry for entry in sys.path if Path(os.path.abspath(entry)) != root]
+    return not (root / top / _PACKAGE).is_file() and (
+        top in sys.stdlib_module_names or PathFinder.find_spec(top, elsewhere) is not None
+    )
 
 
 def imports_dynamically(sources: Iterable[bytes]) -> bool:
-    """Whether any of these sources may import by a computed name, or changes where Python looks."""
+    """Whether any of these sources may import or look for modules by computed names, or changes where Python looks."""
     return any(map(_DYNAMIC.search, sources))
 
 
@@ -80,17 +105,6 @@ def split(source: bytes) -> tuple[bytes, dict[str, bytes]]:
         return source, {}
     is_below = all(not path.startswith("/") and ".." not in path.split("/") for path in others)
     return (own, others) if is_below else (source, {})
-
-
-def added_since(module: Path, source: bytes) -> set[str]:
-    """The names of the user's modules that a version would import if it could, and that were not there when it was
-    kept."""
-    (own, others), root = split(source), root_of(module)
-    first = module.relative_to(root).as_posix()
-    files = {first: own, **others}
-    wanted = {name for path, text in files.items() for name in _imports_of(path, text)}
-    paths = {path for name in wanted for path in _files_of(name, root, first)} - set(files)
-    return set(map(name_of, paths)) if len(others) < FILES_MAX else set()
 
 
 def root_of(module: Path) -> Path:
@@ -123,7 +137,7 @@ def _files_of(name: str, root: Path, first: str) -> list[str]:
 
 
 @lru_cache(maxsize=FILES_MAX)  # `quorate status` asks again and again
-def _imports_of(path: str, source: bytes) -> tuple[str, ...]:
+def imports_of(path: str, source: bytes) -> tuple[str, ...]:
     """The names of all modules that a file may import, also in its functions, and of their packages and its own."""
     package = PurePosixPath(path).parent.parts
     try:

@@ -25,8 +25,8 @@ from typing import Final
 
 from quorate.errors import NotReady
 from quorate.objects.classes import Kind
-from quorate.services.modules import Modules
-from quorate.services.sources import is_whole, root_of, split, whole_source
+from quorate.services.modules import Modules, taken_names
+from quorate.services.sources import is_whole, join, root_of, split, whole_source
 
 _DIGITS: Final = 16
 IMPORTS: Final = ".imports"
@@ -34,6 +34,8 @@ IMPORTS: Final = ".imports"
 the imported modules, as this Quorate first found them."""
 IMPORTS_END: Final = b"# These imports were found on disk.\n"
 """The last line of such a file. It tells it from a version in a backup."""
+_NO_IMPORTS: Final = b"# This version was kept whole: it imports no module of the user's.\n" + IMPORTS_END
+"""The end of that file for a version of one file, which looks like one of an older Quorate but lacks nothing."""
 _START_NS: Final = 10 * 10**9
 """An older Quorate kept its version within this time after it was started."""
 
@@ -53,6 +55,9 @@ def stage(module: Path) -> str:
     """Keep the present source of a module. It is on disk when this returns. Returns its version."""
     source = whole_source(module)
     version = version_of(source)
+    imports = folder_of(module) / f"{version}{IMPORTS}"
+    if not is_whole(source) and not imports.exists():
+        _keep(imports, join(source, {}) + _NO_IMPORTS)
     _keep(folder_of(module) / f"{version}.py", source)
     for kept in folder_of(module).glob("*.py"):
         if not kept.with_suffix(IMPORTS).exists() and not is_whole(own := kept.read_bytes()):
@@ -121,7 +126,8 @@ class Versions:
         source = whole_source(path)
         self.present: Final = version_of(source)
         """The version that was on disk when the replica started."""
-        modules = Modules(name, path, source, is_sealed=True)
+        self._taken = taken_names(root_of(path))  # once, so that it does not depend on the versions that came before
+        modules = Modules(name, path, source, self._taken, is_sealed=is_whole(source))
         modules.adopt()
         self._known = {self.present: (modules, kinds_of(modules.load()))}
 
@@ -145,8 +151,9 @@ class Versions:
             )
         imports = folder_of(self._path) / f"{version}{IMPORTS}"
         mend = f". If a module that it imports was missing or newer, put that back and remove {imports}"
-        mend = mend if imports.exists() else ""
-        modules = Modules(self._name, self._path, with_imports(self._path, source), is_sealed=is_whole(source))
+        mend = mend if imports.exists() and not imports.read_bytes().endswith(_NO_IMPORTS) else ""
+        whole = with_imports(self._path, source)
+        modules = Modules(self._name, self._path, whole, self._taken, is_sealed=is_whole(source))
         try:
             kinds = self._kinds_of(modules.load())
             for kind in kinds.values():
