@@ -7,16 +7,19 @@ BIN := $(VENV)/bin
 ARGS ?=
 WORKERS = $$(($$(nproc) + 1)) # one of them runs clusters, which often wait for something
 TESTS_IN_PYTHON := tests/messages tests/auth tests/client tests/state tests/gateways tests/services tests/runtime
+LONG_IN_PYTHON := tests/services/redis/test_texts_against_redis.py tests/runtime/test_changed_settings.py
 OTHER_PYTHONS := 3.13 3.15 # Debian 13's, and the newest
 TESTS_ON_OTHER_PYTHONS := tests/objects --ignore tests/objects/test_types.py tests/messages/test_codec.py \
   tests/paper/test_4_2_normal_case.py tests/core/test_guard.py tests/core/test_compiled_nesting.py \
   tests/client/test_sync.py tests/end_to_end/test_watch.py tests/test_api_reference.py
-BESIDE := --numprocesses $$(nproc) --dist loadgroup -m 'not processes and not long'
+WITHOUT_CLUSTERS := -m 'not processes and not long'
+FILES_WITH_CLUSTERS = $(sort $(shell grep -rlF --include 'test_*.py' mark.processes tests))
+FIRST_HALF := $(wildcard tests/end_to_end/test_[a-n]*.py) # of these files, by the time they take
 LOCKED := PIP_CONSTRAINT=requirements.lock PIP_BUILD_CONSTRAINT=requirements.lock
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-.PHONY: help up native native-checked wheels test tests-with-clusters tests-beside-them test-long lint site lock bench storage campaign chaos fuzz redis-py applications clean
+.PHONY: help up native native-checked wheels test test-long lint site lock bench storage campaign chaos fuzz redis-py applications clean
 
 help:  ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -34,33 +37,47 @@ native-checked: $(VENV)/.installed  ## The same with overflow checks, as the tes
 wheels: $(VENV)/.installed native  ## Build the packages quorate and quorate-native in dist, for CPython 3.11 and later.
 	@tools/build_wheels.sh $(VENV)
 
-test: $(VENV)/.installed-for-development native-checked packages-for-test lint  ## Lint, types and tests, on all processors; ARGS goes to pytest.
+test: $(VENV)/.installed-for-development native-checked packages-for-test  ## Lint, types and tests, on all processors; ARGS goes to pytest.
 ifeq ($(ARGS),)
-	@$(MAKE) --no-print-directory --jobs 2 tests-with-clusters tests-beside-them
+	@$(MAKE) --no-print-directory --jobs 3 $(PASSES)
 else
+	@$(MAKE) --no-print-directory lint
 	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m 'not long' $(ARGS)
 endif
 
-# Tests that start clusters run one after the other, which takes longest. All other passes run meanwhile.
-tests-with-clusters:
-	@report=$$($(BIN)/pytest -m 'processes and not long' --durations 10 2>&1); code=$$?; \
-	  printf '\nthe tests that start clusters:\n%s\n' "$$report"; exit $$code
+# A cluster often waits for something, so two of them and one busy process fill two processors. The last pass takes
+# all processors, and begins when one of the other three has ended.
+PASSES := tests-with-clusters-1 tests-with-clusters-2 other-checks tests-without-clusters
+.PHONY: $(PASSES)
 
-tests-beside-them: site
-	$(BIN)/pytest $(BESIDE) --durations 10
-	QUORATE_NATIVE=0 $(BIN)/pytest $(BESIDE) --quiet $(TESTS_IN_PYTHON)
+tests-with-clusters-1: FILES = $(filter $(FIRST_HALF),$(FILES_WITH_CLUSTERS))
+tests-with-clusters-2: FILES = $(filter-out $(FIRST_HALF),$(FILES_WITH_CLUSTERS))
+tests-with-clusters-1 tests-with-clusters-2:
+	@report=$$($(BIN)/pytest -m 'processes and not long' --durations 10 $(FILES) 2>&1); code=$$?; \
+	  printf '\n$@:\n%s\n' "$$report"; exit $$code
+
+other-checks:
+	@$(MAKE) --no-print-directory lint
+	@$(MAKE) --no-print-directory site
+	QUORATE_NATIVE=0 $(BIN)/pytest $(WITHOUT_CLUSTERS) --quiet $(TESTS_IN_PYTHON) $(addprefix --ignore ,$(LONG_IN_PYTHON))
 	for version in $(OTHER_PYTHONS); do \
 	  $(LOCKED) tools/other_python.sh $(VENV) $$version -m 'not long' --quiet $(TESTS_ON_OTHER_PYTHONS) || exit; \
 	done
 
+tests-without-clusters:
+	$(BIN)/pytest --numprocesses $$(nproc) --dist loadgroup $(WITHOUT_CLUSTERS) --durations 10
+
 test-long: $(VENV)/.installed-for-development native-checked packages-for-test  ## What `make test` leaves out: long samples of seeds, attacks and small worlds.
 	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m long $(ARGS)
+ifeq ($(ARGS),)
+	QUORATE_NATIVE=0 $(BIN)/pytest --numprocesses $$(nproc) -m 'not processes' --quiet $(TESTS_IN_PYTHON)
+endif
 
 lint: $(VENV)/.installed-for-development  ## Lint, format and types, of Python and of Rust.
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
-	$(if $(filter 0,$(QUORATE_NATIVE)),,tools/lint_rust.sh $(VENV))
+	$(if $(filter 0,$(QUORATE_NATIVE)),,MAKEFLAGS= tools/lint_rust.sh $(VENV))
 
 site: $(VENV)/.installed-for-development  ## Build the manual as a searchable site in build/site; fails on a broken link or anchor.
 	$(BIN)/python tools/build_site.py

@@ -42,8 +42,8 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Tests that start a real cluster run one after the other, beside all other tests: two clusters at once would be
-    too much for a machine with two processors. Long tests come first, so that none is left alone at the end."""
+    """Tests that start a real cluster share one worker: a cluster for each worker would overload the machine.
+    Long tests come first, so that none is left alone at the end."""
     items.sort(key=lambda item: item.get_closest_marker("slow") is None)
     for item in items:
         takes_long = item.get_closest_marker("slow") or item.get_closest_marker("long")

@@ -18,6 +18,7 @@ from quorate.lab.sim.plan import ClientPlan, NetworkPlan, Pause, Plan, TraitorPl
 from quorate.lab.sim.world import World
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Commit, Outcome, Prepare, PrePrepare, Request
+from samples import long_except
 
 BASE_MS = 50
 
@@ -75,7 +76,7 @@ class Listener:
         return decoded
 
 
-@pytest.mark.parametrize("replicas", [4, 7, 10])
+@pytest.mark.parametrize("replicas", long_except([4, 7, 10], [4, 7]))
 @pytest.mark.parametrize("authentication", ["mac", "signature"])
 def test_f_traitors_that_back_each_other_break_nothing(replicas: int, authentication: str) -> None:
     """In every proposal of theirs a quorum with them is told one thing, the rest another."""

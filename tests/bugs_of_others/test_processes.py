@@ -13,6 +13,7 @@ import pytest
 
 from end_to_end.conftest import RunningCluster, eventually
 from quorate.local.addresses import free_ports
+from samples import long_except
 
 pytestmark = pytest.mark.processes
 
@@ -54,7 +55,7 @@ def all_well(cluster: RunningCluster) -> list[dict[str, Any]] | None:
     return replicas if len(far) == 1 and all(replica["reachable"] for replica in replicas) else None
 
 
-@pytest.mark.parametrize("sleeper", [0, 2], ids=["the primary", "a backup"])
+@pytest.mark.parametrize("sleeper", long_except([0, 2], [0]), ids=["the primary", "a backup"])
 def test_scenario_7_a_stopped_replica_goes_on_with_full_queues(cluster: RunningCluster, sleeper: int) -> None:
     """bft-smart #27: a replica was stopped with SIGSTOP under load and went on later; by then its peers had run out of
     memory, or the state transfer that it began never ended. Here the others go on without it, keep no more for it than

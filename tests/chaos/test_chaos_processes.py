@@ -15,6 +15,7 @@ import pytest
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.members import make_members
 from quorate.lab.chaos.processes import LocalMachines
+from samples import long_except
 
 SECONDS = 12
 PATIENCE = 400.0
@@ -61,7 +62,7 @@ def test_a_short_run(tmp_path: Path) -> None:
 
 
 @pytest.mark.processes
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", long_except([signal.SIGINT, signal.SIGTERM], [signal.SIGINT]))
 def test_stopped_it_leaves_nothing_behind(tmp_path: Path, number: signal.Signals) -> None:
     environment = os.environ | {"TMPDIR": str(tmp_path)}
     run = subprocess.Popen(chaos("--seconds", "300", "--seed", "1"), stderr=subprocess.PIPE, text=True, env=environment)

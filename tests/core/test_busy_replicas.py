@@ -13,6 +13,7 @@ from quorate.core.effects import Effect
 from quorate.messages.protocol import Chosen, Decided
 from quorate.runtime.awake_clock import AwakeClock
 from quorate.runtime.node import TURN_FRAMES_MAX
+from samples import long_except
 
 SLOW = 3
 """The replica that takes its time."""
@@ -81,7 +82,7 @@ class BusyGroup(Group):
         self.busy_until = self.now + self.cost * len(frames)
 
 
-@pytest.mark.parametrize("cost", [0, 2000, 8000])
+@pytest.mark.parametrize("cost", long_except([0, 2000, 8000], [8000]))
 @pytest.mark.parametrize("pause", [50, 300])
 def test_timer_8_who_catches_up_slowly_stays_in_the_view(cost: int, pause: int) -> None:
     """A backup is down for 15 seconds, in which a client goes on. When it starts again its machine has much else to do,

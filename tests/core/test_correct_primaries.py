@@ -67,11 +67,13 @@ class Lossy(Far):
             group.run()
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in (1, 2))])
-def test_timer_7_where_one_message_of_a_hundred_is_lost_nobody_leaves(seed: int) -> None:
+@pytest.mark.parametrize(
+    ("seed", "duration"), [(0, 2_000), *(pytest.param(seed, 6_000, marks=pytest.mark.long) for seed in range(3))]
+)
+def test_timer_7_where_one_message_of_a_hundred_is_lost_nobody_leaves(seed: int, duration: int) -> None:
     """All replicas are correct, and the group goes on by STATUS."""
     lossy = Lossy(seed, 0.01)
-    lossy.pass_time(6_000)
+    lossy.pass_time(duration)
     assert [reason for reason in all_reasons(lossy.group) if "does not reach" in str(reason)] == []
 
 

@@ -23,6 +23,7 @@ from quorate.messages.protocol import (
     Request,
     ViewChange,
 )
+from samples import long_except
 
 
 class Asking:
@@ -65,7 +66,7 @@ def test_what_was_waited_for_in_the_last_view_is_not_the_next_primarys_fault(awa
     assert views(group) == [1, 1, 1]
 
 
-@pytest.mark.parametrize("milliseconds", [400, 600, 1000, 3000])
+@pytest.mark.parametrize("milliseconds", long_except([400, 600, 1000, 3000], [600, 3000]))
 def test_one_link_that_is_down_for_a_while_costs_nobody_the_view(milliseconds: int) -> None:
     """Replica 3 would take no part in the view any more."""
     asking = Asking()

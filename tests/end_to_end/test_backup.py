@@ -114,6 +114,7 @@ def test_a_cluster_takes_its_own_backup_back(start_cluster: Any, helpers: Any, q
     assert "another one by now" in quorate("verify", other, "--keys", old)
 
 
+@pytest.mark.long
 def test_a_liar_does_not_get_a_byte_into_it(start_cluster: Any, helpers: Any, quorate: Any, tmp_path: Path) -> None:
     """A traitor with a replica's keys answers with garbage, exchanged nodes, or not at all."""
     cluster = start_cluster("--lab").wait_until_up()

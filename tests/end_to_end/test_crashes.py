@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from end_to_end.calling import Caller, assert_linearizable, await_progress
+from samples import long_except
 
 pytestmark = pytest.mark.processes
 
@@ -23,7 +24,7 @@ def settled(cluster: Any) -> dict[str, Any] | None:
     return report if {replica["status"] for replica in report["replicas"]} <= {"normal", "unreachable"} else None
 
 
-@pytest.mark.parametrize("replica_id", [0, 1, 2, 3])
+@pytest.mark.parametrize("replica_id", long_except([0, 1, 2, 3], [0, 2]))
 def test_one_of_four_is_killed_under_load(
     start_cluster: Any, helpers: Any, callers: list[Caller], replica_id: int
 ) -> None:
@@ -45,6 +46,7 @@ def test_one_of_four_is_killed_under_load(
         assert cluster.line(r"view \d+: replica \d is the primary")
 
 
+@pytest.mark.long
 def test_two_of_seven_are_killed_the_primary_and_its_successor(
     start_cluster: Any, helpers: Any, callers: list[Caller]
 ) -> None:

@@ -11,11 +11,12 @@ import redis
 
 from quorate.folder import load_cluster
 from quorate.local.addresses import free_ports
+from samples import long_except
 
 pytestmark = pytest.mark.processes
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.parametrize("number", long_except([signal.SIGINT, signal.SIGTERM], [signal.SIGINT]))
 def test_a_signal_stops_everything(start_cluster: Any, helpers: Any, number: int) -> None:
     cluster = start_cluster().wait_until_up()
     pids = cluster.all_pids()

@@ -39,6 +39,7 @@ def test_what_only_reads_is_not_ordered(start_cluster: Any) -> None:
     assert after - before < READS // 10  # a few may be late on a busy machine, and are ordered then
 
 
+@pytest.mark.long
 def test_reads_are_right_while_the_primary_is_killed(start_cluster: Any, helpers: Any, callers: list[Caller]) -> None:
     cluster = start_cluster().wait_until_up()
     start_callers(callers, cluster)

@@ -73,7 +73,7 @@ def guided(target: str, seconds: float) -> bool:
 def repeat_the_tests(targets: list[str], seconds: float) -> int:
     """Run the tests of these targets again and again."""
     until = time.monotonic() + seconds
-    chosen = [f"fuzz/test_fuzz.py::test_fresh_bytes[{target}]" for target in targets]
+    chosen = [f"fuzz/test_fuzz.py::test_fresh_bytes[long-{target}]" for target in targets]
     environment = os.environ | {"QUORATE_FUZZ_TIMES": "10"}
     while time.monotonic() < until:
         done = subprocess.run([sys.executable, "-m", "pytest", "-q", *chosen], cwd=TESTS, env=environment, check=False)

@@ -14,6 +14,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from fuzz.targets import CORPUS, TARGETS, corpus_of
+from samples import short_and_long
 
 TIMES = int(os.environ.get("QUORATE_FUZZ_TIMES", "1"))
 """How much longer than in the test suite."""
@@ -42,11 +43,12 @@ def inputs_of(target: str) -> st.SearchStrategy[bytes]:
 
 
 @pytest.mark.parametrize("target", TARGETS)
-def test_fresh_bytes(target: str) -> None:
+@pytest.mark.parametrize("percent", short_and_long(25, 100))
+def test_fresh_bytes(target: str, percent: int) -> None:
     """Nothing but what the target expects comes out."""
 
     @settings(
-        max_examples=TIMES * EXAMPLES.get(target, EXAMPLES_OF_OTHERS),
+        max_examples=TIMES * EXAMPLES.get(target, EXAMPLES_OF_OTHERS) * percent // 100,
         deadline=None,
         suppress_health_check=list(HealthCheck),
     )

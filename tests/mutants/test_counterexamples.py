@@ -43,6 +43,7 @@ from quorate.messages.protocol import (
     Status,
     ViewChange,
 )
+from samples import long_except
 from sim.test_limits import BIG_MAC
 
 X, Y, START, LATER = b"x" * 32, b"y" * 32, b"0" * 32, b"1" * 32
@@ -216,7 +217,7 @@ def test_the_lowest_view_may_win_where_nothing_committed() -> None:
     assert differ > 0
 
 
-@pytest.mark.parametrize("traitor", [0, 1])
+@pytest.mark.parametrize("traitor", long_except([0, 1], [0]))
 def test_a_commit_may_name_any_digest_where_one_prepares(traitor: int) -> None:
     """Every state of the small worlds of one request and one view: whatever COMMITs are counted, one digest commits."""
     with mutated(named("COMMITs counted whatever")):
@@ -255,7 +256,7 @@ def views_among_liars(seed: int, seconds: int) -> int:
     return SimulatedWorld(plan).run().views
 
 
-@pytest.mark.parametrize("seed", [1, 2, 4, 6])
+@pytest.mark.parametrize("seed", long_except([1, 2, 4, 6], [1]))
 def test_macs_that_cost_a_view_would_cost_every_view(seed: int) -> None:
     """Each liar ends at most one view of each replica, however long it goes on. Without the rule views end as long as
     the liars wish. Honest clients are answered in between, mostly in time: the judge need not notice."""

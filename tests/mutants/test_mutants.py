@@ -16,7 +16,7 @@ from samples import long_except
 ADVICE = "hunt the mutants anew: cd tests && ../.venv/bin/python -m mutants.run --jobs 2"
 
 
-@pytest.mark.parametrize("mutant", long_except(MUTANTS, MUTANTS[::6]), ids=lambda mutant: mutant.name)
+@pytest.mark.parametrize("mutant", long_except(MUTANTS, MUTANTS[::12]), ids=lambda mutant: mutant.name)
 def test_the_seed_that_killed_a_mutant_kills_it_and_breaks_no_rule_without_it(mutant: Mutant) -> None:
     assert what_is_wrong(mutant, read_table()[mutant.name]) == "", ADVICE
 

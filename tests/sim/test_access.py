@@ -12,6 +12,7 @@ from quorate.lab.sim.profiles import draw_plan
 from quorate.lab.sim.world import World
 from quorate.messages.access import Grant
 from quorate.messages.reads import ReadReply
+from samples import long_except, short_and_long
 
 SEEDS = range(12)
 
@@ -22,7 +23,7 @@ def world_with_a_puppet(seed: int) -> Plan:
     return replace(plan, traitors=(TraitorPlan(0, ("own-requests",)),), faults=())
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", long_except(SEEDS, SEEDS[:3]))
 def test_worlds_of_the_profile_are_right(seed: int) -> None:
     plan = draw_plan(seed, "access")
     assert any(change.is_revoked for change in plan.access)
@@ -35,10 +36,11 @@ def test_an_administrator_signs_what_it_repeats(seed: int) -> None:
     assert World(draw_plan(seed, "access")).run().verdicts == ()
 
 
-def test_what_is_proposed_for_a_revoked_client_gets_nowhere() -> None:
+@pytest.mark.parametrize("worlds", short_and_long(3, len(SEEDS)))
+def test_what_is_proposed_for_a_revoked_client_gets_nowhere(worlds: int) -> None:
     """A traitorous primary orders requests of clients that are shut out, with their own keys: nothing is executed."""
     ordered = 0
-    for seed in SEEDS:
+    for seed in SEEDS[:worlds]:
         world = World(world_with_a_puppet(seed))
         assert world.run().verdicts == ()
         ordered += world.judge.revocations.ordered_behind
@@ -53,7 +55,7 @@ def test_the_judge_sees_what_is_executed_for_a_revoked_client(monkeypatch: pytes
         return None if row is None else row.grant
 
     monkeypatch.setattr(AccessTable, "grant", grant)
-    rules = {verdict.rule for seed in SEEDS for verdict in World(world_with_a_puppet(seed)).run().verdicts}
+    rules = (verdict.rule for seed in SEEDS for verdict in World(world_with_a_puppet(seed)).run().verdicts)
     assert "revoked" in rules
 
 

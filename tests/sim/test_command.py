@@ -17,6 +17,7 @@ from quorate.lab.sim.plan import ClientPlan, NetworkPlan, Plan, TraitorPlan, enc
 from quorate.lab.sim.profiles import PROFILES, draw_plan
 from quorate.lab.sim.trace import PAPER_NAMES
 from quorate.messages.protocol import Message
+from samples import short_and_long
 
 
 def sim(*arguments: str) -> Result:
@@ -30,8 +31,9 @@ def test_seeds_are_run_and_counted() -> None:
     assert "refused by correct replicas" in result.output
 
 
-def test_seeds_on_two_cores_are_the_same_seeds() -> None:
-    one, two = (json.loads(sim("--seeds", "0:6", "--json", "--jobs", jobs).output) for jobs in ("1", "2"))
+@pytest.mark.parametrize("seeds", short_and_long(2, 6))
+def test_seeds_on_two_cores_are_the_same_seeds(seeds: int) -> None:
+    one, two = (json.loads(sim("--seeds", f"0:{seeds}", "--json", "--jobs", jobs).output) for jobs in ("1", "2"))
     assert {**one, "seconds": 0} == {**two, "seconds": 0}
 
 

@@ -12,6 +12,7 @@ from quorate.lab.sim.explore import Campaign, run_seed
 from quorate.lab.sim.plan import decode_plan, encode_plan
 from quorate.lab.sim.profiles import PROFILES, draw_plan
 from quorate.lab.sim.world import World
+from samples import short_and_long
 
 SCRIPT = """
 import sys
@@ -27,8 +28,9 @@ def fingerprints(seed: int, profiles: list[str], hash_seed: str) -> list[str]:
     return subprocess.run(command, env=environment, check=True, capture_output=True, text=True).stdout.split()
 
 
-def test_equal_in_processes_with_other_hash_seeds() -> None:
-    profiles = ["crashes", "churn", "everything"]
+@pytest.mark.parametrize("count", short_and_long(1, 3))
+def test_equal_in_processes_with_other_hash_seeds(count: int) -> None:
+    profiles = ["everything", "crashes", "churn"][:count]
     one, other = (fingerprints(3, profiles, hash_seed) for hash_seed in ("1", "271828"))
     here = [run_seed(3, Campaign(profile)).outcome.fingerprint for profile in profiles]
     assert one == other == here

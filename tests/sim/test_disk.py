@@ -193,7 +193,7 @@ def test_a_replica_whose_disk_rotted_is_silent_until_it_has_recovered() -> None:
 
 def test_a_replica_whose_state_rotted_votes_on_and_fetches_it() -> None:
     """At the place where its state lies; what it says later shows that it went on."""
-    for place in range(100):
+    for place in reversed(range(100)):
         world, votes = play(BitRot(200_000, 300_000, 2, place / 100))
         if world.happened["state rot"]:
             break

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from quorate.config import Settings
 from quorate.lab.sim.plan import ClientPlan, NetworkPlan, Plan
 from quorate.lab.sim.world import World
+from samples import short_and_long
 
 BIG_MAC = Plan(
     seed=1,
@@ -32,7 +33,8 @@ def test_signed_requests_end_the_big_mac_attack(seed: int) -> None:
 
 
 @pytest.mark.parametrize("before", ["wrong-session", "senseless-operations", "flood"])
-def test_with_macs_each_liar_ends_at_most_one_view_of_each_replica(before: str) -> None:
+@pytest.mark.parametrize("worlds", short_and_long(2, 10))
+def test_with_macs_each_liar_ends_at_most_one_view_of_each_replica(before: str, worlds: int) -> None:
     """Whoever is primary may have a request that it alone can authenticate, which ends its view. From then on it asks
     that client for signatures (REQ-3): the attack may go on, and costs no more views."""
     liars = tuple(ClientPlan(requests=10, strategies=(before, "big-mac")) for _ in range(4))
@@ -41,6 +43,6 @@ def test_with_macs_each_liar_ends_at_most_one_view_of_each_replica(before: str) 
         clients=(*BIG_MAC.clients[:2], *liars),
         settings=replace(BIG_MAC.settings, request_authentication="mac"),
     )
-    outcomes = [World(replace(plan, seed=seed)).run() for seed in range(10)]
-    assert [outcome.verdicts for outcome in outcomes] == [()] * 10
+    outcomes = [World(replace(plan, seed=seed)).run() for seed in range(worlds)]
+    assert [outcome.verdicts for outcome in outcomes] == [()] * worlds
     assert 1 <= max(outcome.views for outcome in outcomes) <= len(liars) * plan.replicas

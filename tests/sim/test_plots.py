@@ -51,8 +51,7 @@ def test_who_died_stays_dead_and_only_one_of_the_f_can_die() -> None:
 
 
 def test_while_one_is_in_exile_more_views_pass_than_digests_of_a_number_are_kept() -> None:
-    outcomes = [outcome_of(seed, "exile") for seed in range(10)]
-    assert max(outcome.views for outcome in outcomes) > 8
+    assert any(outcome_of(seed, "exile").views > 8 for seed in range(10))
     plans = [draw_plan(seed, "exile") for seed in range(10)]
     assert all({Loss, Cut, Death} <= set(map(type, plan.faults)) for plan in plans)
 
@@ -66,10 +65,10 @@ def test_what_a_command_asks_for_holds_in_plots_too(profile: str) -> None:
     assert {traitor.strategies for traitor in plan.traitors} <= {("mute",)}
 
 
-@pytest.mark.parametrize("replicas", [4, 7])
+@pytest.mark.parametrize(("replicas", "worlds"), [(4, 5), (7, 1), pytest.param(7, 5, marks=pytest.mark.long)])
 @pytest.mark.parametrize("profile", PLOTS)
-def test_no_plot_halts_a_group_any_more(profile: str, replicas: int) -> None:
-    for seed in range(5):
+def test_no_plot_halts_a_group_any_more(profile: str, replicas: int, worlds: int) -> None:
+    for seed in range(worlds):
         outcome = outcome_of(seed, profile, replicas)
         assert outcome.verdicts == ()
         assert outcome.completed > 0

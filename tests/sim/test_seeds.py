@@ -11,6 +11,7 @@ from quorate.lab.campaign.selection import Selection
 from quorate.lab.sim.explore import Campaign, run_seed
 from quorate.lab.sim.plan import troubles_of
 from quorate.lab.sim.profiles import MIXED, PROFILES, draw_plan
+from samples import long_except
 
 CRASHES = ("", " between effects", " while writing")
 
@@ -22,7 +23,7 @@ def survives(seed: int, profile: str, replicas: int, defaults: bool | None = Non
 
 
 @pytest.mark.parametrize("profile", [name for name, profile in PROFILES.items() if profile.plot is None])
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", long_except(range(4), [0]))
 def test_four_replicas(profile: str, seed: int) -> None:
     """The profiles with a plot have the same seeds in `test_plots`."""
     survives(seed, profile, 4)
@@ -35,12 +36,12 @@ def test_seeds_that_failed_in_a_campaign(seed: int, profile: str) -> None:
 
 
 @pytest.mark.parametrize("profile", ["traitors", "churn", "everything"])
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", long_except(range(2), [0]))
 def test_seven_replicas(profile: str, seed: int) -> None:
     survives(seed, profile, 7)
 
 
-@pytest.mark.parametrize("replicas", [5, 6, 10])
+@pytest.mark.parametrize("replicas", long_except([5, 6, 10], [5]))
 def test_other_sizes(replicas: int) -> None:
     survives(1, "churn", replicas)
 
@@ -49,7 +50,7 @@ def test_a_read_of_a_client_that_is_shut_out_is_not_declined_either() -> None:
     survives(50001050, "access", 4, defaults=False)
 
 
-@pytest.mark.parametrize("turn", range(10))
+@pytest.mark.parametrize("turn", long_except(range(10), [0, 1]))
 def test_fresh_seeds(turn: int) -> None:
     """The failure says which seed it was; add it to the ones above then."""
     seed = random.SystemRandom().randrange(2**40)

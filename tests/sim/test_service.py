@@ -82,7 +82,12 @@ def test_a_sound_service_is_found_sound(service: str, profile: str) -> None:
 
 @pytest.mark.parametrize(
     ("name", "rule", "seeds"),
-    [("Different", "determinism", "0:1"), ("Forgets", "determinism", "0:20"), ("Raises", "service raises", "0:1")],
+    [
+        ("Different", "determinism", "0:1"),
+        ("Forgets", "determinism", "0:4"),
+        pytest.param("Forgets", "determinism", "0:20", marks=pytest.mark.long),
+        ("Raises", "service raises", "0:1"),
+    ],
 )
 def test_a_faulty_service_is_caught_and_named(name: str, rule: str, seeds: str) -> None:
     result = sim("--service", f"services_of_test:{name}", "--seeds", seeds, "--profile", "crashes")

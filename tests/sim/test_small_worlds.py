@@ -26,6 +26,7 @@ def test_one_view_holds(traitor: int) -> None:
     assert report.verdict is None
 
 
+@pytest.mark.long
 def test_a_request_is_executed_in_either_view_somewhere() -> None:
     """The worlds are no empty ones: what is proposed commits, in both views, and NEW-VIEWs choose what they can."""
     world = World(Bounds(traitors=(1,)))

@@ -12,6 +12,7 @@ import pytest
 from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
+from samples import short_and_long
 from services.redis.random_commands import TEMPLATES, one_command
 
 # What Redis answers in an order of its own, or with a time that goes on between two questions.
@@ -77,10 +78,11 @@ def _check(name: str, expected: bytes, actual: bytes) -> None:
 
 @pytest.mark.parametrize("family", TEMPLATES)
 @pytest.mark.parametrize("protocol", [2, 3])
-def test_replies_are_those_of_redis(family: str, protocol: int, oracle: Any, new_subject: Any) -> None:
+@pytest.mark.parametrize("examples", short_and_long(30, 120))
+def test_replies_are_those_of_redis(family: str, protocol: int, oracle: Any, new_subject: Any, examples: int) -> None:
     """Random sequences of commands of a family, and of those on keys, get byte for byte what Redis answers."""
 
-    @settings(max_examples=120, deadline=None)
+    @settings(max_examples=examples, deadline=None)
     @given(st.lists(one_command(family), min_size=1, max_size=30))
     def check(commands: list[list[str]]) -> None:
         oracle.start_over(protocol)

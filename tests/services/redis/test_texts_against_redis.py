@@ -10,6 +10,8 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from samples import short_and_long
+
 _doubles = st.one_of(st.floats(allow_nan=False), st.floats(-1000, 1000), st.integers(-(10**18), 10**18).map(float))
 _decimals = st.one_of(
     st.decimals(-(10**12), 10**12, places=8).map(str),
@@ -36,10 +38,11 @@ def test_scores_are_written_alike(oracle: Any, new_subject: Any) -> None:
     check()
 
 
-def test_long_doubles_are_added_alike(oracle: Any, new_subject: Any) -> None:
+@pytest.mark.parametrize("examples", short_and_long(100, 400))
+def test_long_doubles_are_added_alike(oracle: Any, new_subject: Any, examples: int) -> None:
     """INCRBYFLOAT gives the digits of an x86 redis-server, beyond what a double holds."""
 
-    @settings(max_examples=400, deadline=None)
+    @settings(max_examples=examples, deadline=None)
     @given(_decimals, _decimals)
     def check(one: str, other: str) -> None:
         subject = new_subject()
