@@ -197,7 +197,7 @@ impl DirectCalls {
             Ok((after, answer)) => {
                 if let Some(after) = after {
                     self.table.bind(py).borrow_mut().put_bytes(address, key.as_bytes(), &after);
-                    self.note_stored(py, key.as_bytes(), &after);
+                    self.note_stored(py, key.as_bytes(), &after)?;
                 }
                 Ok(Some(PyBytes::new(py, &answer).into_any()))
             }
@@ -209,13 +209,13 @@ impl DirectCalls {
     }
 
     /// As in `_Rows.write`.
-    fn note_stored(&self, py: Python<'_>, key: &[u8], row: &[u8]) {
+    fn note_stored(&self, py: Python<'_>, key: &[u8], row: &[u8]) -> PyResult<()> {
         let mut checksum = crc32fast::Hasher::new();
         checksum.update(key);
         checksum.update(row);
-        if let Some([stored]) = self.stored.as_mut_slice(py) {
-            stored.set(stored.get().wrapping_add(checksum.finalize()));
-        }
+        let mut stored = [0];
+        self.stored.copy_to_slice(py, &mut stored)?;
+        self.stored.copy_from_slice(py, &[stored[0].wrapping_add(checksum.finalize())])
     }
 
     /// The written fields of an object. None: there is no such object.

@@ -155,7 +155,7 @@ impl Replica {
             return Ok(None);
         }
         set!(self.python.objects.guard.bind(py), is_skipping, false);
-        self.state.replay.begin(py);
+        self.state.replay.begin(py)?;
         let began = Instant::now();
         let executions = self.run_requests(py, number, batch).and_then(|executions| {
             if began.elapsed() >= SLOW_BATCH {

@@ -1,8 +1,6 @@
 //! `core.replay`: the notes by which the next process checks its replay (DISK-7). They are only written here. A batch
 //! that an earlier process has noted is left to Python, which compares.
 
-use std::cell::Cell;
-
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 
@@ -37,15 +35,9 @@ impl Replay {
         Ok(Replay { ring, stored, until: get!(replay, until).extract()? })
     }
 
-    fn stored<'a>(&'a self, py: Python<'a>) -> Option<&'a Cell<u32>> {
-        self.stored.as_ref()?.as_mut_slice(py)?.first()
-    }
-
     /// `Replay.begin`.
-    pub fn begin(&self, py: Python<'_>) {
-        if let Some(stored) = self.stored(py) {
-            stored.set(NOTHING_STORED);
-        }
+    pub fn begin(&self, py: Python<'_>) -> PyResult<()> {
+        self.stored.as_ref().map_or(Ok(()), |stored| stored.copy_from_slice(py, &[NOTHING_STORED]))
     }
 
     /// `Replay.note`, for a batch of ordinary requests above `until`.
@@ -57,7 +49,11 @@ impl Replay {
             return;
         };
         let Some(place) = number.checked_rem((ring.len() / NOTE_BYTES) as u64) else { return };
-        let mut checksum = crc32fast::Hasher::new_with_initial(self.stored(py).map_or(0, Cell::get));
+        let mut stored = [0];
+        if self.stored.as_ref().is_some_and(|buffer| buffer.copy_to_slice(py, &mut stored).is_err()) {
+            return; // no note is better than a wrong one
+        }
+        let mut checksum = crc32fast::Hasher::new_with_initial(stored[0]);
         for execution in executions {
             checksum.update(&[0x92, execution.outcome as u8]); // msgpack: a pair, and a small number
             checksum.update(&execution.results.written);
