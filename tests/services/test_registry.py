@@ -63,7 +63,7 @@ def test_all_that_a_description_names_is_there(name):
     description = describe(name)
     text = Path(sys.modules[BUILT_IN[name]].__file__).read_text()
 
-    assert load_service(name).checkpoint(0) is not None
+    assert callable(load_service(name).execute)
     assert all(callable(resolve(target)) for target in re.findall(r'lazy\("(.*?)"\)', text))
     assert description.gateway is None or isinstance(resolve(description.gateway.command), click.Command)
 
