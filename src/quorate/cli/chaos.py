@@ -21,12 +21,13 @@ from quorate.cli.native_notice import tell_if_native_is_missing
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.client.aio import AsyncClient, connect
+from quorate.config import Settings
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
 from quorate.lab.chaos.course import Course, Work
-from quorate.lab.chaos.members import CLIENTS, GATEWAYS, make_members
+from quorate.lab.chaos.members import CLIENTS, GATEWAYS, SETTINGS, make_members
 from quorate.lab.chaos.plan import WORDS, Step, draw_plan
 from quorate.lab.chaos.processes import LocalMachines
 from quorate.lab.chaos.verdict import Verdict
@@ -52,6 +53,7 @@ class Terms(NamedTuple):
     service: str
     in_python: int
     """So many replicas run without the compiled parts."""
+    has_default_settings: bool
     why_no_partitions: str | None
 
     @property
@@ -83,6 +85,11 @@ class Terms(NamedTuple):
     show_default=True,
     help="So many of the replicas run without the native extension.",
 )
+@click.option(
+    "--default-settings",
+    is_flag=True,
+    help="Use the settings of a new cluster. Otherwise checkpoints, new keys and recoveries come more often.",
+)
 @click.option("--plan", "plans", is_flag=True, help="Print what a seed does to whom, and do nothing.")
 @click.option("--output", type=click.Path(path_type=Path), help="A new folder for everything that there is to see.")
 @click.option("--json", "as_json", is_flag=True, help="Print the verdict as one JSON document, for programs.")
@@ -93,6 +100,7 @@ def chaos(
     replicas: int,
     service: str,
     in_python: int,
+    default_settings: bool,
     plans: bool,
     output: Path | None,
     as_json: bool,
@@ -125,15 +133,15 @@ def chaos(
         raise ConfigurationError(f"--in-python {in_python}: there are only {replicas} replicas")
     seed = SystemRandom().randrange(_SEEDS) if seed is None else seed
     if plans:
-        _print_plan(Terms(seconds, seed, replicas, service, in_python, None))
+        _print_plan(Terms(seconds, seed, replicas, service, in_python, default_settings, None))
         return
     if output is not None and output.exists():
         raise ConfigurationError(f"--output {output} exists; name a new folder")
     tell_if_native_is_missing()
     why_not = None if inside_namespaces else namespaces.why_not()
     if why_not is None and not inside_namespaces:
-        _enter_namespaces(Terms(seconds, seed, replicas, service, in_python, None), output, as_json)
-    terms = Terms(seconds, seed, replicas, service, in_python, why_not)
+        _enter_namespaces(Terms(seconds, seed, replicas, service, in_python, default_settings, None), output, as_json)
+    terms = Terms(seconds, seed, replicas, service, in_python, default_settings, why_not)
     verdict = until_stopped(_run(terms, output))
     print_json(msgspec.to_builtins(verdict)) if as_json else _print(verdict)
     sys.exit(BAD if verdict.problems else 0)
@@ -143,6 +151,7 @@ def _enter_namespaces(terms: Terms, output: Path | None, as_json: bool) -> None:
     """Continue as the same process in a namespace in which it may change the network."""
     arguments = ["--seconds", str(terms.seconds), "--seed", str(terms.seed), "--replicas", str(terms.replicas)]
     arguments += ["--service", terms.service, "--in-python", str(terms.in_python), "--inside-namespaces"]
+    arguments += ["--default-settings"] if terms.has_default_settings else []
     arguments += ["--output", str(output)] if output is not None else []
     arguments += ["--json"] if as_json else []
     command = [*namespaces.entering(), sys.executable, "-m", "quorate", "chaos", *arguments]
@@ -172,6 +181,7 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
     again = f"quorate chaos --seed {terms.seed} --seconds {terms.seconds:g} --replicas {terms.replicas}"
     again += f" --service {terms.service}"
     again += f" --in-python {terms.in_python}" if terms.in_python else ""
+    again += " --default-settings" if terms.has_default_settings else ""
     progress.tell(0, f"seed {terms.seed}; the same plan again: {again}")
     if terms.why_no_partitions is not None:
         progress.tell(0, f"no partitions, for there can be no network namespaces here: {terms.why_no_partitions}")
@@ -208,7 +218,8 @@ async def _cluster(
         addresses = [(namespaces.address_of(replica), _NAMESPACE_PORT) for replica in range(terms.replicas)]
     else:
         addresses = [(LOOPBACK, port) for port in free_ports(terms.replicas)]
-    cluster = make_members(folder / "cluster", addresses, terms.service)
+    settings = Settings() if terms.has_default_settings else SETTINGS
+    cluster = make_members(folder / "cluster", addresses, terms.service, settings)
     logs = folder / "logs"
     logs.mkdir()
     machines = LocalMachines(cluster, gateways, logs, terms.why_no_partitions, terms.in_python)

@@ -20,9 +20,11 @@ CLIENTS: Final = ("client", "client-1")
 """The folders of the clients that use the library. Every cluster has the first one."""
 
 
-def make_members(directory: Path, addresses: Sequence[tuple[str, int]], service: str) -> ClusterFolder:
+def make_members(
+    directory: Path, addresses: Sequence[tuple[str, int]], service: str, settings: Settings = SETTINGS
+) -> ClusterFolder:
     """Make the folders of all members."""
-    cluster = create_cluster(directory, addresses, service, SETTINGS)
+    cluster = create_cluster(directory, addresses, service, settings)
     new = [
         create_client(directory / name, cluster.configuration, ClientEntry(name, ""))
         for name in (*CLIENTS[1:], *GATEWAYS)
