@@ -40,7 +40,7 @@ pass it a unique id, keep the ids in a `Map`, and skip those that are there.
 A call that you cancel, or interrupt with Ctrl-C, is like one that timed out.
 """
 SECTIONS: Final = {
-    "Connecting": ("connect_sync", "connect", "Client", "AsyncClient", "call", "aio"),
+    "Connecting": ("connect_sync", "connect", "timeout", "Client", "AsyncClient", "call", "aio"),
     "Ready-made classes": (
         *("Lock", "Semaphore", "batteries.Grant", "Election", "batteries.Leader"),
         *("Queue", "batteries.Taken", "Dict", "Set", "Counter"),
@@ -56,7 +56,7 @@ NOTES: Final = {
 }
 INTERNAL: Final = {
     "Client": {"ask", "ask_later"},
-    "AsyncClient": {"ask", "ask_later", "fetch_backup", "again", "let_go"},
+    "AsyncClient": {"ask", "ask_later", "next_answer", "fetch_backup", "again", "let_go"},
     "Map": {"attach"},
     "TableService": {"checkpoint", "digest", "revert", "release", "fetch", "install", "record_changes"},
     "Table": {

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from quorate.batteries import Counter, Dict, Election, Lock, Queue, Semaphore, Set
     from quorate.client.aio import AsyncClient, connect
     from quorate.client.sync import Client, connect_sync
+    from quorate.client.timeouts import timeout
     from quorate.core.ports import Context, Service
     from quorate.errors import (
         ClusterUnreachable,
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
         RequestFailed,
         RequestRefused,
         RequestTimeout,
+        WatchTimeout,
     )
     from quorate.objects.classes import reads, replicated
     from quorate.objects.containers import Log, Map
@@ -70,6 +72,7 @@ __all__ = [
     "Set",
     "Table",
     "TableService",
+    "WatchTimeout",
     "aio",
     "call",
     "caller",
@@ -81,6 +84,7 @@ __all__ = [
     "random",
     "reads",
     "replicated",
+    "timeout",
 ]
 
 __version__ = "0.2.0"
@@ -114,6 +118,7 @@ _MODULES = {
     "random": "quorate.objects.surroundings",
     "reads": "quorate.objects.classes",
     "replicated": "quorate.objects.classes",
+    "timeout": "quorate.client.timeouts",
 }
 """Where a public name is; an error is in `quorate.errors`."""
 

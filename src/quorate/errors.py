@@ -81,6 +81,14 @@ class RequestTimeout(RequestFailed):
     Safe to retry: Only if the operation is idempotent. A retry is a new request, so both may be executed."""
 
 
+class WatchTimeout(RequestTimeout, TimeoutError):
+    """A watch has seen no change within its timeout. It stays usable.
+
+    Executed: No. A watch only reads.
+
+    Safe to retry: Yes. The next step of the same watch goes on waiting, and misses nothing."""
+
+
 class RequestRefused(RequestFailed):
     """The client or the replicas refused the request.
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import os
 import signal
 from pathlib import Path
@@ -11,9 +12,12 @@ from typing import Any
 import pytest
 
 import quorate
+from quorate import Counter, WatchTimeout
 from quorate.client import awaits
 
 pytestmark = pytest.mark.processes
+
+SHORT = 0.02
 
 
 def test_objects_and_calls_are_watched(start_cluster: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -52,3 +56,46 @@ def test_objects_and_calls_are_watched(start_cluster: Any, tmp_path: Path, monke
             return counter.total
 
     assert asyncio.run(asyncio.wait_for(last_of_many(), 60)) == 300
+
+
+def test_a_watch_goes_on_after_a_timeout(start_cluster, tmp_path):
+    start_cluster("--service", "objects", with_redis=False, directory=tmp_path / "data").wait_until_up()
+    with quorate.connect_sync(tmp_path / "data" / "client") as client:
+        hits = client.open(Counter, "hits", timeout=60)
+        watch = client.watch(quorate.call(hits.value), timeout=60)
+        assert next(watch) == 0
+        watch.timeout = SHORT
+        for _ in range(2):
+            with pytest.raises(TimeoutError, match=r"no change was seen within 0\.02 seconds"):
+                next(watch)
+        hits.add()
+        watch.timeout, seen = 0, None
+        while seen is None:  # even a watch that never waits makes progress
+            try:
+                seen = next(watch)
+            except WatchTimeout:
+                hits.value()
+        assert seen == 1
+        watch.close()
+        assert list(watch) == []
+
+    async def scenario():
+        async with quorate.connect(tmp_path / "data" / "client") as client:
+            hits = client.open(Counter, "hits")
+            watch = client.watch(hits)
+            assert (await anext(watch)).total == 1
+            with pytest.raises(WatchTimeout), quorate.timeout(SHORT):
+                await anext(watch)
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(anext(watch), SHORT)
+            await quorate.aio(hits.add)()
+            assert (await anext(watch)).total == 2
+            with pytest.raises(WatchTimeout), quorate.timeout(SHORT):
+                await anext(watch)
+            waiting = watch._next
+            del watch
+            gc.collect()
+            await asyncio.wait([waiting])
+            assert waiting.cancelled()
+
+    asyncio.run(asyncio.wait_for(scenario(), 60))

@@ -7,7 +7,7 @@ import os
 import secrets
 import sys
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar, overload
@@ -25,7 +25,10 @@ from quorate.client.reads import NONCE_BITS, Reads
 from quorate.client.replicas import Replicas
 from quorate.client.session import Session
 from quorate.client.silence import START_THEM, Reach
+from quorate.client.timeouts import INVOKE_SECONDS as INVOKE_SECONDS
+from quorate.client.timeouts import WithDefault, seconds_to_send, timeout_of
 from quorate.client.waiting import ClientLimits, Operation, Receiver, Waiting, bytes_of, deadline_after
+from quorate.client.watches import AsyncWatch
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, MalformedMessage, RequestRefused, RequestTimeout
@@ -38,7 +41,7 @@ from quorate.net.links import LinkLimits
 from quorate.net.switchboard import FRAMES_MAX
 from quorate.net.tls import Credentials, credentials_of
 from quorate.objects.classes import NAMES
-from quorate.objects.opened import Pending, call_of_all, deletion, open_object, results_of, watched_call, written
+from quorate.objects.opened import Pending, call_of_all, deletion, open_object, results_of, written
 from quorate.service_import import connecting
 
 if TYPE_CHECKING:
@@ -48,7 +51,6 @@ _Class = TypeVar("_Class")
 _Result = TypeVar("_Result")
 
 CONNECT_SECONDS: Final = 5.0
-INVOKE_SECONDS: Final = 30.0
 INSPECT_SECONDS: Final = 2.0
 _FIRST_TIMESTAMP_BITS: Final = 48
 _LIMITS: Final = ClientLimits()
@@ -130,58 +132,64 @@ class AsyncClient:
     async def invoke(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """Have *operation* ordered and executed by a service of bytes, and return its result. `submit` says how it
         fails."""
-        return await self.submit(operation, timeout)
+        return await self.submit(operation, seconds_to_send(timeout))
 
     async def query(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The result of *operation*, which only reads. The read is linearizable, and is ordered only if that is needed
         (see `submit`)."""
-        return await self.submit(operation, timeout, only_reads=True)
+        return await self.submit(operation, seconds_to_send(timeout), only_reads=True)
 
-    def open(self, cls: type[_Class], name: str) -> _Class:
+    def open(self, cls: type[_Class], name: str, *, timeout: float | None = INVOKE_SECONDS) -> _Class:
         """The replicated object of this class and name (`quorate.replicated`). It begins with its defaults.
+        *timeout* is the default for its calls, in seconds; None waits for ever.
 
         Its `async def` methods are awaited, as `await alice.deposit(5)`. For the others there is `quorate.aio`."""
-        return open_object(cls, name, self)
+        return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
 
-    async def names(self, cls: type[Any], after: str | None = None, count: int = 1000) -> list[str]:
+    async def names(
+        self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
+    ) -> list[str]:
         """Up to *count* names of the objects of a class, oldest first. For the next page, pass the last name as
         *after*."""
         call = call_of_all(cls, self, "", NAMES, (after, count))
-        return results_of((call,), await self.ask_later(*written((call,))))[0]  # type: ignore[no-any-return]
+        return (await self.together(call, timeout=timeout))[0]  # type: ignore[no-any-return]
 
-    async def delete(self, opened: object) -> bool:
+    async def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
         """Delete an object that `open` returned. Returns whether it was there. It begins with its defaults again."""
-        call = deletion(opened)
-        return results_of((call,), await self.ask_later(*written((call,))))[0]  # type: ignore[no-any-return]
+        return (await self.together(deletion(opened), timeout=timeout))[0]  # type: ignore[no-any-return]
 
-    async def together(self, *calls: Pending[Any]) -> list[Any]:
+    async def together(self, *calls: Pending[Any], timeout: float | None = INVOKE_SECONDS) -> list[Any]:
         """Execute several calls as one atomic transaction, and return their results. If one raises, none has changed
-        anything.
+        anything. Without *timeout*, the shortest holds with which one of the objects was opened.
 
         Example: `await client.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`"""
-        return results_of(calls, await self.ask_later(*written(calls)))
+        return results_of(calls, await self.ask_later(*written(calls), timeout_of(calls, timeout)))
 
     @overload
-    def watch(self, watched: Pending[_Result]) -> AsyncGenerator[_Result]: ...
+    def watch(self, watched: Pending[_Result], *, timeout: float | None = None) -> AsyncWatch[_Result]: ...
     @overload
-    def watch(self, watched: _Class) -> AsyncGenerator[_Class]: ...
-    async def watch(self, watched: Any) -> AsyncGenerator[Any]:
+    def watch(self, watched: _Class, *, timeout: float | None = None) -> AsyncWatch[_Class]: ...
+    def watch(self, watched: Any, *, timeout: float | None = None) -> AsyncWatch[Any]:
         """Yield the fields of an object that `open` returned, or the result of a call that only reads: at once, and
         after each change. At least one correct replica vouches for each. If it changes quickly, some states are left
         out, but never the last one.
 
+        A step that has waited *timeout* seconds raises `WatchTimeout`. The watch stays usable after that, and after a
+        step that was cancelled.
+
         Example: `async for account in client.watch(alice): print(account.balance)`
 
         Example: `async for size in client.watch(quorate.call(jobs.size)): print(size)`"""
-        call = watched_call(watched)
-        operation, _ = written((call,))
-        known = None
+        return AsyncWatch(watched, timeout, self.next_answer)
+
+    async def next_answer(self, operation: bytes, known: bytes | None) -> bytes:
+        """The answer to *operation*, which only reads, as soon as it is another one than *known*. It has no timeout."""
         while True:
-            answer = await self.query(operation, None)
+            if known is not None:
+                await self.until_changed(operation, known)
+            answer = await self.submit(operation, only_reads=True)
             if answer != known:
-                known = answer
-                yield results_of((call,), answer)[0]
-            await self.until_changed(operation, answer)
+                return answer
 
     async def until_changed(self, operation: bytes, answer: bytes) -> None:
         """Return when *operation*, which only reads, probably has another answer than *answer*: ask again then.
@@ -189,13 +197,13 @@ class AsyncClient:
         Meanwhile nothing travels. Example: wait until a queue, which a service of bytes keeps, is not empty."""
         await self._awaits.another(operation, answer)
 
-    def ask(self, operation: bytes, only_reads: bool) -> bytes:
+    def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """Refuse to wait for an answer, which would stop the event loop."""
         raise TypeError("a `def` method cannot be called from asyncio: write `await quorate.aio(alice.deposit)(5)`")
 
-    async def ask_later(self, operation: bytes, only_reads: bool) -> bytes:
+    async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The answer to an operation on replicated objects."""
-        return await (self.query(operation) if only_reads else self.invoke(operation))
+        return await self.submit(operation, seconds_to_send(timeout), only_reads=only_reads)
 
     async def inspect(self, replica_id: int, timeout: float = INSPECT_SECONDS) -> dict[str, object]:
         """What one replica says about itself. Raises RequestTimeout if it does not answer."""

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine
 from concurrent.futures import CancelledError, Future
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import AbstractAsyncContextManager
 from threading import Lock, Thread
 from types import TracebackType
 from typing import Any, Final, Self, TypeVar, overload
@@ -19,11 +19,13 @@ from weakref import WeakSet
 
 import uvloop
 
-from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS, INVOKE_SECONDS, AsyncClient, connect
+from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS, AsyncClient, connect
+from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, timeout_of
 from quorate.client.waiting import ClientLimits, Operation
+from quorate.client.watches import Watch
 from quorate.errors import QuorateError, RequestFailed
 from quorate.objects.classes import NAMES
-from quorate.objects.opened import Pending, call_of_all, deletion, open_object, results_of, watched_call, written
+from quorate.objects.opened import Pending, call_of_all, deletion, open_object, results_of, written
 from quorate.service_import import connecting
 
 _Class = TypeVar("_Class")
@@ -65,59 +67,55 @@ class Client:
         (see `AsyncClient.submit`)."""
         return self._call(lambda: self._client.query(operation, timeout))
 
-    def open(self, cls: type[_Class], name: str) -> _Class:
+    def open(self, cls: type[_Class], name: str, *, timeout: float | None = INVOKE_SECONDS) -> _Class:
         """The replicated object of this class and name (`quorate.replicated`). It need not be created: it begins with
-        its defaults. Its methods run at the replicas, and time out as `invoke` does by default.
+        its defaults. Its methods run at the replicas. *timeout* is the default for its calls, in seconds; None waits
+        for ever.
 
         Example: `cluster.open(Account, "alice").deposit(5)`"""
-        return open_object(cls, name, self)
+        return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
 
-    def names(self, cls: type[Any], after: str | None = None, count: int = 1000) -> list[str]:
+    def names(
+        self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
+    ) -> list[str]:
         """Up to *count* names of the objects of a class, oldest first. For the next page, pass the last name as
         *after*."""
         call = call_of_all(cls, self, "", NAMES, (after, count))
-        return results_of((call,), self.ask(*written((call,))))[0]  # type: ignore[no-any-return]
+        return self.together(call, timeout=timeout)[0]  # type: ignore[no-any-return]
 
-    def delete(self, opened: object) -> bool:
+    def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
         """Delete an object that `open` returned. Returns whether it was there. It begins with its defaults again."""
-        call = deletion(opened)
-        return results_of((call,), self.ask(*written((call,))))[0]  # type: ignore[no-any-return]
+        return self.together(deletion(opened), timeout=timeout)[0]  # type: ignore[no-any-return]
 
-    def together(self, *calls: Pending[Any]) -> list[Any]:
+    def together(self, *calls: Pending[Any], timeout: float | None = INVOKE_SECONDS) -> list[Any]:
         """Execute several calls as one atomic transaction, and return their results. If one raises, none has changed
-        anything.
+        anything. Without *timeout*, the shortest holds with which one of the objects was opened.
 
         Example: `cluster.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`"""
-        return results_of(calls, self.ask(*written(calls)))
+        return results_of(calls, self.ask(*written(calls), timeout_of(calls, timeout)))
 
     @overload
-    def watch(self, watched: Pending[_Result]) -> Iterator[_Result]: ...
+    def watch(self, watched: Pending[_Result], *, timeout: float | None = None) -> Watch[_Result]: ...
     @overload
-    def watch(self, watched: _Class) -> Iterator[_Class]: ...
-    def watch(self, watched: Any) -> Iterator[Any]:
-        """Yield the fields of an object, or the result of a call that only reads: at once, and after each change. See
+    def watch(self, watched: _Class, *, timeout: float | None = None) -> Watch[_Class]: ...
+    def watch(self, watched: Any, *, timeout: float | None = None) -> Watch[Any]:
+        """Yield the fields of an object, or the result of a call that only reads: at once, and after each change. A
+        step that has waited *timeout* seconds raises `WatchTimeout`, and the watch stays usable. See
         `AsyncClient.watch`.
 
         Example: `for account in cluster.watch(alice): print(account.balance)`"""
-        watched_call(watched)
-        return self._watch(watched)
+        return Watch(watched, timeout, self._next_answer)
 
-    def _watch(self, watched: Any) -> Iterator[Any]:
-        changes = self._client.watch(watched)
-        try:
-            while True:
-                yield self._call(changes.__anext__)
-        finally:
-            with suppress(RequestFailed):  # the client is closed, and so is what it watched
-                self._call(changes.aclose)
+    def _next_answer(self, operation: bytes, known: bytes | None) -> Future[bytes]:
+        return self._begin(lambda: self._client.next_answer(operation, known))
 
-    def ask(self, operation: bytes, only_reads: bool) -> bytes:
+    def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The answer to an operation on replicated objects."""
-        return self.query(operation) if only_reads else self.invoke(operation)
+        return self._call(lambda: self._client.ask_later(operation, only_reads, timeout))
 
-    async def ask_later(self, operation: bytes, only_reads: bool) -> bytes:
+    async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The same for a caller in an event loop, which goes on meanwhile."""
-        return await asyncio.wrap_future(self._begin(lambda: self._client.ask_later(operation, only_reads)))
+        return await asyncio.wrap_future(self._begin(lambda: self._client.ask_later(operation, only_reads, timeout)))
 
     def inspect(self, replica_id: int, timeout: float = INSPECT_SECONDS) -> dict[str, object]:
         """What one replica says about itself. See `AsyncClient.inspect`."""
@@ -140,7 +138,7 @@ class Client:
         self.close()
 
     def _begin(self, start: Callable[[], Coroutine[Any, Any, _Result]]) -> Future[_Result]:
-        """Run a coroutine in the client's thread."""
+        """Run a coroutine in the client's thread. It sees the caller's context variables, and so its timeouts."""
         # Under the lock: what is handed over before `close` is started before the loop ends, and so gets an end.
         with self._lock:
             if self._is_closed:

@@ -1,0 +1,104 @@
+"""How long a call waits.
+
+A `timeout=` argument and the `quorate.timeout` blocks around a call all hold: the first that is up ends it. Without an
+argument and outside of blocks a default holds: that of the object, or else 30 seconds.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any, Final, Protocol
+
+from quorate.errors import RequestTimeout
+from quorate.objects.opened import Pending
+
+
+class Default(float):
+    """A timeout that the caller did not name. A `quorate.timeout` block replaces it, also by a longer one."""
+
+
+INVOKE_SECONDS: Final = Default(30.0)
+
+_blocks: Final[ContextVar[tuple[list[float], ...]]] = ContextVar("quorate.timeout", default=())
+"""The deadline of each block around the caller. It is taken out of its list when the block ends, because a task that
+was started in the block keeps a copy of this variable."""
+
+
+@contextmanager
+def timeout(seconds: float | None) -> Iterator[None]:
+    """Limit the calls and watches of this thread or task inside a `with` block. They raise `RequestTimeout` once
+    *seconds* have passed since the block began; None waits for ever.
+
+    It replaces the default of 30 seconds, and that of `open`. An outer block and a `timeout=` argument still hold.
+
+    Example: `with quorate.timeout(2): alice.deposit(5)`"""
+    deadline = [time.monotonic() + checked(seconds)]
+    token = _blocks.set((*filter(None, _blocks.get()), deadline))
+    try:
+        yield
+    finally:
+        deadline.clear()
+        _blocks.reset(token)
+
+
+def checked(seconds: float | None) -> float:
+    """A timeout as a number; None is infinite."""
+    if seconds is None:
+        return math.inf
+    if not isinstance(seconds, int | float):
+        raise TypeError(f"a timeout is a number of seconds or None, not {seconds!r}")
+    if math.isnan(seconds):
+        raise ValueError("a timeout is a number of seconds or None, not nan")
+    return float(seconds)
+
+
+def seconds_left(seconds: float | None) -> float | None:
+    """How long a caller with this timeout may wait from now on; None: for ever."""
+    left = checked(seconds)
+    deadlines = [deadline for block in _blocks.get() for deadline in block]
+    if deadlines:
+        left = min(min(deadlines) - time.monotonic(), math.inf if isinstance(seconds, Default) else left)
+    return None if left == math.inf else max(left, 0.0)
+
+
+def seconds_to_send(seconds: float | None) -> float | None:
+    """The same for a call that is about to be sent. Raises RequestTimeout if the time of a block is up already."""
+    if _blocks.get() and seconds_left(None) == 0:
+        raise RequestTimeout("the time of `quorate.timeout` was up before the call, so it was not sent")
+    return seconds_left(seconds)
+
+
+class _Client(Protocol):
+    def ask(self, operation: bytes, only_reads: bool, timeout: float | None) -> bytes: ...
+
+    async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None) -> bytes: ...
+
+
+class WithDefault:
+    """A client as an object sees it that was opened with a timeout of its own."""
+
+    def __init__(self, client: _Client, seconds: float | None) -> None:
+        self._client = client
+        self.seconds: Final = Default(checked(seconds))
+
+    def ask(self, operation: bytes, only_reads: bool) -> bytes:
+        """The answer to an operation."""
+        return self._client.ask(operation, only_reads, self.seconds)
+
+    async def ask_later(self, operation: bytes, only_reads: bool) -> bytes:
+        """The answer to an operation, for asyncio."""
+        return await self._client.ask_later(operation, only_reads, self.seconds)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(object.__getattribute__(self, "_client"), name)
+
+
+def timeout_of(calls: Sequence[Pending[Any]], seconds: float | None) -> float | None:
+    """The timeout of calls that are sent together: the one that the caller named, or the shortest of their objects'."""
+    if not isinstance(seconds, Default):
+        return seconds
+    return min([call.cluster.seconds for call in calls if isinstance(call.cluster, WithDefault)], default=seconds)

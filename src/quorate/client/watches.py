@@ -1,0 +1,137 @@
+"""What `watch` returns: an iterator over the answers to one call.
+
+A generator would end with its first timeout. A watch keeps waiting in the background instead, so its next step loses
+nothing and costs the replicas nothing. Between a result and the next step, nothing is in progress.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
+from concurrent.futures import CancelledError, Future
+from contextlib import suppress
+from threading import TIMEOUT_MAX
+from typing import Any, Generic, NoReturn, TypeVar
+
+from quorate.client.timeouts import checked, seconds_left
+from quorate.client.waiting import CLOSED
+from quorate.errors import RequestFailed, WatchTimeout
+from quorate.objects.opened import results_of, watched_call, written
+
+_Result = TypeVar("_Result")
+
+
+class _Watch(Generic[_Result]):
+    """What both kinds have in common."""
+
+    def __init__(self, watched: Any, timeout: float | None) -> None:
+        checked(timeout)
+        self.timeout = timeout
+        """How many seconds a step waits; None: for ever. It may be changed between steps."""
+        self._call = watched_call(watched)
+        self._operation, _ = written((self._call,))
+        self._known: bytes | None = None
+        self._is_closed = False
+
+    def _result_of(self, answer: bytes) -> _Result:
+        self._known = answer
+        return results_of((self._call,), answer)[0]  # type: ignore[no-any-return]
+
+    def _late(self, seconds: float | None) -> WatchTimeout:
+        what = "the replicas gave no first answer" if self._known is None else "no change was seen"
+        return WatchTimeout(f"{what} within {seconds:.3g} seconds; the watch goes on")
+
+
+class Watch(_Watch[_Result], Generator[_Result, None, None]):
+    """What the blocking client's `watch` returns: an iterator, for one thread at a time. `close` ends it, and so does
+    dropping it. Its attribute `timeout` may be changed between steps."""
+
+    _next: Future[bytes] | None = None
+    _process = 0
+    """The process whose client works on `_next`."""
+
+    def __init__(
+        self, watched: Any, timeout: float | None, begin: Callable[[bytes, bytes | None], Future[bytes]]
+    ) -> None:
+        super().__init__(watched, timeout)
+        self._begin = begin
+
+    def send(self, value: None) -> _Result:
+        """The next result, as `next` gives it."""
+        if self._is_closed:
+            raise StopIteration
+        if self._next is None or self._process != os.getpid():
+            self._next, self._process = self._begin(self._operation, self._known), os.getpid()
+        future, seconds = self._next, seconds_left(self.timeout)
+        try:
+            future.exception(None if seconds is None else min(seconds, TIMEOUT_MAX))
+        except TimeoutError:
+            raise self._late(seconds) from None
+        except CancelledError:
+            if self._is_closed:
+                raise StopIteration from None
+            raise RequestFailed(CLOSED) from None
+        self._next = None
+        return self._result_of(future.result())
+
+    def throw(self, error: Any, *_: Any) -> NoReturn:
+        """End the watch, and raise *error*, as a generator does."""
+        self.close()
+        raise error
+
+    def close(self) -> None:
+        """End the watch. It does not wait, so it is safe while the interpreter exits."""
+        self._is_closed = True
+        if self._next is not None and self._process == os.getpid():
+            self._next.cancel()
+
+    __del__ = close
+
+
+class AsyncWatch(_Watch[_Result], AsyncGenerator[_Result, None]):
+    """What the asynchronous client's `watch` returns: an asynchronous iterator, for one task at a time. `aclose` ends
+    it, and so does dropping it. Its attribute `timeout` may be changed between steps."""
+
+    _next: asyncio.Future[bytes] | None = None
+
+    def __init__(
+        self, watched: Any, timeout: float | None, begin: Callable[[bytes, bytes | None], Awaitable[bytes]]
+    ) -> None:
+        super().__init__(watched, timeout)
+        self._begin = begin
+
+    async def asend(self, value: None) -> _Result:
+        """The next result, as `anext` gives it."""
+        if self._is_closed:
+            raise StopAsyncIteration
+        if self._next is None:
+            self._next = asyncio.ensure_future(self._begin(self._operation, self._known))
+            self._next.add_done_callback(_note_failure)
+        future, seconds = self._next, seconds_left(self.timeout)
+        await asyncio.wait([future], timeout=seconds)
+        if self._is_closed:
+            raise StopAsyncIteration
+        if not future.done():
+            raise self._late(seconds)
+        self._next = None
+        return self._result_of(future.result())
+
+    async def athrow(self, error: Any, *_: Any) -> NoReturn:
+        """End the watch, and raise *error*, as a generator does. `aclose` uses it."""
+        self._end()
+        raise error
+
+    def _end(self) -> None:
+        self._is_closed = True
+        if self._next is not None:
+            with suppress(RuntimeError):  # the event loop is closed
+                self._next.get_loop().call_soon_threadsafe(self._next.cancel)
+
+    __del__ = _end
+
+
+def _note_failure(future: asyncio.Future[bytes]) -> None:
+    """Keep asyncio from logging the failure of a watch that nobody reads any more."""
+    if not future.cancelled():
+        future.exception()
