@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -55,3 +56,18 @@ def test_a_value_may_read_like_the_error_of_a_reply_that_is_too_large(shared_clu
     for _ in range(20):
         assert client.set("text", value)
         assert client.get("text") == value
+
+
+def test_the_gateway_follows_the_longest_string_of_the_cluster(shared_cluster: Any, helpers: Any) -> None:
+    client, value = redis.Redis(port=shared_cluster.redis_port), bytes((2 << 20) + 1)
+
+    def is_taken() -> bool:
+        with suppress(redis.ResponseError):
+            return client.set("long", value)
+        return False
+
+    client.config_set("proto-max-bulk-len", "2mb")
+    helpers.eventually(lambda: not is_taken(), "a longer string is refused")
+    client.config_set("proto-max-bulk-len", "64mb")
+    helpers.eventually(is_taken, "a longer string is taken")
+    client.delete("long")

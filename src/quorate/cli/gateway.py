@@ -283,7 +283,8 @@ async def _serve(listener: _Listener, client_dir: Path, others: dict[bytes, Path
         try:
             if await connects(client, listener.patience, is_over):
                 is_known = asyncio.Event()
-                following.append(asyncio.create_task(follow_longest_string(client, listener.limits.scan, is_known)))
+                longest = follow_longest_string(client, listener.limits.scan, is_known, server.settings.was_set)
+                following.append(asyncio.create_task(longest))
                 with suppress(TimeoutError):
                     await asyncio.wait_for(is_known.wait(), _SETTING_SECONDS)
                 _announce(server, listener.as_json)
@@ -323,19 +324,22 @@ async def follow_passwords(users: Users, folders: dict[bytes, Path], seconds: fl
                 log.warning("password-changed", extra={"fields": {"user": shown[name]}})
 
 
-async def follow_longest_string(client: AsyncClient, limits: ScanLimits, is_known: asyncio.Event) -> None:
-    """Accept strings as long as the cluster's setting proto-max-bulk-len says, whenever it changes."""
+async def follow_longest_string(
+    client: AsyncClient, limits: ScanLimits, is_known: asyncio.Event, was_set: asyncio.Event
+) -> None:
+    """Accept strings as long as the cluster's setting proto-max-bulk-len says. Ask every second, and after each
+    CONFIG SET at this gateway. An AWAIT (RO-9) would make the replicas compare the answer after each batch."""
     question = encode_operation(Pipeline(0, 2, encode_command([b"CONFIG", b"GET", LONGEST])))
     before_pieces = encode_command([LONGEST, b"%d" % limits.argument_bytes])
     while True:
-        try:
+        was_set.clear()
+        with suppress(RequestFailed):
             answer = await client.query(question)
             if answer.startswith(b"*2\r\n") and answer != before_pieces:
                 limits.allow(int(split_arguments(answer)[1]))
             is_known.set()
-            await client.until_changed(question, answer)
-        except RequestFailed:
-            await asyncio.sleep(1.0)
+        with suppress(TimeoutError):
+            await asyncio.wait_for(was_set.wait(), 1.0)
 
 
 async def _follow_certificate(certificate: GatewayCertificate) -> None:

@@ -5,6 +5,7 @@ What CONFIG SET changes at a gateway holds until it stops, and for this gateway 
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
@@ -76,6 +77,8 @@ class GatewaySettings:
         """What CONFIG GET tells besides, for example the port."""
         self.when_changed: Callable[[], None] = lambda: None
         """Puts changed values into force."""
+        self.was_set = asyncio.Event()
+        """Set after each CONFIG SET that succeeded, also of a setting that the replicas keep."""
 
     def matching(self, patterns: list[bytes]) -> dict[bytes, bytes]:
         """The settings that one of the patterns matches."""
@@ -105,6 +108,7 @@ class GatewaySettings:
         """Put new values into force."""
         self.numbers.update(values)
         self.when_changed()
+        self.was_set.set()
 
 
 def with_settings(reply: bytes, own: Mapping[bytes, bytes], protocol: int) -> bytes:
