@@ -20,6 +20,7 @@ async def halves(client):
 def test_key_5_a_replica_names_another_half_at_each_start(start_cluster, monkeypatch):
     """And thousands who waited before the restart are all woken after it, without asking again by themselves."""
     monkeypatch.setattr(awaits, "AWAIT_SECONDS", 3600)
+    monkeypatch.setattr(awaits, "POLL_SECONDS", 3600)
     cluster = start_cluster(with_redis=False).wait_until_up()
     question = redis_operation([b"GET", b"k"])
 
@@ -28,7 +29,8 @@ def test_key_5_a_replica_names_another_half_at_each_start(start_cluster, monkeyp
             before = await halves(client)
             known = await client.query(question)
             waiting = [asyncio.ensure_future(client.until_changed(question, known)) for _ in range(3000)]
-            await client.query(question)  # by now all AWAITs are sent
+            while len(client._awaits._awaited) < len(waiting):  # until all AWAITs are sent
+                await client.query(question)
             await asyncio.to_thread(cluster.end)
             await asyncio.to_thread(start_cluster(with_redis=False, directory=cluster.directory).wait_until_up)
             after = await halves(client)

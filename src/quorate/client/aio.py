@@ -98,7 +98,7 @@ class AsyncClient:
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS))
-        self._awaits = Awaits(self._authenticator, configuration.replica_count, send)
+        self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self._inspections.ask)
         self._queries = Queries(reads, send, self._coalescer, configuration, limits, reach, self._mailbox)
         self._let_mailbox_send()
 
@@ -260,6 +260,7 @@ class AsyncClient:
 
     def close(self) -> None:
         """Close the links. Operations that are in progress fail with RequestFailed."""
+        self._awaits.close()
         self._queries.close()
         self._coalescer.close()
         self._replicas.close()

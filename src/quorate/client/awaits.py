@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Final
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.reads import NONCE_BITS
 from quorate.core.quorum import quorums_of
+from quorate.errors import RequestFailed
 from quorate.messages.digests import answer_digest
 from quorate.messages.reads import AWAIT_BYTES_MAX, Await, ReadReply
 
@@ -19,6 +20,12 @@ AWAIT_SECONDS: Final = 15.0
 POLL_SECONDS: Final = 1.0
 """How often the caller asks if replicas cannot tell: the answer depends on the time, they have no room for the AWAIT,
 or too few got it."""
+OLDER_AWAITS_MAX: Final = 128
+"""A replica that reads no state format above 2 keeps 256 AWAITs of a key, and drops others without saying so. While
+the client depends on such a one it sends only so many, as other processes may have its key. Further callers poll."""
+_FIRST_FORMAT_WITH_ROOM: Final = 3
+_POLLS_PER_SECOND: Final = 5000
+"""If more of those callers poll, each does so less often."""
 
 
 class _Awaited:
@@ -35,15 +42,63 @@ class _Awaited:
         """Enough replicas have another answer."""
 
 
+class _Room:
+    """Finds out whether a quorum of replicas has room for many AWAITs, once that matters."""
+
+    def __init__(self, replica_count: int, inspect: Callable[[int], Awaitable[dict[str, object]]]) -> None:
+        self._quorums = quorums_of(replica_count)
+        self._inspect = inspect
+        self._asked: dict[int, asyncio.Task[None]] = {}
+        self._with_room: set[int] = set()
+        self._is_enough = asyncio.Event()
+        self._next_poll = 0.0
+        self._polling = 0
+        """How many callers wait for the next poll."""
+
+    async def is_found(self) -> bool:
+        """True as soon as there is room. False when it is time to poll: for all at once, so they share READs."""
+        if self._is_enough.is_set():
+            return True
+        for replica in range(self._quorums.replica_count):
+            if replica not in self._asked:
+                self._asked[replica] = asyncio.create_task(self._ask(replica))
+        now = asyncio.get_running_loop().time()
+        if now >= self._next_poll:
+            self._next_poll, self._polling = now + max(POLL_SECONDS, self._polling / _POLLS_PER_SECOND), 0
+        self._polling += 1
+        return await _is_set_within(self._is_enough, self._next_poll - now)
+
+    def forget(self, replica: int) -> None:
+        """A replica may have started anew, with another version."""
+        if replica in self._asked:
+            self._asked.pop(replica).cancel()
+        self._with_room.discard(replica)
+        if len(self._with_room) < self._quorums.quorum:
+            self._is_enough.clear()
+
+    async def _ask(self, replica: int) -> None:
+        with suppress(RequestFailed):
+            newest = (await self._inspect(replica)).get("newest_state_format")
+            if isinstance(newest, int) and newest >= _FIRST_FORMAT_WITH_ROOM:
+                self._with_room.add(replica)
+        if len(self._with_room) >= self._quorums.quorum:
+            self._is_enough.set()
+
+
 class Awaits:
     """By nonce the answers that are awaited."""
 
     def __init__(
-        self, authenticator: ClientAuthenticator, replica_count: int, send: Callable[[int, bytes], bool]
+        self,
+        authenticator: ClientAuthenticator,
+        replica_count: int,
+        send: Callable[[int, bytes], bool],
+        inspect: Callable[[int], Awaitable[dict[str, object]]],
     ) -> None:
         self._authenticator = authenticator
         self._quorums = quorums_of(replica_count)
         self._send = send
+        self._room = _Room(replica_count, inspect)
         self._awaited: dict[int, _Awaited] = {}
         self._abandoned: list[int] = []
         """The nonces of AWAITs that replicas may still keep, though nobody waits. The next AWAITs take them, and so
@@ -67,14 +122,25 @@ class Awaits:
 
     def send_again(self, replica: int) -> None:
         """The link to a replica has opened. It may have started anew, or an AWAIT or its answer was lost."""
+        self._room.forget(replica)
         for awaited in self._awaited.values():
             if replica not in awaited.answered:
                 self._send(replica, awaited.frame)
+
+    def close(self) -> None:
+        """Let those who wait ask again, and so learn that the client is closed."""
+        for replica in range(self._quorums.replica_count):
+            self._room.forget(replica)
+        for awaited in self._awaited.values():
+            awaited.is_over.set()
+            awaited.has_changed.set()
 
     async def another(self, operation: bytes, known: bytes) -> None:
         """Return when it is time to ask again: the answer is probably not the known one any more."""
         if len(operation) > AWAIT_BYTES_MAX:
             await asyncio.sleep(POLL_SECONDS)
+            return
+        if len(self._awaited) >= OLDER_AWAITS_MAX and not await self._room.is_found():
             return
         nonce = self._abandoned.pop() if self._abandoned else secrets.randbits(NONCE_BITS)
         message = Await(self._authenticator.client_id, nonce, operation, answer_digest(known))

@@ -7,23 +7,20 @@ So a web server may connect before it starts its workers.
 
 from __future__ import annotations
 
-import asyncio
+import atexit
 import os
-from collections.abc import Callable, Coroutine
-from concurrent.futures import CancelledError, Future
-from contextlib import AbstractAsyncContextManager
-from threading import Lock, Thread
+import sys
 from types import TracebackType
 from typing import Any, Final, Self, TypeVar, overload
 from weakref import WeakSet
 
-import uvloop
-
-from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS, AsyncClient, connect
+from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS, connect
+from quorate.client.client_thread import ClientThread, Job, Work
+from quorate.client.handover import real_lock, refuse_at_exit
 from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, timeout_of
-from quorate.client.waiting import ClientLimits, Operation
+from quorate.client.waiting import CLOSED, ClientLimits, Operation
 from quorate.client.watches import Watch
-from quorate.errors import QuorateError, RequestFailed
+from quorate.errors import RequestFailed
 from quorate.objects.classes import NAMES
 from quorate.objects.opened import Pending, call_of_all, deletion, open_object, results_of, written
 from quorate.service_import import connecting
@@ -34,38 +31,32 @@ _SESSIONS: Final = ClientLimits().sessions
 
 
 class Client:
-    """The blocking client, made by `connect_sync`. It is a context manager, and is thread-safe."""
+    """The blocking client, made by `connect_sync`. It is a context manager. Threads and greenlets may share it."""
 
     def __init__(
         self, path: str | os.PathLike[str], sessions: int, wait_seconds: float, passphrase: str | None = None
     ) -> None:
-        self._lock = Lock()
+        self._lock = real_lock()
         self._is_closed = False
         self._is_forked = False
         """Whether this process was forked, and the client's thread is in the parent process only."""
-        self._start(connect(path, sessions=sessions, wait_seconds=wait_seconds, passphrase=passphrase))
-        _clients.add(self)
-
-    def _start(self, connecting: AbstractAsyncContextManager[AsyncClient]) -> None:
-        self._stop = asyncio.Event()
-        self._started: Future[tuple[asyncio.AbstractEventLoop, AsyncClient]] = Future()
-        self._thread = Thread(target=self._run, args=(connecting,), name="quorate", daemon=True)
-        self._thread.start()
+        self._thread = ClientThread(connect(path, sessions=sessions, wait_seconds=wait_seconds, passphrase=passphrase))
         try:
-            self._loop, self._client = self._started.result()
-        except QuorateError:
-            self._thread.join()
+            self._thread.connected.result()
+        except BaseException:
+            self._thread.stop()  # after Ctrl-C it is still connecting
             raise
+        _clients.add(self)
 
     def invoke(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """Have *operation* ordered and executed by a service of bytes, and return its result. *timeout* is in seconds;
         None waits for ever. Raises a `RequestFailed`, whose class says whether a retry is safe."""
-        return self._call(lambda: self._client.invoke(operation, timeout))
+        return self._call(lambda client: client.invoke(operation, timeout))
 
     def query(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The result of *operation*, which only reads. The read is linearizable, and is ordered only if that is needed
         (see `AsyncClient.submit`)."""
-        return self._call(lambda: self._client.query(operation, timeout))
+        return self._call(lambda client: client.query(operation, timeout))
 
     def open(self, cls: type[_Class], name: str, *, timeout: float | None = INVOKE_SECONDS) -> _Class:
         """The replicated object of this class and name (`quorate.replicated`). It need not be created: it begins with
@@ -106,28 +97,35 @@ class Client:
         Example: `for account in cluster.watch(alice): print(account.balance)`"""
         return Watch(watched, timeout, self._next_answer)
 
-    def _next_answer(self, operation: bytes, known: bytes | None) -> Future[bytes]:
-        return self._begin(lambda: self._client.next_answer(operation, known))
+    def _next_answer(self, operation: bytes, known: bytes | None) -> Job[bytes]:
+        return self._begin(lambda client: client.next_answer(operation, known))
 
     def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The answer to an operation on replicated objects."""
-        return self._call(lambda: self._client.ask_later(operation, only_reads, timeout))
+        return self._call(lambda client: client.ask_later(operation, only_reads, timeout))
 
     async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The same for a caller in an event loop, which goes on meanwhile."""
-        return await asyncio.wrap_future(self._begin(lambda: self._client.ask_later(operation, only_reads, timeout)))
+        job = self._begin(lambda client: client.ask_later(operation, only_reads, timeout))
+        try:
+            await job.wait_in_task()
+        finally:
+            job.cancel()
+        return job.result()
 
     def inspect(self, replica_id: int, timeout: float = INSPECT_SECONDS) -> dict[str, object]:
         """What one replica says about itself. See `AsyncClient.inspect`."""
-        return self._call(lambda: self._client.inspect(replica_id, timeout))
+        return self._call(lambda client: client.inspect(replica_id, timeout))
 
     def close(self) -> None:
         """Close the links. Calls that are in progress in other threads fail with RequestFailed."""
+        if sys.is_finalizing():  # the client's thread runs no more, and may have left the lock held
+            return
         with self._lock:
             if not self._is_closed and not self._is_forked:
-                self._loop.call_soon_threadsafe(self._stop.set)
+                self._thread.stop()
             self._is_closed = True
-        self._thread.join()
+        self._thread.ended.wait()
 
     def __enter__(self) -> Self:
         return self
@@ -137,55 +135,37 @@ class Client:
     ) -> None:
         self.close()
 
-    def _begin(self, start: Callable[[], Coroutine[Any, Any, _Result]]) -> Future[_Result]:
-        """Run a coroutine in the client's thread. It sees the caller's context variables, and so its timeouts."""
+    def _begin(self, work: Work[_Result]) -> Job[_Result]:
+        """Run a coroutine in the client's thread."""
+        refuse_at_exit()
         # Under the lock: what is handed over before `close` is started before the loop ends, and so gets an end.
         with self._lock:
             if self._is_closed:
-                raise RequestFailed("the client is closed: connect again")
+                raise RequestFailed(CLOSED)
             if self._is_forked:
-                self._start(self._client.again())
-                self._is_forked = False
-            return asyncio.run_coroutine_threadsafe(start(), self._loop)
+                thread = ClientThread(self._thread.connected.result().again())
+                thread.connected.wait(is_cooperative=False)  # it does not wait for the network
+                thread.connected.result()
+                self._thread, self._is_forked = thread, False
+            return self._thread.begin(work)
 
-    def _call(self, start: Callable[[], Coroutine[Any, Any, _Result]]) -> _Result:
+    def _call(self, work: Work[_Result]) -> _Result:
         """Run a coroutine in the client's thread and wait for it."""
-        future = self._begin(start)
+        job = self._begin(work)
         try:
-            return future.result()
-        except CancelledError:
-            raise RequestFailed("the client was closed: the outcome is unknown") from None
-        except BaseException:
-            future.cancel()  # Ctrl-C in the calling thread
-            raise
+            return job.result()
+        finally:
+            job.cancel()  # after Ctrl-C, or a timeout of gevent
 
     def _note_fork(self) -> None:
         """This process was forked. Another thread of the parent may have held the lock just then."""
-        self._lock = Lock()
-        if not self._is_forked and not self._is_closed:
+        self._lock = real_lock()
+        if not self._is_forked:
             self._is_forked = True
-            _of_the_parent.append((self._loop, self._client))
-            self._client.let_go()
-
-    def _run(self, connecting: AbstractAsyncContextManager[AsyncClient]) -> None:
-        with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-            runner.run(self._serve(connecting))
-
-    async def _serve(self, connecting: AbstractAsyncContextManager[AsyncClient]) -> None:
-        try:
-            async with connecting as client:
-                self._started.set_result((asyncio.get_running_loop(), client))
-                await self._stop.wait()
-        except BaseException as error:
-            if self._started.done():
-                raise
-            self._started.set_exception(error)
+            self._thread.leave_to_parent()
 
 
 _clients: Final[WeakSet[Client]] = WeakSet()
-_of_the_parent: Final[list[object]] = []
-"""Objects that the parent's threads go on using. They must not be freed here: both processes share the connections,
-and that would end the parent's."""
 
 
 def _note_fork() -> None:
@@ -193,7 +173,20 @@ def _note_fork() -> None:
         client._note_fork()
 
 
+class _Exit:
+    """Pauses all clients just before the interpreter ends their threads. Any handler of `atexit` may use a client, also
+    one that runs after ours. So it is done when `atexit` drops its handlers, after the last has run."""
+
+    def __call__(self) -> None:
+        pass
+
+    def __del__(self) -> None:
+        for client in list(_clients):
+            client._thread.pause()
+
+
 os.register_at_fork(after_in_child=_note_fork)
+atexit.register(_Exit())
 
 
 def connect_sync(

@@ -7,17 +7,16 @@ nothing and costs the replicas nothing. Between a result and the next step, noth
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
-from concurrent.futures import CancelledError, Future
 from contextlib import suppress
-from threading import TIMEOUT_MAX
-from typing import Any, Generic, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar
 
 from quorate.client.timeouts import checked, seconds_left
-from quorate.client.waiting import CLOSED
-from quorate.errors import RequestFailed, WatchTimeout
+from quorate.errors import WatchTimeout
 from quorate.objects.opened import results_of, watched_call, written
+
+if TYPE_CHECKING:
+    from quorate.client.client_thread import Job
 
 _Result = TypeVar("_Result")
 
@@ -47,33 +46,25 @@ class Watch(_Watch[_Result], Generator[_Result, None, None]):
     """What the blocking client's `watch` returns: an iterator, for one thread at a time. `close` ends it, and so does
     dropping it. Its attribute `timeout` may be changed between steps."""
 
-    _next: Future[bytes] | None = None
-    _process = 0
-    """The process whose client works on `_next`."""
+    _next: Job[bytes] | None = None
 
-    def __init__(
-        self, watched: Any, timeout: float | None, begin: Callable[[bytes, bytes | None], Future[bytes]]
-    ) -> None:
+    def __init__(self, watched: Any, timeout: float | None, begin: Callable[[bytes, bytes | None], Job[bytes]]) -> None:
         super().__init__(watched, timeout)
         self._begin = begin
 
     def send(self, value: None) -> _Result:
         """The next result, as `next` gives it."""
-        if self._is_closed:
-            raise StopIteration
-        if self._next is None or self._process != os.getpid():
-            self._next, self._process = self._begin(self._operation, self._known), os.getpid()
-        future, seconds = self._next, seconds_left(self.timeout)
-        try:
-            future.exception(None if seconds is None else min(seconds, TIMEOUT_MAX))
-        except TimeoutError:
-            raise self._late(seconds) from None
-        except CancelledError:
-            if self._is_closed:
-                raise StopIteration from None
-            raise RequestFailed(CLOSED) from None
-        self._next = None
-        return self._result_of(future.result())
+        seconds = seconds_left(self.timeout)
+        while not self._is_closed:
+            if self._next is None:
+                self._next = self._begin(self._operation, self._known)
+            job = self._next
+            if not job.wait(seconds):
+                raise self._late(seconds)
+            self._next = None
+            if not job.is_of_parent and not self._is_closed:
+                return self._result_of(job.result())
+        raise StopIteration
 
     def throw(self, error: Any, *_: Any) -> NoReturn:
         """End the watch, and raise *error*, as a generator does."""
@@ -81,9 +72,9 @@ class Watch(_Watch[_Result], Generator[_Result, None, None]):
         raise error
 
     def close(self) -> None:
-        """End the watch. It does not wait, so it is safe while the interpreter exits."""
+        """End the watch, also for a thread that waits for its next step."""
         self._is_closed = True
-        if self._next is not None and self._process == os.getpid():
+        if self._next is not None:
             self._next.cancel()
 
     __del__ = close

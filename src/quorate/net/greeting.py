@@ -23,16 +23,20 @@ from quorate.net.handshake import (
 )
 from quorate.net.tls import CHANNEL
 
+_TCP_OPTIONS: Final = {
+    "TCP_NODELAY": 1,
+    "TCP_KEEPIDLE": 5,
+    "TCP_KEEPALIVE": 5,  # the same on macOS
+    "TCP_KEEPINTVL": 5,
+    "TCP_KEEPCNT": 3,
+    "TCP_USER_TIMEOUT": 20_000,
+}
 _KEEPALIVE: Final = (
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    (socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 5),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 5),
-    (socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3),
-    (socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 20_000),
+    *((socket.IPPROTO_TCP, getattr(socket, name), to) for name, to in _TCP_OPTIONS.items() if hasattr(socket, name)),
 )
-"""With these settings a peer whose machine is gone is noticed after 20 seconds; without them, after a quarter of an
-hour."""
+"""With these settings, as far as the system has them, a peer whose machine is gone is noticed after 20 seconds; without
+them, after a quarter of an hour."""
 
 CLOSED: Final = "the connection was closed during the handshake"
 

@@ -1,0 +1,126 @@
+"""The thread in which the blocking client runs its `AsyncClient`."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from contextlib import AbstractAsyncContextManager, suppress
+from functools import partial
+from typing import Any, Final, TypeVar
+
+import uvloop
+
+from quorate.client.aio import AsyncClient
+from quorate.client.handover import Outcome, start_real_thread
+from quorate.errors import RequestFailed
+
+_Result = TypeVar("_Result")
+Work = Callable[[AsyncClient], Coroutine[Any, Any, _Result]]
+
+_WAS_CLOSED: Final = "the client was closed: the outcome is unknown"
+_PAUSE_SECONDS: Final = 2.0
+_of_the_parent: Final[list[object]] = []
+"""Objects that the parent's threads go on using. They must not be freed here: both processes share the connections,
+and that would end the parent's."""
+
+
+class Job(Outcome[_Result]):
+    """The outcome of a coroutine in the client's thread."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        super().__init__()
+        self._loop = loop
+        self.task: asyncio.Task[_Result] | None = None
+        self.is_of_parent = False
+        """Whether it failed because this process was forked while it ran."""
+
+    def cancel(self) -> None:
+        """Nobody waits any more. This takes no lock and does not wait, so a finalizer may call it."""
+        if not self.is_done:
+            with suppress(RuntimeError):  # the event loop is closed
+                self._loop.call_soon_threadsafe(self._cancel)
+
+    def _cancel(self) -> None:
+        if self.task is not None:
+            self.task.cancel()
+
+
+class ClientThread:
+    """Connects, and then runs coroutines for other threads until it is stopped."""
+
+    def __init__(self, connecting: AbstractAsyncContextManager[AsyncClient]) -> None:
+        self.connected: Final[Outcome[AsyncClient]] = Outcome()
+        self.ended: Final[Outcome[None]] = Outcome()
+        self._loop = uvloop.new_event_loop()
+        self._stop = asyncio.Event()
+        self._jobs: set[Job[Any]] = set()
+        start_real_thread(partial(self._run, connecting))
+
+    def begin(self, work: Work[_Result]) -> Job[_Result]:
+        """Run a coroutine, after `connected` and before `stop`. It sees the caller's context variables, and so its
+        timeouts."""
+        job: Job[_Result] = Job(self._loop)
+        self._jobs.add(job)
+        self._loop.call_soon_threadsafe(self._begin, job, work)
+        return job
+
+    def stop(self) -> None:
+        """Close the client, and end the thread. What was begun before gets an end too."""
+        with suppress(RuntimeError):  # the event loop is closed
+            self._loop.call_soon_threadsafe(self._stop.set)
+
+    def pause(self) -> None:
+        """Keep the thread out of the native extension for a moment. An exiting interpreter ends other threads wherever
+        they are, and inside of Rust that aborts the process."""
+        paused: Outcome[None] = Outcome()
+
+        def rest() -> None:
+            paused.succeed(None)
+            Outcome().wait(_PAUSE_SECONDS, is_cooperative=False)
+
+        if not self.ended.is_done:
+            with suppress(RuntimeError):  # the event loop is closed
+                self._loop.call_soon_threadsafe(rest)
+                paused.wait(_PAUSE_SECONDS, is_cooperative=False)
+
+    def leave_to_parent(self) -> None:
+        """This process was forked, and has no such thread. But greenlets and watches that wait for it were copied."""
+        _of_the_parent.append(self)
+        if not self.ended.is_done:
+            self.connected.result().let_go()
+        for job in self._jobs:
+            job.is_of_parent = True
+            job.fail(RequestFailed("the process was forked during the call: only the parent gets its outcome"))
+        self.ended.succeed(None)
+
+    def _begin(self, job: Job[_Result], work: Work[_Result]) -> None:
+        job.task = self._loop.create_task(work(self.connected.result()))
+        job.task.add_done_callback(partial(self._end, job))
+
+    def _end(self, job: Job[_Result], task: asyncio.Task[_Result]) -> None:
+        job.task = None
+        if task.cancelled():
+            job.fail(RequestFailed(_WAS_CLOSED))
+        elif (error := task.exception()) is not None:
+            job.fail(error)
+        else:
+            job.succeed(task.result())
+        self._jobs.remove(job)
+
+    def _run(self, connecting: AbstractAsyncContextManager[AsyncClient]) -> None:
+        try:
+            with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+                runner.run(self._serve(connecting))
+        except BaseException as error:
+            if self.connected.is_done:
+                raise
+            self.connected.fail(error)
+        finally:
+            for job in self._jobs.copy():
+                job.fail(RequestFailed(_WAS_CLOSED))
+            self.ended.succeed(None)
+
+    async def _serve(self, connecting: AbstractAsyncContextManager[AsyncClient]) -> None:
+        async with connecting as client:
+            self.connected.succeed(client)
+            await self._stop.wait()

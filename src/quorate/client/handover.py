@@ -1,0 +1,135 @@
+"""How the blocking client's thread hands a result to its caller: another thread, a greenlet of gevent, or a task.
+
+gevent's monkey patch turns threads into greenlets. An event loop in one of them would stop all others, or at best make
+them believe that they run under asyncio. So the client always has a thread of the operating system, and shares only
+real locks with it. The patch may come at any time, for example after the fork of a web server's worker.
+"""
+
+from __future__ import annotations
+
+import _thread
+import asyncio
+import math
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from threading import Thread
+from typing import Any, Final, Generic, TypeVar
+
+from quorate.errors import RequestFailed
+
+_Result = TypeVar("_Result")
+_WAIT_SECONDS_MAX: Final = 3600.0
+"""A longer wait is made of several. gevent takes one without a timeout for a deadlock, as it sees no other thread."""
+
+
+def _is_patched() -> bool:
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and bool(monkey.is_anything_patched())
+
+
+def _original(name: str) -> Any:
+    return sys.modules["gevent.monkey"].get_original("_thread", name) if _is_patched() else getattr(_thread, name)
+
+
+def real_lock() -> _thread.LockType:
+    """A lock of the operating system. Its holder must not let another greenlet run."""
+    return _original("allocate_lock")()  # type: ignore[no-any-return]
+
+
+def start_real_thread(run: Callable[[], None]) -> None:
+    """Start a thread of the operating system, for which the interpreter does not wait when it exits."""
+    if _is_patched():
+        _original("start_new_thread")(run, ())
+    else:
+        Thread(target=run, name="quorate", daemon=True).start()
+
+
+def refuse_at_exit() -> None:
+    """Raise RequestFailed if the interpreter lets no other thread run any more: a finalizer would wait for ever."""
+    if sys.is_finalizing():
+        raise RequestFailed("the interpreter is exiting: use the client earlier, for example in a handler of atexit")
+
+
+class Outcome(Generic[_Result]):
+    """A result or an error, which one thread sets once and others wait for.
+
+    It needs no lock: the setter marks it as done before it reads the listeners, and a listener is added before it looks
+    at that mark. So neither a fork nor the garbage collector can find it locked."""
+
+    _result: _Result
+
+    def __init__(self) -> None:
+        self.is_done = False
+        self.error: BaseException | None = None
+        self._listeners: list[Callable[[], object]] = []
+
+    def succeed(self, result: _Result) -> None:
+        """It has this result."""
+        self._result = result
+        self._finish(None)
+
+    def fail(self, error: BaseException) -> None:
+        """It has this error, unless it is done already."""
+        self._finish(error)
+
+    def _finish(self, error: BaseException | None) -> None:
+        if not self.is_done:
+            self.error, self.is_done = error, True
+            for listener in self._listeners.copy():
+                with suppress(RuntimeError):  # the listener's event loop is closed
+                    listener()
+
+    def result(self) -> _Result:
+        """Wait for the result, or raise the error."""
+        self.wait()
+        if self.error is not None:
+            raise self.error
+        return self._result
+
+    def wait(self, seconds: float | None = None, *, is_cooperative: bool = True) -> bool:
+        """Wait until it is done, and return whether it is. If it *is_cooperative*, other greenlets run meanwhile."""
+        if self.is_done:
+            return True
+        refuse_at_exit()
+        wake, sleep = _for_a_greenlet() if is_cooperative and _is_patched() else _for_a_thread()
+        left = math.inf if seconds is None else seconds
+        deadline = time.monotonic() + left
+        with self._telling(wake):
+            while not self.is_done and left >= 0:
+                sleep(min(left, _WAIT_SECONDS_MAX))
+                left = deadline - time.monotonic()
+        return self.is_done
+
+    async def wait_in_task(self) -> None:
+        """Wait until it is done, while the caller's event loop goes on."""
+        is_done = asyncio.Event()
+        with self._telling(partial(asyncio.get_running_loop().call_soon_threadsafe, is_done.set)):
+            if not self.is_done:
+                await is_done.wait()
+
+    @contextmanager
+    def _telling(self, listener: Callable[[], object]) -> Iterator[None]:
+        self._listeners.append(listener)
+        try:
+            yield
+        finally:
+            self._listeners.remove(listener)
+
+
+def _for_a_thread() -> tuple[Callable[[], object], Callable[[float], object]]:
+    """How another thread wakes this one, and how this one sleeps until then, for at most so many seconds."""
+    lock = real_lock()
+    lock.acquire()
+    return lock.release, partial(lock.acquire, True)
+
+
+def _for_a_greenlet() -> tuple[Callable[[], object], Callable[[float], object]]:
+    """The same for this greenlet."""
+    from gevent import get_hub
+    from gevent.event import Event
+
+    event = Event()
+    return partial(get_hub().loop.run_callback_threadsafe, event.set), event.wait
