@@ -14,6 +14,7 @@ import pytest
 
 from quorate.core.ports import Context
 from quorate.local.addresses import free_ports
+from quorate.messages.access import STATE_FORMAT
 from quorate.redis.engine import Pipeline, RedisService, encode_operation
 from quorate.services.conformance import leaves_of
 
@@ -60,14 +61,15 @@ class Oracle:
 class Subject:
     """A Redis service of one's own, asked like a server. Time stands still until it is moved."""
 
-    def __init__(self, protocol: int = 2) -> None:
+    def __init__(self, protocol: int = 2, state_format: int = STATE_FORMAT) -> None:
         self.service = RedisService()
+        self.state_format = state_format
         self.protocol = protocol
         self.time = AGREED_TIME
         self.asked = 0
 
     def context(self) -> Context:
-        return Context(b"c" * 32, self.time, b"%032d" % self.asked, self.asked)
+        return Context(b"c" * 32, self.time, b"%032d" % self.asked, self.asked, (), self.state_format)
 
     def ask(self, *arguments: object, database: int = 0) -> bytes:
         """The raw reply to one command."""
@@ -88,7 +90,7 @@ class Subject:
     def successor(self) -> Subject:
         """A service that has fetched the state of this one and goes on from there."""
         digest = self.checkpoint(1)
-        other = Subject(self.protocol)
+        other = Subject(self.protocol, self.state_format)
         other.service.install(1, leaves_of(self.service, 1, digest))
         other.time, other.asked = self.time, self.asked
         return other

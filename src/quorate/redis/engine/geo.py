@@ -9,7 +9,18 @@ from quorate.redis.engine.arguments import float_argument, integer_argument
 from quorate.redis.engine.command import ONE_KEY, TWO_KEYS, Call, Command, Handler, Kind
 from quorate.redis.engine.errors import SYNTAX, CommandError
 from quorate.redis.engine.numbers import format_long_double
-from quorate.redis.engine.places import LATITUDE_MAX, LONGITUDE_MAX, Area, Place, distance, place_of, score_of
+from quorate.redis.engine.places import (
+    LATITUDE_MAX,
+    LONGITUDE_MAX,
+    OF_THE_C_LIBRARY,
+    PORTABLE,
+    Area,
+    Place,
+    Trigonometry,
+    distance,
+    place_of,
+    score_of,
+)
 from quorate.redis.engine.reply import EMPTY_ARRAY, array, bulk, integer
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.sorted_set_ranges import store
@@ -32,6 +43,10 @@ def _unit_argument(text: bytes) -> float:
     if metres is None:
         raise CommandError("ERR unsupported unit provided. please use M, KM, FT, MI")
     return metres
+
+
+def _trigonometry(call: Call) -> Trigonometry:
+    return PORTABLE if call.keyspace.clock.state_format >= 3 else OF_THE_C_LIBRARY
 
 
 def _coordinates(call: Call, place: Place) -> bytes:
@@ -63,7 +78,7 @@ def geodist(call: Call, arguments: list[bytes]) -> bytes:
     one, other = map(scores.get, arguments[2:4])
     if one is None or other is None:
         return call.dialect.null
-    return bulk(b"%.4f" % (distance(place_of(one), place_of(other)) / unit))
+    return bulk(b"%.4f" % (distance(place_of(one), place_of(other), _trigonometry(call)) / unit))
 
 
 def geohash(call: Call, arguments: list[bytes]) -> bytes:
@@ -228,7 +243,7 @@ def _answer(call: Call, search: _Search, storing: str) -> bytes:
         raise CommandError("ERR the ANY argument requires COUNT argument")
     found: list[tuple[float, bytes, float]] = []
     if search.members is not None and search.centre is not None and search.size is not None:
-        found = list(Area(search.centre, *search.size).members(search.members))
+        found = list(Area(search.centre, *search.size, _trigonometry(call)).members(search.members))
     if search.order or (search.most and not search.is_any):
         found.sort(key=lambda each: (each[2], each[1]), reverse=search.order == b"DESC")
     found = found[: search.most or None]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
-from functools import cache, partial
+from functools import cache
 from hashlib import sha1
 from importlib.resources import files
 from typing import Any, Final
@@ -16,12 +16,16 @@ from typing import Any, Final
 from lupa import lua51
 
 from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.free_memory import require_free_memory
 from quorate.redis.engine.lua_source import translate
 
 STEPS_MAX: Final = 10_000_000
 """A script may need so many steps. One is an instruction of Lua, of about ten nanoseconds."""
 MEMORY_MAX: Final = 64 << 20
 """Bytes of memory that a script may use in all. Nothing is given back before its end."""
+_SPARE: Final = 4096
+"""More than the binding allocates to start a script, besides the strings."""
+_TOO_MUCH_MEMORY: Final = CommandError("ERR the script needs too much memory").reply
 _MASK: Final = (1 << 48) - 1
 _LONG: Final = 1 << 63
 
@@ -29,6 +33,10 @@ Run = Callable[[int, list[bytes]], bytes]
 """Executes a Redis command of a script, which speaks this version of the protocol. Returns the reply."""
 IsAllowed = Callable[[list[bytes]], bool | None]
 """Whether the client may run a command; None: there is no such command."""
+
+
+class _Full(Exception):
+    """The script has used up its memory."""
 
 
 class LuaScript:
@@ -41,7 +49,9 @@ class LuaScript:
         self._failure: Exception | None = None
         self.used = 0
         """How many steps it has needed."""
+        self._is_full = False
         self._state = _new_state()
+        self._globals = self._state.globals()
 
     def evaluate(self, source: bytes, sha: bytes, keys: list[bytes], arguments: list[bytes], protocol: int) -> bytes:
         """The reply to EVAL."""
@@ -68,28 +78,65 @@ class LuaScript:
         protocol: int,
         is_library: bool = False,
     ) -> bytes:
-        main = self._state.execute(_compiled("sandbox"))
-        keys, arguments = (None, None) if given is None else map(self._state.table_from, given)
-        run = partial(main, self._answer, self._module, STEPS_MAX, translate(source))
         try:
-            reply = run(name, keys, arguments, protocol, is_library)
-        except lua51.LuaMemoryError:
+            source = translate(source)
+            require_free_memory(2 * MEMORY_MAX + sum(len(text) for texts in given or () for text in texts))
+            self._state.set_max_memory(0)
+            main = self._state.execute(_compiled("sandbox"))
+            keys, arguments = (None, None) if given is None else map(self._state.table_from, given)
+            self._hand_over(source, name, spare=_SPARE)
+            reply = main(self._answer, self._module, STEPS_MAX, source, name, keys, arguments, protocol, is_library)
+        except (lua51.LuaMemoryError, _Full):
             self.used = STEPS_MAX  # it took as long as so many
-            reply = CommandError("ERR the script needs too much memory").reply
+            self._is_full = True
+        finally:
+            self._state = self._globals = None  # the state refers to this object, so nothing else would free it soon
         if self._failure is not None:
             raise self._failure
-        return reply or b""
+        return _TOO_MUCH_MEMORY if self._is_full else reply or b""
+
+    def _hand_over(self, *values: object, spare: int = 0) -> None:
+        """Let the limit of memory count again, which was lifted while Python worked. Raises _Full if it is reached.
+
+        If the limit refused memory to the binding, the process would hang or end. So the strings that the binding is
+        about to pass are made here. Lua keeps equal strings once, and needs no more memory for them later."""
+        for value in values:
+            if isinstance(value, bytes):
+                if len(value) > MEMORY_MAX:
+                    raise _Full
+                if len(value) > _SPARE:
+                    require_free_memory(2 * MEMORY_MAX)
+                self._globals[value]
+        if self._state.get_memory_used() + spare >= MEMORY_MAX:
+            raise _Full
+        self._state.set_max_memory(MEMORY_MAX)
 
     def _module(self, name: bytes) -> object:
-        return self._state.execute(_compiled(name.decode()))
+        """None: calls are nested too deep. An exception would be an object of Python's that the script could catch."""
+        self._state.set_max_memory(0)
+        try:
+            return self._state.execute(_compiled(name.decode()))
+        except lua51.LuaError:
+            return None
+        finally:
+            self._state.set_max_memory(MEMORY_MAX)
 
     def _answer(self, question: bytes, *values: Any) -> object:
         """What the sandbox asks. An exception ends the script, and is raised again when that has ended."""
+        self._state.set_max_memory(0)
         try:
-            return _ANSWERS[question](self, *values)
-        except Exception as error:
-            self._failure = error
+            answer = _ANSWERS[question](self, *values)
+            if isinstance(answer, bytes):
+                self._hand_over(answer)
+            elif not self._is_full:
+                self._state.set_max_memory(MEMORY_MAX)
+        except _Full:
+            self._is_full = True
             raise
+        except Exception as error:
+            self._failure = error.with_traceback(None)
+            raise
+        return answer
 
     def _call(self, protocol: float, *words: bytes) -> bytes:
         return self._run(int(protocol), list(words))

@@ -3,34 +3,59 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from functools import lru_cache, partial
 from hashlib import sha1
 from typing import Final
 
 _TRANSLATED: Final = 256
-"""So many translated scripts are kept."""
+_KEPT_BYTES_MAX: Final = 64 << 10
+"""So many translated scripts are kept, of those that are not longer than this."""
 _BYTECODE: Final = b"\x1b"
 _NAMED_MAX: Final = 3
 """How many named parameters may stand before `...`. Lua 5.1 reserves no room for those that a caller leaves out, and
 writes beyond its stack if there are more than its few spare places."""
 _FUNCTION: Final = re.compile(rb"\bfunction\b([\w\s.:]*\(?[\w\s,]*)(\.\.\.)?")
-_TOKEN: Final = re.compile(
+_REFUSED_ZERO: Final = re.compile(rb"(?<![0-9.eE])\0")
+"""Lua refuses a zero byte here. In a number or behind a dot it takes one for whatever it looks for: `1<zero>--1` is a
+subtraction, and no comment begins."""
+_next_token: Final = re.compile(
     rb"""
     --\[(=*)\[.*?(?:\]\1\]|\Z)                # a long comment
     | --[^\r\n]*
     | \[(=*)\[.*?(?:\]\2\]|\Z)                # a long string
-    | "(?:\\\r\n|\\.|[^"\\\n])*"? | '(?:\\\r\n|\\.|[^'\\\n])*'?
     | \[\s*(?:\d+|"[^"\\\n]*"|'[^'\\\n]*')\s*\] # a constant key
     | \breturn\s+redis\.p?call\s*\(
-    | [\[\]()]
+    | [\[\]()^"']
     """,
     re.DOTALL | re.VERBOSE,
-)
-"""The parts of a script that `translate` has to know. An unclosed string also counts as one token, so that its
-end is searched for only once. Lua refuses it later."""
+).search
+_next_in_string: Final = {
+    quote: re.compile(rb"\\\r\n|\\.|[\\\n%b]" % quote, re.DOTALL).search for quote in (b'"', b"'")
+}
 
 
-@lru_cache(_TRANSLATED)
+def replace_tokens(source: bytes, replace: Callable[[bytes], bytes]) -> bytes:
+    """The lexer. It gives *replace* each comment, string, bracket, parenthesis and `^`, a constant key as a whole, and
+    `return redis.call(`. A string or comment that is not closed is one token too. Lua refuses it later."""
+    result, place = bytearray(), 0
+    while token := _next_token(source, place):
+        end = _end_of_string(source, token[0], token.end()) if token[0] in _next_in_string else token.end()
+        result += source[place : token.start()]
+        result += replace(source[token.start() : end])
+        place = end
+    return bytes(result) + source[place:]
+
+
+def _end_of_string(source: bytes, quote: bytes, place: int) -> int:
+    """One expression for the whole string would need a hundred bytes of memory for each of its own."""
+    while found := _next_in_string[quote](source, place):
+        if len(found[0]) == 1:
+            return found.end() if found[0] == quote else found.start()
+        place = found.end()
+    return len(source)
+
+
 def translate(source: bytes) -> bytes:
     """Put a function call around every computed key of a table: `t[k]` becomes `t[key(k)]`.
 
@@ -40,19 +65,27 @@ def translate(source: bytes) -> bytes:
 
     `return redis.call(...)` becomes `return (redis.call(...))`. Otherwise Lua forgets the line before the call, and an
     error could not name it."""
+    return _translate_once(source) if len(source) <= _KEPT_BYTES_MAX else _translate(source)
+
+
+def _translate(source: bytes) -> bytes:
     if source.startswith(_BYTECODE):
         return source.replace(_BYTECODE, b"\\", 1)  # no bytecode: it could do anything. This is a syntax error
     if b"..." in source and _most_named_before_dots(source) > _NAMED_MAX:
         return b'"a function with ... may have at most %d named parameters"' % _NAMED_MAX  # the syntax error quotes it
+    if b"\0" in source and b"\0" in _code_of(source).removesuffix(b"\0"):  # at the very end it hides nothing
+        return b'"a zero byte may stand only in a string or a comment"'
     name = b"key"
     while name in source:  # a digest, since a script could list all numbered names
         name = b"key" + sha1(name + source).hexdigest()[:12].encode()
-    return b"local " + name + b"=... " + _TOKEN.sub(partial(_translate_token, name, []), source)
+    return b"local " + name + b"=... " + replace_tokens(source, partial(_translate_token, name, []))
 
 
-def _translate_token(guard: bytes, opened: list[bytes], token: re.Match[bytes]) -> bytes:
+_translate_once: Final = lru_cache(_TRANSLATED)(_translate)
+
+
+def _translate_token(guard: bytes, opened: list[bytes], found: bytes) -> bytes:
     """What takes the place of one token. *opened* says what each open bracket or parenthesis has to end with."""
-    found = token[0]
     match found:
         case b"[":
             opened.append(b")]")
@@ -71,5 +104,11 @@ def _translate_token(guard: bytes, opened: list[bytes], token: re.Match[bytes]) 
 
 def _most_named_before_dots(source: bytes) -> int:
     """The most named parameters of a function that takes `...`. `function t:f(a, ...)` has two: `self` and `a`."""
-    code = _TOKEN.sub(lambda token: token[0] if token[0] in (b"(", b")") else b" ", source)
-    return max((head.count(b",") + head.count(b":") for head, dots in _FUNCTION.findall(code) if dots), default=0)
+    heads = _FUNCTION.findall(_code_of(source))
+    return max((head.count(b",") + head.count(b":") for head, dots in heads if dots), default=0)
+
+
+def _code_of(source: bytes) -> bytes:
+    """A source without its strings, comments and brackets. A zero byte stays only where Lua would accept it."""
+    code = replace_tokens(source, lambda token: token if token in (b"(", b")", b"^") else b" ")
+    return _REFUSED_ZERO.sub(b" ", code)

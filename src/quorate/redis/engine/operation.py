@@ -210,7 +210,16 @@ def decode_sourced(data: bytes, state_format: int = 2) -> tuple[bytes, Operation
             return b"", operation
         return operation.source, _decode_commands(operation.operation)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise MalformedMessage(f"not a Redis operation: {error}") from None
+        raise no_operation(error, state_format) from None
+
+
+def no_operation(error: Exception, state_format: int) -> MalformedMessage:
+    """The decoder has refused an operation. The text becomes a result, so it must not depend on the decoder's version.
+    Before format 3 it is the decoder's own, but for the one that its versions word differently."""
+    if state_format >= 3:
+        return MalformedMessage("not a Redis operation")
+    reason = "Invalid UTF-8 encoded string" if isinstance(error, UnicodeDecodeError) else error
+    return MalformedMessage(f"not a Redis operation: {reason}")
 
 
 def _read(decode: Callable[[bytes], Result], result: bytes, what: str) -> Result:

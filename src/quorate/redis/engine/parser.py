@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
+from typing import Any
 
 import hiredis
 
@@ -10,6 +12,7 @@ from quorate.redis.engine.errors import PROTOCOL_ERROR, CommandError
 
 _NOTHING = object()
 _join = b"".join
+_pack: Callable[[Any], bytes] = hiredis.pack_command
 
 # hiredis makes room for as many elements as a header announces, before it sees one. Headers of seven digits or more
 # are looked at one by one; others ask for a few megabytes at most. A header stands at the start or after a line.
@@ -32,18 +35,24 @@ class CommandParser:
     def __init__(self) -> None:
         self._reader = hiredis.Reader(notEnoughData=_NOTHING)
 
-    def parse(self, data: bytes) -> list[list[bytes]]:
+    def parse(self, data: bytes, state_format: int = 2) -> list[list[bytes]]:
         """All commands of an operation. Each has at least one argument. Raises CommandError if the operation holds
-        anything else."""
+        anything else.
+
+        hiredis also takes other types and spellings, and which ones depends on its version. Format 3 of the state
+        refuses them all. Older formats refuse push messages, on which the known versions disagree."""
         if len(data) > _LARGE and (cut := _cut(data)) is not None:
             return cut
         if data.find(b"\r\n", 0, _SHORT_HEADER) < 0 or _large_header(data):
             _check_headers(data)
         try:
-            return self._parse(data)
+            commands = self._parse(data)
         except (hiredis.HiredisError, TypeError, ValueError):
             self._reader = hiredis.Reader(notEnoughData=_NOTHING)
             raise CommandError(PROTOCOL_ERROR) from None
+        if (state_format >= 3 or b">" in data) and _join([_pack(tuple(each)) for each in commands]) != data:
+            raise CommandError(PROTOCOL_ERROR)
+        return commands
 
     def _parse(self, data: bytes) -> list[list[bytes]]:
         if not data:

@@ -15,8 +15,8 @@ from typing import Annotated, Any, Final, NamedTuple
 
 import msgspec
 
-from quorate.errors import MalformedMessage
 from quorate.redis.engine.errors import REPLY_HAS_NO_ROOM, CommandError
+from quorate.redis.engine.operation import no_operation
 from quorate.state import Table
 
 PIECE_BYTES: Final = 1 << 20
@@ -86,12 +86,12 @@ def is_part(operation: bytes) -> bool:
     return operation[1:3] in _HEADS
 
 
-def decode_part(operation: bytes) -> Part:
+def decode_part(operation: bytes, state_format: int = 2) -> Part:
     """The operation in these bytes. Raises MalformedMessage."""
     try:
         return _decode(operation)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise MalformedMessage(f"not a Redis operation: {error}") from None
+        raise no_operation(error, state_format) from None
 
 
 class Kept(NamedTuple):

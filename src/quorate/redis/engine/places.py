@@ -6,11 +6,14 @@ mostly have similar scores, and a search looks at a few ranges of scores only.
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left
-from collections.abc import Iterator
-from math import asin, cos, degrees, pi, sin, sqrt
+from collections.abc import Callable, Iterator
+from functools import lru_cache
+from math import degrees, pi, sqrt
 from typing import Final, NamedTuple
 
+from quorate.redis.engine import portable_math
 from quorate.redis.engine.sorted_set import SortedSet
 
 EARTH_RADIUS: Final = 6372797.560856
@@ -24,6 +27,20 @@ _MARGIN: Final = 1e-6
 """Degrees that a search looks further, so that rounding leaves nothing out."""
 _spread: Final = [sum((number >> bit & 1) << 2 * bit for bit in range(8)) for number in range(256)]
 """The bits of a byte with a zero before each."""
+
+
+class Trigonometry(NamedTuple):
+    """The functions that distances are computed with."""
+
+    sin: Callable[[float], float]
+    cos: Callable[[float], float]
+    asin: Callable[[float], float]
+
+
+PORTABLE: Final = Trigonometry(portable_math.sin, lru_cache(4)(portable_math.cos), portable_math.asin)
+"""The same on every machine. A search asks for the cosine at its centre again and again."""
+OF_THE_C_LIBRARY: Final = Trigonometry(math.sin, math.cos, math.asin)
+"""What replicas use before format 3 of the state."""
 
 
 class Place(NamedTuple):
@@ -61,14 +78,16 @@ def _middle(number: int, most: float) -> float:
     return max(min((low + high) / 2, most), -most)
 
 
-def distance(one: Place, other: Place) -> float:
+def distance(one: Place, other: Place, trigonometry: Trigonometry = PORTABLE) -> float:
     """Metres between two places."""
+    sin, cos, asin = trigonometry
     across = sin((other.longitude * _RADIAN - one.longitude * _RADIAN) / 2)
     if across == 0.0:
         return EARTH_RADIUS * abs(other.latitude * _RADIAN - one.latitude * _RADIAN)
     latitudes = one.latitude * _RADIAN, other.latitude * _RADIAN
     along = sin((latitudes[1] - latitudes[0]) / 2)
-    return 2.0 * EARTH_RADIUS * asin(sqrt(along * along + cos(latitudes[0]) * cos(latitudes[1]) * across * across))
+    half_chord = sqrt(along * along + cos(latitudes[0]) * cos(latitudes[1]) * across * across)
+    return 2.0 * EARTH_RADIUS * asin(min(half_chord, 1.0))
 
 
 class Area(NamedTuple):
@@ -79,17 +98,18 @@ class Area(NamedTuple):
     """Metres. Of a circle it is the diameter."""
     height: float
     is_circle: bool
+    trigonometry: Trigonometry = PORTABLE
 
     def distance_of(self, place: Place) -> float | None:
         """How far a place is from the centre. None: it is outside."""
         if self.is_circle:
-            metres = distance(self.centre, place)
+            metres = distance(self.centre, place, self.trigonometry)
             return metres if metres <= self.width / 2 else None
         if EARTH_RADIUS * abs(place.latitude * _RADIAN - self.centre.latitude * _RADIAN) > self.height / 2:
             return None
-        if distance(place, Place(self.centre.longitude, place.latitude)) > self.width / 2:
+        if distance(place, Place(self.centre.longitude, place.latitude), self.trigonometry) > self.width / 2:
             return None
-        return distance(self.centre, place)
+        return distance(self.centre, place, self.trigonometry)
 
     def members(self, members: SortedSet) -> Iterator[tuple[float, bytes, float]]:
         """The members inside: their scores, their names, and how far they are from the centre."""
@@ -102,6 +122,7 @@ class Area(NamedTuple):
 
     def _ranges(self) -> list[tuple[int, int]]:
         """Ranges of scores in which all places of the area are, in order."""
+        sin, cos, asin = self.trigonometry
         high = degrees(self.height / 2 / EARTH_RADIUS) + _MARGIN
         south, north = self.centre.latitude - high, self.centre.latitude + high
         wide = 180.0

@@ -111,7 +111,7 @@ class RedisService:
         largest = self._keyspace.longest_string + AROUND_A_STRING
         pieces.purge(now)
         try:
-            match decode_part(operation):
+            match decode_part(operation, context.state_format):
                 case Piece() as piece:
                     if piece.size > largest:
                         raise string_too_long(self._keyspace.longest_string)
@@ -155,7 +155,7 @@ class RedisService:
                 return self._leave(decoded, context.prefixes)
             waiting = decoded if isinstance(decoded, Waiting) else None
             decoded = decoded.pipeline if isinstance(decoded, Waiting) else decoded
-            commands = self._parser.parse(decoded.commands)
+            commands = self._parser.parse(decoded.commands, context.state_format)
             if context.state_format >= 2 and begun is None:
                 self._keyspace.purge(EXPIRED_KEYS_A_COMMAND * len(commands))
             call = self._call(decoded, context, context.time, context.seed, limits)
