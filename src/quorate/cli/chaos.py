@@ -218,7 +218,7 @@ async def _cluster(
         addresses = [(namespaces.address_of(replica), _NAMESPACE_PORT) for replica in range(terms.replicas)]
     else:
         addresses = [(LOOPBACK, port) for port in free_ports(terms.replicas)]
-    settings = Settings() if terms.has_default_settings else SETTINGS
+    settings = Settings(durability="sync") if terms.has_default_settings else SETTINGS
     cluster = make_members(folder / "cluster", addresses, terms.service, settings)
     logs = folder / "logs"
     logs.mkdir()
