@@ -24,15 +24,19 @@ MAY_IMPORT: dict[str, set[str]] = {
     "wording": set(),
     "generals": {"wording"},
     "native": set(),
+    "folder_sync": set(),
     "service_import": set(),
     "objects": {"core", "errors"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
-    "auth": {"config", "core", "errors", "messages", "native"},
+    "auth": {"config", "core", "errors", "folder_sync", "messages", "native"},
     "folder": {"auth", "config", "errors", "messages"},
     "net": {"auth", "config", "core", "errors", "messages", "native"},
     "state": {"errors", "messages", "native"},
-    "storage": {"config", "errors", "messages", "native"},
-    "services": {"config", "core", "errors", "messages", "native", "nesting", "objects", "service_import", "state"},
+    "storage": {"config", "errors", "folder_sync", "messages", "native"},
+    "services": {
+        *("config", "core", "errors", "folder_sync", "messages", "native", "nesting", "objects", "service_import"),
+        "state",
+    },
     # Each service has a package. Its engine runs in the replicas.
     "redis": {"services"},
     "redis.rdb": set(),
@@ -40,7 +44,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "client": {"auth", "config", "core", "errors", "folder", "messages", "native", "net", "objects", "service_import"},
     "runtime": {
         *("auth", "compiled_replica", "config", "core", "errors", "folder", "messages", "native", "net", "services"),
-        "storage",
+        *("folder_sync", "storage"),
     },
     "compiled_replica": {"config", "core", "messages", "native"},
     "local": {"errors"},
@@ -90,7 +94,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis.migration": {"errors", "gateways", "redis.engine", "redis.gateway", "redis.rdb"},
     "backup": {
         *("auth", "client", "config", "core", "errors", "folder", "messages", "runtime", "service_import"),
-        *("services", "storage"),
+        *("folder_sync", "services", "storage"),
     },
     "cli": {
         *("auth", "backup", "client", "config", "core", "errors", "folder", "gateways", "generals", "local"),

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from quorate.errors import ConfigurationError
+from quorate.folder_sync import sync_folder
 
 LOST_AND_FOUND: Final = "lost+found"
 """A new ext4 disk has this folder. A disk with nothing else on it counts as empty."""
@@ -38,11 +39,7 @@ def replace_file(path: Path, text: str, mode: int) -> None:
     replacement.unlink(missing_ok=True)
     write_new(replacement, text, mode)
     replacement.replace(path)
-    folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(folder)  # else a power cut may bring the old file back
-    finally:
-        os.close(folder)
+    sync_folder(path.parent)
 
 
 def read_text(path: Path, remedy: str) -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from quorate.errors import ConfigurationError
-from quorate.storage.log_file import sync_folder
+from quorate.folder_sync import sync_folder
 
 _WITHOUT_LINKS: Final = frozenset({errno.EPERM, errno.EOPNOTSUPP, errno.ENOTSUP, errno.ENOSYS})
 """What the system answers where a file cannot have two names: on USB sticks (FAT, exFAT) and many network mounts."""

@@ -44,6 +44,7 @@ from quorate.folder import (
     render_configuration,
     renew_incarnation,
 )
+from quorate.folder_sync import sync_folder
 from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, AccessRow, Grant, decode_rows, encode_access
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import Checkpoint
@@ -53,7 +54,6 @@ from quorate.runtime.durability import STORAGE_FOLDER, find, make_place, owner_o
 from quorate.runtime.lifetime import MARKER_FILE, forget_start, hold_folder
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
-from quorate.storage.log_file import sync_folder
 from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
 

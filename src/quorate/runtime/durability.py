@@ -14,6 +14,7 @@ from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, InvariantViolation, StorageDamaged
 from quorate.folder import ReplicaFolder
+from quorate.folder_sync import sync_folder
 from quorate.messages.records import KeyRecord, Record, RecoveryRecord, StableRecord
 from quorate.messages.tree import Path as TreePath
 from quorate.runtime.changed_settings import refuse_unsafe_changes, stored_in
@@ -29,7 +30,7 @@ from quorate.runtime.results_file import RESULTS_FILE
 from quorate.services.loading import load_service
 from quorate.storage.compiled_votes import CompiledJournal
 from quorate.storage.conditions import Conditions, read_conditions
-from quorate.storage.log_file import Owner, sync_folder
+from quorate.storage.log_file import Owner
 from quorate.storage.memory import MemoryJournal
 from quorate.storage.state import StateLog
 from quorate.storage.votes import VOTES_FILE, FileJournal

@@ -24,6 +24,7 @@ from types import ModuleType
 from typing import Final
 
 from quorate.errors import NotReady
+from quorate.folder_sync import sync_folder
 from quorate.objects.classes import Kind
 from quorate.services.modules import Modules, taken_names
 from quorate.services.sources import is_whole, join, root_of, split, whole_source
@@ -69,11 +70,13 @@ def _keep(place: Path, source: bytes) -> None:
     if not place.exists() or place.read_bytes() != source:
         place.parent.mkdir(exist_ok=True)
         unfinished = place.with_suffix(f".{os.getpid()}")
-        unfinished.write_bytes(source)
-        _sync(unfinished)
+        with unfinished.open("wb") as file:
+            file.write(source)
+            file.flush()
+            os.fsync(file.fileno())
         unfinished.replace(place)
-        _sync(place.parent)
-        _sync(place.parent.parent)
+        sync_folder(place.parent)
+        sync_folder(place.parent.parent)
 
 
 def with_imports(module: Path, source: bytes) -> bytes:
@@ -83,14 +86,6 @@ def with_imports(module: Path, source: bytes) -> bytes:
     place = folder_of(module) / f"{version_of(source)}{IMPORTS}"
     kept = place.read_bytes().removesuffix(IMPORTS_END) if place.is_file() else b""
     return kept if split(kept)[0] == source else whole_source(module, source)
-
-
-def _sync(path: Path) -> None:
-    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def last_used(module: Path, started_ns: int, is_later: Callable[[str], bool]) -> str:

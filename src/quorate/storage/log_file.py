@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from zlib import crc32
 
 from quorate.errors import ConfigurationError, StorageDamaged
+from quorate.folder_sync import sync_folder
 from quorate.storage.sectors import SECTOR, Contents, decode_sectors, encode_group
 
 FORMAT: Final = 2
@@ -137,15 +138,6 @@ def rename_durably(new: Path, path: Path) -> None:
     """Put *new*, which is on disk, in the place of *path*, for good."""
     new.replace(path)
     sync_folder(path.parent)
-
-
-def sync_folder(folder: Path) -> None:
-    """Wait until the names in a folder are on disk."""
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def damaged(path: Path, damage: str) -> StorageDamaged:
