@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from importlib.util import find_spec
 from pathlib import Path
 from random import Random
 from typing import Final
@@ -10,14 +9,16 @@ from typing import Final
 import click
 
 from quorate.cli.output import print_json, say
+from quorate.cli.versions import path_of
 from quorate.errors import ConfigurationError
 from quorate.objects.classes import kinds_in
-from quorate.objects.determinism import Finding, examine, has_replicated_class
+from quorate.objects.determinism import Finding, examine_files, replicated_classes
 from quorate.objects.samples import sample_call
-from quorate.service_import import import_service, search_current_folder
+from quorate.service_import import import_service
 from quorate.services.conformance import check as run_twice
 from quorate.services.loading import load_service
 from quorate.services.registry import BUILT_IN
+from quorate.services.sources import files_of, imported_by_name, name_of, path_below_root, root_of, syntax_errors
 
 _CALLS: Final = 200
 
@@ -30,28 +31,31 @@ _CALLS: Final = 200
 def check(context: click.Context, module: str, quick: bool, as_json: bool) -> None:
     """Find non-determinism in the classes of MODULE: what would make replicas come to different results.
 
-    First the source is read: clocks, random numbers, files, the order of sets, and state outside of the fields. Then
-    two processes execute the same calls, made up from the types of the methods, and their answers are compared.
+    First the source is read, with your other modules that it imports: clocks, random numbers, files, the order of
+    sets, and state outside of the fields. Then two processes execute the same calls, made up from the types of the
+    methods, and their answers are compared. MODULE may be a package.
 
     \b
     Example:  quorate check bank
 
     Exit codes: 0 nothing was found; 1 something was; 2 there is no such module, or it has no replicated class.
     """
-    path, found = examine_module(module)
-    if quick and not has_replicated_class(path.read_bytes()):
-        raise ConfigurationError(f"{path.name} has no replicated class: write `@quorate.replicated` above one")
+    path = path_of(module)
+    name, (files, found) = path_below_root(path), _examine(path)
+    if quick and not replicated_classes(files):
+        raise ConfigurationError(f"{name} has no replicated class: write `@quorate.replicated` above one")
     differences = [] if quick else _run(module)
+    found += [] if quick else _not_served(module, path)
     if as_json:
         rows = [finding._asdict() for finding in found]
         print_json({"file": str(path), "source": rows, "behaviour": differences})
     else:
         for finding in found:
-            say(f"{path.name}:{finding.line}: {finding}")
+            say(_line_of(finding))
         for difference in differences:
             say(difference)
         if not found and not differences:
-            say(f"{path.name}: nothing was found that replicas could disagree about")
+            say(f"{name}: nothing was found that replicas could disagree about")
     if found or differences:
         context.exit(1)
 
@@ -60,26 +64,45 @@ def warnings_of(service: str) -> list[str]:
     """What `quorate up` warns of in the source of a service with replicated classes."""
     if service in BUILT_IN or ":" in service:
         return []
-    path, found = examine_module(service)
-    return [f"{path.name}:{finding.line}: {finding}" for finding in found]
+    return [_line_of(finding) for finding in _examine(path_of(service))[1]]
 
 
-def examine_module(module: str) -> tuple[Path, list[Finding]]:
-    """The file of a module, and the problems in its source."""
-    search_current_folder()
-    try:
-        spec = find_spec(module)
-    except (ImportError, ValueError):
-        spec = None
-    if spec is None or spec.origin is None or not Path(spec.origin).is_file():
-        raise ConfigurationError(f"there is no module {module}: name a file of this folder without its .py")
-    path = Path(spec.origin)
-    try:
-        return path, examine(path.read_bytes())
-    except (SyntaxError, ValueError) as error:
-        if isinstance(error, SyntaxError) and error.lineno:
-            raise ConfigurationError(f"{path.name}, line {error.lineno}: {error.msg}") from error
-        raise ConfigurationError(f"{path.name} is no Python source: {error}; save it as UTF-8") from error
+def _line_of(finding: Finding) -> str:
+    return f"{finding.file}:{finding.line}: {finding}"
+
+
+def _examine(path: Path) -> tuple[dict[str, bytes], list[Finding]]:
+    """The files of a version that Python can read, and the problems in its source."""
+    name, files = path_below_root(path), files_of(path)
+    errors = syntax_errors(files)
+    if (error := errors.get(name)) is not None:
+        if error.lineno:
+            raise ConfigurationError(f"{name}, line {error.lineno}: {error.msg}")
+        raise ConfigurationError(f"{name} is no Python source: {error}; save it as UTF-8")
+    broken = [
+        Finding(errors[file].lineno or 1, name_of(file), f"cannot be imported ({errors[file].msg})", "mend it", file)
+        for file in sorted(errors.keys() & imported_by_name(files))
+    ]
+    files = {file: source for file, source in files.items() if file not in errors}
+    return files, broken + examine_files(files)
+
+
+def _not_served(module: str, path: Path) -> list[Finding]:
+    """The replicated classes of a package that its `__init__.py` does not import."""
+    if path.name != "__init__.py":
+        return []
+    modules = [file for file in sorted(path.parent.glob("*.py")) if file.is_file()]
+    files = {file.relative_to(root_of(path)).as_posix(): file.read_bytes() for file in modules} | files_of(path)
+    errors = syntax_errors(files)
+    files = {file: files[file] for file in files if file not in errors and name_of(file).startswith(f"{module}.")}
+    classes = [value for value in vars(import_service(module)).values() if isinstance(value, type)]
+    served = {(base.__module__, base.__name__) for cls in classes for base in cls.__mro__}
+    remedy = f"write `from {{}} import {{}}` in {path_below_root(path)}"
+    return [
+        Finding(cls.lineno, cls.name, "is not served", remedy.format(name_of(home.file), cls.name), home.file)
+        for home, cls in replicated_classes(files)
+        if (name_of(home.file), cls.name) not in served
+    ]
 
 
 def _run(module: str) -> list[str]:

@@ -16,7 +16,8 @@ from quorate.monitor.health import NoAnswer
 from quorate.objects.classes import SWITCH, VERSION
 from quorate.objects.opened import call_of_service, results_of, written
 from quorate.service_import import search_current_folder
-from quorate.services.loading import load_service, source_of
+from quorate.services.loading import source_of, try_version
+from quorate.services.sources import path_below_root
 from quorate.services.versions import stage as keep
 
 
@@ -34,7 +35,8 @@ class Switched(NamedTuple):
 def stage(module: str, as_json: bool) -> None:
     """Stage the present version of MODULE, so that a running cluster can change to it.
 
-    Run this on each machine, in the folder in which its replica is started, after you have put the new file there.
+    Run this on each machine, in the folder in which its replica is started, after you have put the new files there.
+    MODULE may be a package. It is loaded as a running replica would load it, and refused if that fails.
     Nothing changes yet: `quorate upgrade DIRECTORY MODULE` lets all replicas change to the new version at once. The
     version is kept in the folder MODULE.versions, beside the file.
 
@@ -45,20 +47,23 @@ def stage(module: str, as_json: bool) -> None:
     Exit codes: 0 the version is kept; 2 there is no such module, or its classes cannot be used.
     """
     path = path_of(module)
-    load_service(module)  # says what is wrong with the classes
+    try_version(module, path)
     version = _keep(path)
     if as_json:
         print_json({"module": module, "version": version})
     else:
-        say(f"{path.name} is kept as version {version}; `quorate upgrade DIRECTORY {module}` puts it into force")
+        name = path_below_root(path)
+        say(f"{name} is kept as version {version}; `quorate upgrade DIRECTORY {module}` puts it into force")
 
 
 def path_of(module: str) -> Path:
     """The file of a module."""
     search_current_folder()
     path = source_of(module)
-    if path is None:
-        raise ConfigurationError(f"there is no module {module}: name a file of this folder without its .py")
+    if path is None or not path.is_file():
+        raise ConfigurationError(
+            f"there is no module {module}: name a file of this folder without its .py, or a package with an __init__.py"
+        )
     return path
 
 
@@ -74,7 +79,7 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
     if client.configuration.service != module:
         raise ConfigurationError(f"this cluster replicates {client.configuration.service}, not {module}")
     path = path_of(module)
-    load_service(module)  # a version that cannot be used would stop all replicas
+    try_version(module, path)  # a version that cannot be used would stop all replicas
     version = _keep(path)
     try:
         async with asyncio.timeout(timeout):

@@ -1,15 +1,17 @@
-"""Find what could make replicas come to different results, by reading the source of a module with replicated classes.
+"""Find what could make replicas come to different results, by reading the source of a service with replicated classes.
 
-Only methods of replicated classes are read, and functions of the same module that they call. What is found differs from
-machine to machine, from process to process, or from one restart to the next. What is not found may still differ: the
-second half of `quorate check` runs the methods.
+Only methods of replicated classes and of their bases are read, and the service's functions that they call, in whichever
+of its files. What is found differs from machine to machine, from process to process, or from one restart to the next.
+What is not found may still differ: the second half of `quorate check` runs the methods.
 """
 
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
+
+from quorate.objects.outline import Function, Outline
 
 
 class Finding(NamedTuple):
@@ -20,6 +22,8 @@ class Finding(NamedTuple):
     """The method, as `Account.deposit`."""
     reason: str
     remedy: str
+    file: str = ""
+    """The path of the file, below the folder from which the service is imported."""
 
     def __str__(self) -> str:
         return f"{self.place} {self.reason}: {self.remedy}"
@@ -63,76 +67,52 @@ _CHANGE: Final = frozenset(
 )
 _ORDER: Final = ("depends on the order of a set, which differs from process to process", "use sorted(...)")
 
-_Function = ast.FunctionDef | ast.AsyncFunctionDef
-
-
-def has_replicated_class(source: str | bytes) -> bool:
-    """Whether the source declares a replicated class."""
-    return bool(_Module(ast.parse(source)).replicated)
-
 
 def examine(source: str | bytes) -> list[Finding]:
     """What may differ between replicas, in the order of the lines. Raises SyntaxError. The bytes of a file may begin
     with a byte-order mark, and may name their encoding."""
-    module = _Module(ast.parse(source))
-    found = {finding for cls in module.replicated for finding in module.examine_class(cls)}
-    return sorted(found)
+    return examine_files({"": source})
 
 
-class _Module:
-    """What the source of a module says on its top level."""
+def examine_files(sources: Mapping[str, str | bytes]) -> list[Finding]:
+    """The same for all files of a service, by their paths."""
+    found = {finding for module, cls in replicated_classes(sources) for finding in _examine_class(module, cls)}
+    return sorted(found, key=lambda finding: (finding.file, finding))
 
-    def __init__(self, tree: ast.Module) -> None:
-        self.imported = dict(_imports_of(tree))
-        """By name what it stands for, as `dt` for `datetime`."""
-        self.functions = {node.name: node for node in tree.body if isinstance(node, _Function)}
-        self.classes = {node.name: node for node in tree.body if isinstance(node, ast.ClassDef)}
-        self.replicated = [cls for cls in self.classes.values() if any(map(self._is_mark, cls.decorator_list))]
-        targets = [target for node in tree.body if isinstance(node, ast.Assign) for target in node.targets]
-        targets += [node.target for node in tree.body if isinstance(node, ast.AnnAssign)]
-        self.variables = {target.id for target in targets if isinstance(target, ast.Name)}
 
-    def _is_mark(self, decorator: ast.expr) -> bool:
-        return self.name_of(decorator) == "quorate.replicated"
+def replicated_classes(sources: Mapping[str, str | bytes]) -> list[tuple[Outline, ast.ClassDef]]:
+    """The replicated classes that these files declare, each with its file."""
+    modules: dict[str, Outline] = {}
+    outlines = [Outline(file, source, modules) for file, source in sources.items()]
+    return [(module, cls) for module in outlines for cls in module.replicated()]
 
-    def name_of(self, node: ast.AST) -> str:
-        """The dotted name that an expression stands for; empty if it is no name."""
-        if isinstance(node, ast.Name):
-            return self.imported.get(node.id, node.id)
-        if isinstance(node, ast.Attribute):
-            base = self.name_of(node.value)
-            return f"{base}.{node.attr}" if base else ""
-        return ""
 
-    def fields_of(self, cls: ast.ClassDef) -> dict[str, str]:
-        """By name the fields of a class and of its bases in this module, with their annotations."""
-        fields: dict[str, str] = {}
-        for base in cls.bases:
-            known = self.classes.get(self.name_of(base))
-            fields |= {} if known is None else self.fields_of(known)
-        for node in cls.body:
+def _examine_class(module: Outline, cls: ast.ClassDef) -> Iterator[Finding]:
+    """What is found in the methods of a class, and in the functions that they call."""
+    fields: dict[str, str] = {}
+    titles: dict[Function, str] = {}
+    waiting: list[tuple[Outline, Function]] = []
+    for home, known in module.lineage(cls):
+        for node in known.body:
             if isinstance(node, ast.AnnAssign) and isinstance(node.target, ast.Name):
-                fields[node.target.id] = ast.unparse(node.annotation)
-        return fields
-
-    def examine_class(self, cls: ast.ClassDef) -> Iterator[Finding]:
-        """What is found in the methods of a class, and in the functions that they call."""
-        fields, waiting = self.fields_of(cls), [node for node in cls.body if isinstance(node, _Function)]
-        titles = {id(node): f"{cls.name}.{node.name}" for node in waiting}
-        while waiting:
-            function = waiting.pop()
-            reader = _Reader(self, function, titles[id(function)], fields)
-            yield from reader.read()
-            for called in reader.called:
-                if id(called) not in titles:
-                    titles[id(called)] = f"{titles[id(function)]}, by {called.name},"
-                    waiting.append(called)
+                fields.setdefault(node.target.id, ast.unparse(node.annotation))
+            elif isinstance(node, Function):
+                titles[node] = f"{known.name}.{node.name}"
+                waiting.append((home, node))
+    while waiting:
+        home, function = waiting.pop()
+        reader = _Reader(home, function, titles[function], fields)
+        yield from reader.read()
+        for home, called in reader.called:
+            if called not in titles:
+                titles[called] = f"{titles[function]}, by {called.name},"
+                waiting.append((home, called))
 
 
 class _Reader:
     """Reads one function."""
 
-    def __init__(self, module: _Module, function: _Function, title: str, fields: dict[str, str]) -> None:
+    def __init__(self, module: Outline, function: Function, title: str, fields: dict[str, str]) -> None:
         self._module, self._function, self._title, self._fields = module, function, title, fields
         arguments = [*function.args.posonlyargs, *function.args.args, *function.args.kwonlyargs]
         self._sets = {one.arg for one in arguments if one.annotation and _is_set_type(ast.unparse(one.annotation))}
@@ -143,7 +123,7 @@ class _Reader:
         for node in ast.walk(function):
             if isinstance(node, ast.Assign) and self._is_set(node.value):
                 self._sets |= {target.id for target in node.targets if isinstance(target, ast.Name)}
-        self.called: list[_Function] = []
+        self.called: list[tuple[Outline, Function]] = []
         self._hidden: set[int] = set()
         """Comprehensions whose order does not show."""
         self._inner: set[int] = set()
@@ -156,7 +136,8 @@ class _Reader:
                 if isinstance(node, ast.Attribute):
                     self._inner.add(id(node.value))
                 for reason, remedy in self._doubts(node):
-                    yield Finding(getattr(node, "lineno", self._function.lineno), self._title, reason, remedy)
+                    line = getattr(node, "lineno", self._function.lineno)
+                    yield Finding(line, self._title, reason, remedy, self._module.file)
 
     def _doubts(self, node: ast.AST) -> Iterator[tuple[str, str]]:
         match node:
@@ -179,9 +160,9 @@ class _Reader:
 
     def _of_call(self, node: ast.Call) -> Iterator[tuple[str, str]]:
         name = self._module.name_of(node.func)
-        called = self._module.functions.get(name)
-        if called is not None and name not in self._locals:
-            self.called.append(called)
+        match self._definition_of(node.func):
+            case (home, ast.FunctionDef() | ast.AsyncFunctionDef() as called):
+                self.called.append((home, called))
         if name in _HIDE_ORDER:
             self._hidden |= {id(argument) for argument in node.args}
         shows = name in _SHOW_ORDER or (isinstance(node.func, ast.Attribute) and node.func.attr in ("join", "fromkeys"))
@@ -192,12 +173,10 @@ class _Reader:
         if node.func.attr == "pop" and not node.args and self._is_set(node.func.value):
             yield _ORDER
         elif node.func.attr in _CHANGE:
-            owner = _root_of(node.func.value)
-            if isinstance(owner, ast.Name) and self._is_shared(owner.id):
-                yield self._outside(owner.id)
+            yield from self._of_change(node.func.value)
 
     def _of_name(self, node: ast.Attribute | ast.Name) -> Iterator[tuple[str, str]]:
-        if isinstance(_root_of(node), ast.Name) and _root_of(node).id in self._locals:  # type: ignore[attr-defined]
+        if self._is_local(node) or self._definition_of(node) is not None:
             return
         name = self._module.name_of(node)
         parts = name.split(".")
@@ -211,19 +190,31 @@ class _Reader:
         if isinstance(target, ast.Tuple | ast.List):
             yield from (doubt for part in target.elts for doubt in self._of_target(part))
             return
-        root = _root_of(target)
         if isinstance(target, ast.Attribute) and isinstance(target.value, ast.Name) and target.value.id == "self":
             if target.attr not in self._fields:
                 yield (
                     f"sets self.{target.attr}, which is no field",
                     f"declare it in the class, `{target.attr}: int = 0`",
                 )
-        elif root is not target and isinstance(root, ast.Name) and self._is_shared(root.id):
-            yield self._outside(root.id)
+        elif not isinstance(target, ast.Name):
+            yield from self._of_change(target)
 
-    def _is_shared(self, name: str) -> bool:
-        """Whether a name belongs to the module and not to this function."""
-        return name not in self._locals and name in self._module.variables | set(self._module.classes) | {"cls"}
+    def _of_change(self, node: ast.expr) -> Iterator[tuple[str, str]]:
+        """The doubt about a change of *node*, if it is part of a variable or a class of the service's files."""
+        found = self._definition_of(node)
+        is_class = isinstance(node, ast.Name) and node.id == "cls" and not self._is_local(node)
+        if is_class or (found is not None and not isinstance(found[1], Function)):
+            yield self._outside(ast.unparse(node))
+        elif isinstance(node, ast.Attribute | ast.Subscript):
+            yield from self._of_change(node.value)
+
+    def _definition_of(self, node: ast.expr) -> tuple[Outline, ast.stmt] | None:
+        return None if self._is_local(node) else self._module.definition_of(node)
+
+    def _is_local(self, node: ast.expr) -> bool:
+        """Whether a chain such as `a.b[0]` begins with a variable of this function."""
+        root = _root_of(node)
+        return isinstance(root, ast.Name) and root.id in self._locals
 
     def _outside(self, name: str) -> tuple[str, str]:
         return f"changes {name}, which is no part of the state and is lost at a restart", "use a field"
@@ -255,12 +246,3 @@ def _root_of(node: ast.AST) -> ast.AST:
 
 def _is_set_type(annotation: str) -> bool:
     return annotation.split("[")[0].rpartition(".")[2].lower() in ("set", "frozenset", "abstractset", "mutableset")
-
-
-def _imports_of(tree: ast.Module) -> Iterator[tuple[str, str]]:
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Import):
-            for alias in node.names:
-                yield (alias.asname, alias.name) if alias.asname else (alias.name.split(".")[0],) * 2
-        elif isinstance(node, ast.ImportFrom) and node.module:
-            yield from ((alias.asname or alias.name, f"{node.module}.{alias.name}") for alias in node.names)

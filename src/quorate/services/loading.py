@@ -12,11 +12,12 @@ from typing import Final, cast
 
 from quorate.config import Settings
 from quorate.core.ports import Service
-from quorate.errors import ConfigurationError
+from quorate.errors import ConfigurationError, NotReady
 from quorate.objects.classes import Kind, kinds_in
 from quorate.service_import import import_service, search_current_folder
 from quorate.services.objects import ObjectsService, service_of
 from quorate.services.registry import BUILT_IN, describe
+from quorate.services.sources import files_of, imported_by_name, syntax_errors
 from quorate.services.versions import Versions
 
 _KNOWN: Final = (
@@ -57,7 +58,7 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
         raise ConfigurationError(
             f"service {name!r}: {error}; name a class that is made without arguments, as module:Class"
         ) from error
-    except Exception as error:  # whatever its module or its constructor raises, a SyntaxError too
+    except (Exception, SystemExit) as error:  # whatever its module or its constructor raises, a SyntaxError too
         last = traceback.extract_tb(error.__traceback__)[-1]
         where = "" if isinstance(error, SyntaxError) else f" ({last.filename}, line {last.lineno})"
         raise ConfigurationError(
@@ -67,6 +68,23 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
     if missing:
         raise ConfigurationError(f"service {name!r} is no quorate.Service: it lacks {', '.join(missing)}")
     return cast(Service, service)
+
+
+def try_version(name: str, path: Path) -> None:
+    """Raise ConfigurationError unless a replica can both start with the version on disk, and change to it."""
+    load_service(name)
+    if path.suffix != ".py":
+        raise ConfigurationError(f"service {name!r} has no versions: {path.name} is no Python source")
+    files = files_of(path)
+    imported = imported_by_name(files)
+    for file, error in syntax_errors({file: files[file] for file in files if file in imported}).items():
+        raise ConfigurationError(f"service {name!r}: {file}, line {error.lineno or 1}: {error.msg}; mend it")
+    try:
+        Versions(name, path, _kinds_of).load_again()
+    except NotReady as error:
+        remedy = "a running replica imports it after another version, so importing it twice has to work"
+        remedy = "; ".join(getattr(error.__cause__, "__notes__", [remedy]))
+        raise ConfigurationError(f"{error}; {remedy}") from error
 
 
 def source_of(name: str) -> Path | None:

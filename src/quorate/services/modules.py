@@ -13,23 +13,22 @@ import pkgutil
 import sys
 import traceback
 import typing
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Iterator, Sequence
 from importlib import machinery
 from importlib.machinery import FileFinder, ModuleSpec, SourceFileLoader
 from importlib.util import spec_from_file_location
 from pathlib import Path
 from types import CodeType, ModuleType
-from typing import ClassVar, Final
+from typing import ClassVar, Final, Literal
 
 from quorate.service_import import import_service
-from quorate.services.sources import FILES_MAX, imports_of, is_users, name_of, root_of, split
+from quorate.services.kept_files import KeptFiles, file_of
 
 _LOADERS: Final = (
     (machinery.ExtensionFileLoader, machinery.EXTENSION_SUFFIXES),
     (machinery.SourceFileLoader, machinery.SOURCE_SUFFIXES),
     (machinery.SourcelessFileLoader, machinery.BYTECODE_SUFFIXES),
 )
-_SEARCHED_AT_START: Final = tuple(Path(os.path.abspath(entry)) for entry in sys.path)
 
 
 class _Loader(SourceFileLoader):
@@ -51,7 +50,7 @@ class _Folder(FileFinder):
     def hook(cls, entry: str) -> _Folder:
         """The finder for an entry of `sys.path` or of a package's `__path__`."""
         folder = os.path.abspath(entry)
-        if Modules.in_use is None or not Modules.in_use.has_folder(Path(folder)):
+        if Modules.in_use is None or not Modules.in_use.files.has_folder(Path(folder)):
             raise ImportError("no folder of a version", path=entry)
         return cls(folder, *_LOADERS)
 
@@ -64,7 +63,7 @@ class _Folder(FileFinder):
         """The modules of this folder, and whether each is a package."""
         names = {name for name, _ in _list_modules(FileFinder(self.path))}
         if (version := Modules.running()) is not None:
-            names |= version.names_in(Path(self.path))
+            names |= version.files.names_in(Path(self.path))
         for name in sorted(names):
             if (spec := self.find_spec(name)) is not None and spec.loader is not None:
                 yield prefix + name, spec.submodule_search_locations is not None
@@ -83,176 +82,125 @@ def taken_names(root: Path) -> frozenset[str]:
 
 
 class Modules:
-    """The modules of one version. While it is in use, it is the first finder of the import system.
-
-    A version that *is_sealed* finds no module of the user's that it has not kept, since that one could change unseen.
-    One that may be of an older Quorate is not, because its results must stay as they were. From it only those modules
-    are hidden that its `import` statements name, and that were not there when it was kept.
-    """
+    """The imported modules of one version. While it is in use, it is the first finder of the import system."""
 
     in_use: ClassVar[Modules | None] = None
 
-    def __init__(self, name: str, path: Path, source: bytes, taken: Set[str], *, is_sealed: bool) -> None:
-        own, others = split(source)
-        root = root_of(path)
-        self._name: Final = name
-        files = {name_of(one): (root / one, text) for one, text in others.items()}
-        if any(one.startswith(f"{name}.") for one in files):  # it was a package, whatever it is on disk now
-            path = root.joinpath(*name.split("."), "__init__.py")
-        files = {one: files[one] for one in files if one.partition(".")[0] not in taken}
-        self._files: Final = files | {name: (path, own)}
-        self._root: Final = root
-        self._first: Final = path.relative_to(root).as_posix()
-        self._kept: Final = dict(self._files.values())
-        self._folders: Final = {folder for file in self._kept for folder in file.parents if folder.is_relative_to(root)}
-        is_complete = len(others) < FILES_MAX
-        self._is_sealed: Final = is_sealed and is_complete
-        sources = {self._first: own, **others} if is_complete else {}
-        self._named: Final = {one for file, text in sources.items() for one in imports_of(file, text)}
-        self._is_loading = False
-        self._unimported = dict(self._files)
+    def __init__(self, files: KeptFiles) -> None:
+        self.files: Final = files
+        self._phase: Literal["new", "loading", "loaded"] = "new"
+        self._names = set(files.paths)
+        """The names under which its files are imported."""
         self._packages: set[str] = set()
         """Those without a file of their own."""
         self._unkept: set[str] = set()
         """The user's modules that it found on disk, as it is not sealed. The next version must not inherit them."""
+        self._hidden: dict[str | None, str] = {}
+        """By name the files on disk that it was not allowed to find."""
         self._imported: dict[str, ModuleType] = {}
         self._shadowed: dict[str, ModuleType] = {}
         """The libraries whose names mean files of this version while it is in use."""
-        self._hidden: dict[str | None, str] = {}
 
     def adopt(self) -> None:
         """Take what the program has imported itself for this version, unless another version of it is in use."""
-        other = Modules.in_use
-        if other is None or other._files[other._name][0] != self._files[self._name][0] or other._files == self._files:
-            self._packages = {".".join(folder.relative_to(self._root).parts) for folder in self._folders}
+        own, other = self.files, (Modules.in_use or self).files
+        if other.paths[other.name] != own.paths[own.name] or (other.paths, other.sources) == (own.paths, own.sources):
+            self._packages = {".".join(folder.relative_to(own.root).parts) for folder in own.folders}
             self._note_imported()
-            self._imported = {name: one for name, one in self._imported.items() if not self._is_library(name)}
+            self._imported = {name: one for name, one in self._imported.items() if not own.is_library(name)}
+
+    def disown(self) -> None:
+        """Let the next version inherit none of the user's modules, whoever has imported them."""
+        self._unkept |= {name for name in list(sys.modules) if file_of(name) and not self.files.is_library(name)}
 
     def use(self) -> None:
         """From now on the names of these modules mean this version."""
-        other = Modules.in_use
+        other, files = Modules.in_use, self.files
         if other is self:
             return
         if other is not None:
             other._note_imported()
             if other in sys.meta_path:
                 sys.meta_path.remove(other)
-            if other._root == self._root and other._name == self._name:
+            if (other.files.root, other.files.name) == (files.root, files.name):
                 _bind(dict.fromkeys(other._imported) | other._shadowed)
         Modules.in_use = self
         sys.meta_path.insert(0, self)
         if _Folder.hook not in sys.path_hooks:
             sys.path_hooks.insert(0, _Folder.hook)
-        for entry in [entry for entry in sys.path_importer_cache if self.has_folder(Path(os.path.abspath(entry)))]:
+        for entry in [entry for entry in sys.path_importer_cache if files.has_folder(Path(os.path.abspath(entry)))]:
             del sys.path_importer_cache[entry]
-        tops = {name for name in self._files if name in sys.modules and self._is_library(name)}
+        tops = {name for name in self._names if name in sys.modules and files.is_library(name)}
         self._shadowed = {name: one for name, one in sys.modules.copy().items() if name.partition(".")[0] in tops}
-        unkept = (name for name in self._named if self._is_users(_file_of(name)) and self._is_at(name, _file_of(name)))
-        _bind(dict.fromkeys((*self._files, *self._shadowed, *unkept)) | self._imported)
+        _bind(dict.fromkeys((*self._names, *self._shadowed, *files.named_and_imported())) | self._imported)
 
     def load(self) -> ModuleType:
         """Use this version, and import its module."""
         self.use()
         for clear in getattr(typing, "_cleanups", ()):  # else `List["Item"]` keeps meaning another version's class
             clear()
-        self._is_loading = True
+        self._phase = "loading"
         try:
-            return import_service(self._name)
+            return import_service(self.files.name)
         except ModuleNotFoundError as error:
             if error.name in self._hidden:
                 remedy = f"write `import {error.name}`, or name its folder in a string"
                 error.add_note(f"{self._hidden[error.name]} is no part of the version: {remedy}")
             raise
         finally:
-            self._is_loading = False
-            self._unimported.pop(self._name, None)  # whoever looks for it from now on means the file on disk
+            self._phase = "loaded"
 
     @classmethod
     def running(cls) -> Modules | None:
         """The version whose code is importing; None if the program around it is, such as a test."""
         version = cls.in_use
-        if version is None or version._is_loading:
+        if version is None or version._phase == "loading":
             return version
         files = (Path(frame.f_code.co_filename) for frame, _ in traceback.walk_stack(sys._getframe()))
-        return version if any(file in version._kept for file in files) else None
+        return version if any(file in version.files.sources for file in files) else None
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        """How a kept module is imported under its usual name, also by the program around the version."""
-        return self._spec(name, self._unimported[name][0]) if name in self._unimported else None
-
-    def has_folder(self, folder: Path) -> bool:
-        """Whether this is a folder of the user's, now or when the version was kept."""
-        return folder in self._folders or (self._is_users(str(folder / "__init__.py")) and os.path.isdir(folder))
-
-    def names_in(self, folder: Path) -> set[str]:
-        """The names of the kept files and folders in a folder."""
-        return {one.stem for one in (*self._kept, *self._folders) if one.parent == folder} - {"__init__"}
+        """How a kept module is imported under its usual name, also by the program around the version. Whoever looks
+        for the service's own module after it was loaded means the file on disk."""
+        is_kept = name in self.files.paths and (name != self.files.name or self._phase != "loaded")
+        return self._spec(name, self.files.paths[name]) if is_kept else None
 
     def find_in(self, folder: Path, name: str, on_disk: ModuleSpec | None) -> ModuleSpec | None:
         """What this version finds in a folder, in Python's order. It may have put the folder on `sys.path`, and then a
         file has another name than its path says."""
-        package = folder / name.rpartition(".")[2]
+        files, package = self.files, folder / name.rpartition(".")[2]
         for file in (package / "__init__.py", folder / f"{package.name}.py"):
-            if file in self._kept:
-                self._files.setdefault(name, (file, self._kept[file]))
+            if file in files.sources:
+                self._names.add(name)
                 return self._spec(name, file)
         origin = None if on_disk is None else on_disk.origin or str(package / "__init__.py")
-        if origin is not None and (not self._is_users(origin) or self._is_installed(folder)):
+        if origin is not None and (not files.is_users(origin) or files.is_installed(folder)):
             return on_disk
-        if package in self._folders:
+        if package in files.folders:
             self._packages.add(name)
             spec = ModuleSpec(name, None)
             spec.submodule_search_locations = [str(package)]
             return spec
         if origin is None:
             return None
-        if self._is_sealed or (name in self._named and self._is_at(name, origin)):
+        if files.hides(name, origin):
             self._hidden[name] = origin
             return None
         self._unkept.add(name)
         return on_disk
 
     def _spec(self, name: str, file: Path) -> ModuleSpec | None:
-        return spec_from_file_location(name, file, loader=_Loader(name, file, self._kept[file]))
-
-    def _is_at(self, name: str, origin: str) -> bool:
-        """Whether a file of the user's has this name when it is imported from the root."""
-        return name_of(Path(origin).relative_to(self._root).as_posix()) == name
-
-    def _is_users(self, origin: str) -> bool:
-        """Whether a file is the user's source, and no library's, not even of an environment in the user's folder."""
-        if not origin.endswith(".py") or not (file := Path(origin)).is_relative_to(self._root):
-            return False
-        libraries = (folder for folder in _SEARCHED_AT_START if self._root in folder.parents)
-        path = file.relative_to(self._root).as_posix()
-        return is_users(path, self._root, self._first) and not any(map(file.is_relative_to, libraries))
-
-    def _is_installed(self, folder: Path) -> bool:
-        """Whether a folder is in a library that was imported from below the root, as `pip install -e` arranges."""
-        packages = (one / "__init__.py" for one in (folder, *folder.parents) if self._root in one.parent.parents)
-        return any(_file_of(file.parent.name) == str(file) and file not in self._kept for file in packages)
-
-    def _is_library(self, name: str) -> bool:
-        """Whether an imported module comes from elsewhere than the user's folder."""
-        file = _file_of(name)
-        if name == self._name or file == "" or Path(file) in self._kept:
-            return False
-        return not self._is_users(file) or self._is_installed(Path(file).parent)
+        return spec_from_file_location(name, file, loader=_Loader(name, file, self.files.sources[file]))
 
     def _note_imported(self) -> None:
         # A package that a library has a part of is shared by all versions.
         packages = (
-            name for name in self._packages if not _file_of(name) and name.rpartition(".")[0] in ("", *sys.modules)
+            name for name in self._packages if not file_of(name) and name.rpartition(".")[0] in ("", *sys.modules)
         )
         places = {name: set(map(Path, getattr(sys.modules.get(name), "__path__", ()))) for name in packages}
-        own = (name for name in places if places[name] and places[name] <= self._folders)
-        names = (*own, *self._files, *self._unkept)
+        own = (name for name in places if places[name] and places[name] <= self.files.folders)
+        names = (*own, *self._names, *self._unkept)
         self._imported = {name: sys.modules[name] for name in names if name in sys.modules}
-
-
-def _file_of(name: str) -> str:
-    """The file of an imported module; "" if there is none."""
-    return getattr(sys.modules.get(name), "__file__", None) or ""
 
 
 def _bind(modules: dict[str, ModuleType | None]) -> None:

@@ -15,10 +15,11 @@ import json
 import os
 import re
 import sys
+import warnings
 from collections import deque
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
-from importlib.machinery import PathFinder
+from importlib.machinery import PathFinder, SourceFileLoader
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -44,6 +45,37 @@ def whole_source(module: Path, own: bytes | None = None) -> bytes:
         _gather(found, root, with_mentioned=True)
     others = {path: source for path, source in found.items() if path != first}
     return join(own, others) if others or is_dynamic else own
+
+
+def files_of(module: Path) -> dict[str, bytes]:
+    """The files of the version that is on disk now, by their paths below the root. Raises OSError."""
+    own, others = split(whole_source(module))
+    return {path_below_root(module): own, **others}
+
+
+def path_below_root(module: Path) -> str:
+    """The path by which messages name a module's file: `bank.py`, or `shop/__init__.py`."""
+    return module.relative_to(root_of(module)).as_posix()
+
+
+def syntax_errors(files: dict[str, bytes]) -> dict[str, SyntaxError]:
+    """By path why the import system cannot compile a file. Nothing is run."""
+    errors = {}
+    for path, source in files.items():
+        try:
+            with warnings.catch_warnings(action="ignore"):
+                SourceFileLoader(name_of(path), path).source_to_code(source, path)
+        except SyntaxError as error:
+            errors[path] = error
+        except (ValueError, RecursionError) as error:
+            errors[path] = SyntaxError(str(error))
+    return errors
+
+
+def imported_by_name(files: dict[str, bytes]) -> set[str]:
+    """Those of a version's files that an `import` statement names. Others may be kept only because a string does."""
+    names = {name for path, source in files.items() for name in imports_of(path, source)}
+    return {path for path in files if name_of(path) in names}
 
 
 def join(own: bytes, others: dict[str, bytes]) -> bytes:

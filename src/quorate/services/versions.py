@@ -26,6 +26,7 @@ from typing import Final
 from quorate.errors import NotReady
 from quorate.folder_sync import sync_folder
 from quorate.objects.classes import Kind
+from quorate.services.kept_files import KeptFiles
 from quorate.services.modules import Modules, taken_names
 from quorate.services.sources import is_whole, join, root_of, split, whole_source
 
@@ -122,7 +123,7 @@ class Versions:
         self.present: Final = version_of(source)
         """The version that was on disk when the replica started."""
         self._taken = taken_names(root_of(path))  # once, so that it does not depend on the versions that came before
-        modules = Modules(name, path, source, self._taken, is_sealed=is_whole(source))
+        modules = Modules(KeptFiles(name, path, source, self._taken, is_sealed=is_whole(source)))
         modules.adopt()
         self._known = {self.present: (modules, kinds_of(modules.load()))}
 
@@ -134,6 +135,12 @@ class Versions:
         modules, kinds = self._known[version]
         modules.use()
         return kinds
+
+    def load_again(self) -> None:
+        """Load the present version as a running replica would: from its kept source alone, and into a process that has
+        imported a version already. Raises NotReady."""
+        self._known[self.present][0].disown()
+        self._known[self.present] = self._load(self.present)
 
     def _load(self, version: str) -> tuple[Modules, dict[str, Kind]]:
         files = [path for path in (folder_of(self._path) / f"{version}.py", self._path) if path.is_file()]
@@ -148,7 +155,7 @@ class Versions:
         mend = f". If a module that it imports was missing or newer, put that back and remove {imports}"
         mend = mend if imports.exists() and not imports.read_bytes().endswith(_NO_IMPORTS) else ""
         whole = with_imports(self._path, source)
-        modules = Modules(self._name, self._path, whole, self._taken, is_sealed=is_whole(source))
+        modules = Modules(KeptFiles(self._name, self._path, whole, self._taken, is_sealed=is_whole(source)))
         try:
             kinds = self._kinds_of(modules.load())
             for kind in kinds.values():

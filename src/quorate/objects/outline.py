@@ -1,0 +1,92 @@
+"""What the source files of a service define and import, so that a name can be followed from file to file."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterator
+from typing import Final
+
+Function = ast.FunctionDef | ast.AsyncFunctionDef
+
+
+class Outline:
+    """What one file says on its top level. It enters itself into *modules*, which has the service's files by name."""
+
+    def __init__(self, file: str, source: str | bytes, modules: dict[str, Outline]) -> None:
+        tree = ast.parse(source)
+        self.file: Final = file
+        """Its path below the folder from which it is imported."""
+        self._name = file.removesuffix("/__init__.py").removesuffix(".py").replace("/", ".")
+        self._modules = modules
+        imports = list(_imports_of(tree, file.split("/")[:-1]))
+        self._imported = {name: meaning for name, meaning in imports if name != "*"}
+        """By name what it stands for, as `dt` for `datetime`."""
+        self._starred = [meaning.removesuffix(".*") for name, meaning in imports if name == "*"]
+        self._defined: dict[str, ast.stmt] = {}
+        for node in tree.body:
+            if isinstance(node, Function | ast.ClassDef):
+                self._defined[node.name] = node
+            elif isinstance(node, ast.Assign | ast.AnnAssign):
+                for target in node.targets if isinstance(node, ast.Assign) else [node.target]:
+                    if isinstance(target, ast.Name):
+                        self._defined.setdefault(target.id, node)
+        modules[self._name] = self
+
+    def replicated(self) -> list[ast.ClassDef]:
+        """The replicated classes that it declares."""
+        classes = [node for node in self._defined.values() if isinstance(node, ast.ClassDef)]
+        return [cls for cls in classes if "quorate.replicated" in map(self.name_of, cls.decorator_list)]
+
+    def name_of(self, node: ast.AST) -> str:
+        """The dotted name that an expression stands for, where it is defined; empty if it is no name."""
+        if isinstance(node, ast.Name):
+            return self._follow(self._meaning(node.id, set()) or node.id)
+        base = self.name_of(node.value) if isinstance(node, ast.Attribute) else ""
+        return self._follow(f"{base}.{node.attr}") if base and isinstance(node, ast.Attribute) else ""
+
+    def definition_of(self, node: ast.AST) -> tuple[Outline, ast.stmt] | None:
+        """The function, class or variable of the service that an expression names, and its file."""
+        module, _, name = self.name_of(node).rpartition(".")
+        outline = self._modules.get(module) if module else self
+        return None if outline is None or name not in outline._defined else (outline, outline._defined[name])
+
+    def lineage(self, cls: ast.ClassDef) -> list[tuple[Outline, ast.ClassDef]]:
+        """A class and those of its bases that the service defines, the nearest first."""
+        found = [(self, cls)]
+        for outline, known in found:
+            for base in known.bases:
+                match outline.definition_of(base.value if isinstance(base, ast.Subscript) else base):
+                    case (home, ast.ClassDef() as node) if (home, node) not in found:
+                        found.append((home, node))
+        return found
+
+    def _meaning(self, name: str, seen: set[str]) -> str | None:
+        """What a name that this file imports stands for."""
+        if name in self._imported or name in self._defined:
+            return self._imported.get(name)
+        seen.add(self._name)
+        for other in [self._modules[one] for one in self._starred if one in self._modules and one not in seen]:
+            if name in other._defined or other._meaning(name, seen):
+                return f"{other._name}.{name}"
+        return None
+
+    def _follow(self, dotted: str) -> str:
+        """Where a name comes from that files of the service pass on."""
+        seen = set()
+        while dotted not in seen:
+            seen.add(dotted)
+            module, _, name = dotted.rpartition(".")
+            if module in self._modules:
+                dotted = self._modules[module]._meaning(name, set()) or dotted
+        return dotted
+
+
+def _imports_of(tree: ast.Module, package: list[str]) -> Iterator[tuple[str, str]]:
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            for alias in node.names:
+                yield (alias.asname, alias.name) if alias.asname else (alias.name.split(".")[0],) * 2
+        elif isinstance(node, ast.ImportFrom):
+            above = package[: len(package) + 1 - node.level] if node.level else []
+            for alias in node.names:
+                yield alias.asname or alias.name, ".".join(filter(None, [*above, node.module, alias.name]))
