@@ -13,8 +13,18 @@ from quorate.core.ports import Context
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.catalogue import COMMANDS
 from quorate.redis.engine.command import NO_KEYS
-from quorate.redis.engine.operation import Pipeline, Transaction, Versions, Watched, encode_operation
+from quorate.redis.engine.operation import (
+    Leave,
+    Pipeline,
+    Sourced,
+    Transaction,
+    Versions,
+    Waiting,
+    Watched,
+    encode_operation,
+)
 from quorate.redis.engine.permission import COUNTED_KEYS, OF_ALL_KEYS, SUBCOMMANDS_ON_KEYS, keys_of
+from quorate.redis.engine.pieces import Generous, encode_part
 from quorate.runtime.durable_service import KeptService
 
 WITHOUT_KEYS = {
@@ -146,3 +156,14 @@ def test_in_the_first_format_only_its_commands_write(words: str, reads: bool) ->
     core: Any = SimpleNamespace(service=service, tables=SimpleNamespace(state_format=1))
 
     assert only_reads(core, encode_operation(Pipeline(0, 2, command(*words.split())))) is reads
+
+
+@pytest.mark.parametrize("state_format", [2, 3])
+def test_a_client_that_may_only_read_cannot_stand_in_line(state_format: int) -> None:
+    """It would keep the others from their elements. Replicas of format 2 allow it, and the newer ones have to agree."""
+    waiting = encode_operation(Waiting(b"line", 1, 0, Pipeline(0, 2, command("GET", "jobs"))))
+    leaving = encode_operation(Leave(b"line", 0, [b"jobs"]))
+    core: Any = SimpleNamespace(service=RedisService(), tables=SimpleNamespace(state_format=state_format))
+
+    for operation in (waiting, leaving, encode_operation(Sourced(b"me", waiting)), encode_part(Generous(waiting))):
+        assert only_reads(core, operation) is (state_format < 3)

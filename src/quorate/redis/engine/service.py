@@ -216,19 +216,21 @@ class RedisService:
             return (self._keyspace.pieces.piece(client, part) or None) if isinstance(part, Fetch) else None
         return None
 
-    def only_reads(self, operation: bytes) -> bool:
-        """Whether all commands of the operation only read, whatever their answers depend on."""
+    def only_reads(self, operation: bytes, state_format: int = 3) -> bool:
+        """Whether the operation only reads, whatever its answer depends on."""
         if self.compiled is not None and self.compiled.only_reads(operation):
             return True
         if is_part(operation):
             with suppress(MalformedMessage):
                 part = decode_part(operation)
                 is_harmless = isinstance(part, Fetch | Forget)
-                return self.only_reads(part.operation) if isinstance(part, Generous) else is_harmless
+                return self.only_reads(part.operation, state_format) if isinstance(part, Generous) else is_harmless
         try:
             decoded, commands = self._take_apart(operation)
         except (MalformedMessage, CommandError):
             return True  # the error is the answer, and it changes nothing
+        if isinstance(decoded, Waiting | Leave) and state_format >= 3:
+            return False  # they change who is served first
         self._looked_at = operation, decoded, commands
         return all(map(_is_query, commands)) or not any(map(_may_write, commands))
 
@@ -236,7 +238,7 @@ class RedisService:
         """`only_reads`, as all replicas decide it while the state has this format. Older replicas do not know the newer
         commands. There the answer is an error, which changes nothing."""
         if state_format >= 2:
-            return self.only_reads(operation)
+            return self.only_reads(operation, state_format)
         try:
             decoded = decode_operation(operation, state_format)
             commands = self._parser.parse(decoded.commands) if isinstance(decoded, Pipeline | Transaction) else []

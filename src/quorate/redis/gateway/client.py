@@ -207,6 +207,11 @@ class Client(asyncio.Protocol):
             self._advance()
         return True
 
+    def apply_rules(self) -> None:
+        """The rules of the user have changed. End the waiting of a command that they do not allow."""
+        if self._place is not None and (refusal := self._connection.refusal_by_now()):
+            self.unblock(refusal)
+
     def after_reply(self, action: Callable[[], None]) -> None:
         """Do something when the reply in progress was sent, or now if there is none. Who waits for something to take
         has no reply in progress."""
@@ -298,7 +303,7 @@ class Client(asyncio.Protocol):
         self._is_trying = False
         if self._transport.is_closing():  # nobody is left to be told
             if result is not None and (operation := self._connection.give_back(result)):
-                self._submit(operation)
+                self._submit(operation, is_undoing=True)
             return
         if result is not None:
             if result.endswith(TOO_LARGE) and (operation := self._connection.ask_for_large_replies(result)):
@@ -358,14 +363,17 @@ class Client(asyncio.Protocol):
                 break
         self._settle()
 
-    def _submit(self, operation: bytes) -> asyncio.Future[bytes] | None:
-        """Submit *operation*. None: it failed at once, and the client was told."""
+    def _submit(self, operation: bytes, *, is_undoing: bool = False) -> asyncio.Future[bytes] | None:
+        """Submit *operation*. None: it failed at once, and the client was told. No rule forbids the gateway to undo
+        what it has done for a client that is gone."""
         self.session.asked_at = perf_counter()
         only_reads, is_generous = self._connection.is_reading, self._connection.is_generous
         invoker = self._server.carrier_of(self.session.user.invoker, operation, is_generous=is_generous)
         try:
             if self._server.pause.holds(only_reads):
-                answer = self._server.pause.submit(invoker, operation, only_reads)
+                answer = self._server.pause.submit(
+                    invoker, operation, only_reads, lambda: is_undoing or not self._connection.refusal_by_now()
+                )
             else:
                 answer = invoker.submit(operation, self._answer_seconds, only_reads=only_reads)
         except RequestFailed as failure:

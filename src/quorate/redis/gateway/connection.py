@@ -52,7 +52,7 @@ from quorate.redis.gateway.operations import (
 )
 from quorate.redis.gateway.reading import first_that_writes, only_reads
 from quorate.redis.gateway.roster import Roster
-from quorate.redis.gateway.scanner import Command, Scanner, name_of_command, split_commands
+from quorate.redis.gateway.scanner import Command, Scanner, name_of_command, split_arguments, split_commands
 from quorate.redis.gateway.session import Session, WatchedKey, size_of_watched
 from quorate.redis.gateway.tools.completion import COMPLETED, complete, is_refused_inside_multi
 from quorate.redis.gateway.tools.completion import NOT_INSIDE_MULTI as CONFIG_INSIDE_MULTI
@@ -65,6 +65,7 @@ from quorate.redis.gateway.transaction import (
     commands_to_ship,
     enqueue,
     finish_transaction,
+    judge_again,
 )
 
 PIPELINE_BYTES_MAX: Final = 32 * 1024
@@ -169,10 +170,11 @@ class Connection:
         if self._taking is not None and result.startswith(_UNKNOWN_OPERATION):
             result = _TOO_OLD
         if self._taking is not None and is_nothing(result):
-            if not self.is_time_up:
+            refusal = self.refusal_by_now()
+            if not (self.is_time_up or refusal):
                 self.waits_for = self._taking.place(self.session.database)
                 return
-            result = replies.null_array(self.session.protocol)
+            result = refusal or replies.null_array(self.session.protocol)
         finish, self._finish = self._finish, None
         self.is_generous = False
         commands, self._unanswered = self._unanswered, b""
@@ -186,6 +188,13 @@ class Connection:
             self._note(commands, transaction, result if finish is None or transaction else reply)
         if self._roster.trackers and not self.is_reading:
             self._roster.announce_written(self.session, transaction or commands)
+
+    def refusal_by_now(self) -> bytes | None:
+        """Why the rules of the user no longer allow the operation in progress. None: they still do."""
+        if self.session.user.rules is None:
+            return None
+        commands = map(split_arguments, split_commands(self._transaction or self._unanswered))
+        return next(filter(None, (self._roster.refusal(self.session, words) for words in commands)), None)
 
     def ask_for_large_replies(self, result: bytes) -> bytes | None:
         """A reply of a pipeline is too large for one message. From that command on, nothing was executed. Returns the
@@ -414,6 +423,7 @@ class Connection:
         if is_refused:
             self._reply(ABORTED)
             return None
+        judge_again(session, self._roster, queue)
         commands = commands_to_ship(queue)
         if not commands and not watched:
             self._send(finish_transaction(session, self._roster, queue, replies.array([])))
@@ -529,6 +539,8 @@ class Connection:
     def _finish_subscribe(self, command: Command, result: bytes) -> bytes:
         if result.startswith(b"-"):
             return self.session.audible(_TOO_OLD)
+        if refusal := self._roster.refusal(self.session, command.arguments()):
+            return self.session.audible(refusal)  # the rules have changed meanwhile
         audience = self._roster.audience_of(self.session.user)
         return subscribe(self.session, audience, command.name, command.arguments()[1:], decode_heard(result).position)
 

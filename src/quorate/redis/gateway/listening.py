@@ -47,6 +47,11 @@ class Topic(NamedTuple):
     """CHANNEL, PATTERN or SHARDED. The names of the messages begin with it, for example `pmessage`."""
     name: bytes
 
+    @property
+    def command(self) -> list[bytes]:
+        """The command that subscribes to it."""
+        return [self.kind + b"subscribe", self.name]
+
 
 class Subscriber(Protocol):
     """What subscriptions need of a session."""

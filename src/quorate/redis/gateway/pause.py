@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
+from quorate.errors import PermissionDenied
 from quorate.gateways.ports import Invoker
 
 
@@ -35,15 +36,21 @@ class Pause:
         """Whether an operation has to wait now."""
         return self._ends_at > 0.0 and (self._is_for_reads or not only_reads) and self._clock() < self._ends_at
 
-    def submit(self, invoker: Invoker, operation: bytes, only_reads: bool) -> asyncio.Future[bytes]:
-        """Submit an operation when the pause is over."""
-        return asyncio.ensure_future(self._submit_later(invoker, operation, only_reads))
+    def submit(
+        self, invoker: Invoker, operation: bytes, only_reads: bool, is_allowed: Callable[[], bool]
+    ) -> asyncio.Future[bytes]:
+        """Submit an operation when the pause is over, if the rules of its user still allow it then."""
+        return asyncio.ensure_future(self._submit_later(invoker, operation, only_reads, is_allowed))
 
-    async def _submit_later(self, invoker: Invoker, operation: bytes, only_reads: bool) -> bytes:
+    async def _submit_later(
+        self, invoker: Invoker, operation: bytes, only_reads: bool, is_allowed: Callable[[], bool]
+    ) -> bytes:
         while self.holds(only_reads):
             try:
                 async with asyncio.timeout(self._ends_at - self._clock()):
                     await self._is_over.wait()
             except TimeoutError:
                 continue
+        if not is_allowed():
+            raise PermissionDenied("the rules of the user have changed during the pause")
         return await invoker.submit(operation, self._answer_seconds, only_reads=only_reads)

@@ -53,6 +53,9 @@ class Peer(Interface):
     def unblock(self, reply: bytes) -> bool:
         """End the waiting of a blocked client with this reply. Returns whether it was blocked."""
 
+    def apply_rules(self) -> None:
+        """The rules of the user have changed. End the waiting of a command that they do not allow."""
+
     def after_reply(self, action: Callable[[], None]) -> None:
         """Do something when the reply in progress was sent, or now if there is none."""
 
@@ -113,10 +116,26 @@ class Roster:
         """Why the rules of the user do not allow a command. None: they do, or there are none."""
         if session.user.rules is None:
             return None
-        user = self.users.get(session.user.name)
-        rules = Rules() if user is None or user.rules is None else user.rules  # it may have been removed just now
-        refusal = rules.refusal(words)
+        refusal = self._rules_of(session.user.name).refusal(words)
         return None if refusal is None else refusal.reply
+
+    def trespassers(self, name: bytes) -> list[Session]:
+        """The sessions that listen to more than the present rules of this user allow: its own ones, and those that
+        subscribed as this user and have sent AUTH since."""
+        rules, audience = self._rules_of(name), self.audiences.get(name)
+        found = []
+        for session in self.sessions.values():
+            is_own = session.user.name == name
+            granted = [topic.command for topic, its in session.topics.items() if is_own or its is audience]
+            if is_own and session.number in self.journal.monitors:
+                granted.append([b"monitor"])
+            if any(rules.refusal(words) is not None for words in granted):
+                found.append(session)
+        return found
+
+    def _rules_of(self, name: bytes) -> Rules:
+        user = self.users.get(name)
+        return Rules() if user is None or user.rules is None else user.rules  # it may have been removed just now
 
     def last_save(self) -> int:
         """When the data were stored last, in seconds since 1970. Whatever was answered is stored, unless the cluster

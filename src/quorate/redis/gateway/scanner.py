@@ -47,7 +47,7 @@ class Command(NamedTuple):
     raw: bytes
     """The command as a canonical RESP array."""
     refusal: bytes = b""
-    """If the command is too large: the error. Then only its name is kept."""
+    """The error, if the command is not to be executed. Of one that is too large only the name is kept."""
 
     def arguments(self) -> list[bytes]:
         """All arguments, the name first. They are split only here, so other commands do not pay for it."""

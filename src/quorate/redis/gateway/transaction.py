@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate.redis.engine.errors import NO_PERMISSION_FOR_CHANNEL, NO_PERMISSION_FOR_KEY, CommandError
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.commands import SESSION_COMMANDS
 from quorate.redis.gateway.listening import with_receiver_count
@@ -20,6 +21,14 @@ _ANSWERED_HERE: Final = frozenset({*SESSION_COMMANDS, *COMPLETED})
 """Commands whose replies the gateway gives, or completes."""
 _SHIPPED_TOO: Final = frozenset({b"select"})
 """Session commands that the service executes too. The commands after a SELECT are for that database."""
+_RULES_CHANGED: Final = (
+    b"NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is "
+    b"no longer allowed for the following reason: "
+)
+_REASONS: Final = {
+    CommandError(NO_PERMISSION_FOR_KEY).reply: b"no permission to touch the specified keys",
+    CommandError(NO_PERMISSION_FOR_CHANNEL).reply: b"no permission to access one of the channels used as arguments",
+}
 
 
 def enqueue(queue: Queue, command: Command, bytes_max: int) -> bytes:
@@ -30,6 +39,17 @@ def enqueue(queue: Queue, command: Command, bytes_max: int) -> bytes:
     queue.commands.append(command)
     queue.size += len(command.raw)
     return replies.QUEUED
+
+
+def judge_again(session: Session, roster: Roster, queue: Queue) -> None:
+    """Refuse the queued commands that the rules of the user no longer allow. As in Redis, the others are executed."""
+    if session.user.rules is None:
+        return
+    for place, command in enumerate(queue.commands):
+        if refusal := roster.refusal(session, command.arguments()):
+            reason = _REASONS.get(refusal, b"no permission to execute the command or subcommand")
+            queue.commands[place] = command._replace(refusal=_RULES_CHANGED + reason)
+            roster.journal.note_refusal(session, command.raw, refusal)
 
 
 def commands_to_ship(queue: Queue) -> bytes:
@@ -45,7 +65,7 @@ def finish_transaction(session: Session, roster: Roster, queue: Queue, result: b
     asks for applies from the next command on.
     """
     audiences = roster.listening()
-    is_mixed = bool(audiences) or any(command.name in _ANSWERED_HERE for command in queue.commands)
+    is_mixed = bool(audiences) or any(command.name in _ANSWERED_HERE or command.refusal for command in queue.commands)
     results = replies.split_array(result) if is_mixed else None
     if results is None:
         return session.audible(result)
@@ -53,7 +73,9 @@ def finish_transaction(session: Session, roster: Roster, queue: Queue, result: b
     pieces = [session.audible(replies.array_header(len(queue.commands)))]
     for command in queue.commands:
         item = next(remaining) if _is_shipped(command) else b""
-        if known := SESSION_COMMANDS.get(command.name):
+        if command.refusal:
+            item = replies.error(command.refusal)
+        elif known := SESSION_COMMANDS.get(command.name):
             item = known.answer(session, roster, command.arguments())
         elif command.name in COMPLETED:
             item = finish_item(session, roster, command.arguments(), item)
@@ -64,4 +86,4 @@ def finish_transaction(session: Session, roster: Roster, queue: Queue, result: b
 
 
 def _is_shipped(command: Command) -> bool:
-    return command.name not in SESSION_COMMANDS or command.name in _SHIPPED_TOO
+    return not command.refusal and (command.name not in SESSION_COMMANDS or command.name in _SHIPPED_TOO)

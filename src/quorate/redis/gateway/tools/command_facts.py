@@ -6,6 +6,7 @@ tells them: name, arity, place of the keys, flags, categories, key specification
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -138,9 +139,10 @@ def keys_and_flags(words: list[bytes]) -> list[tuple[bytes, tuple[str, ...]]]:
         named = keys_of(COMMANDS[name], words) if name in COMMANDS else []
     except (ValueError, IndexError):
         raise CommandError("ERR Invalid arguments specified for command") from None
-    # Some have no fixed place, such as the target of SORT. The last specification is about these.
-    known = {key for key, _ in found}
-    return found + [(key, facts.key_specifications[-1].flags) for key in named if key not in known]
+    # Some have no fixed place, such as the target of SORT. The last specification is about these. A key that is
+    # named twice has both roles.
+    others = Counter(named) - Counter(key for key, _ in found)
+    return found + [(key, facts.key_specifications[-1].flags) for key in others.elements()]
 
 
 def _flags_of(specification: KeySpecification, words: list[bytes]) -> tuple[str, ...]:
