@@ -27,7 +27,7 @@ from benchmarks.load.operations import maker
 from benchmarks.peers.small_service import Texts
 from benchmarks.plan import DEFAULT_OPERATIONS
 from quorate.core.ports import Context, Service
-from quorate.objects.calls import Call, encode
+from quorate.objects.calls import WITH_TYPES, Call, encode
 from quorate.objects.classes import kind_of
 from quorate.redis.engine import Pipeline, RedisService, encode_operation
 from quorate.redis.engine.operation import encode_command
@@ -108,8 +108,8 @@ def measure(keys: int) -> dict[str, float]:
 
 def _of_python_services(random: Random) -> dict[str, float]:
     """From the rules to the user's method and back, for names that exist."""
-    make, arguments = maker(DEFAULT_OPERATIONS), msgspec.Raw(encode((5,)))
-    deposits = [encode([Call("Account", str(number), "deposit", arguments)]) for number in range(_ACCOUNTS)]
+    make, arguments = maker(DEFAULT_OPERATIONS), msgspec.Raw(encode({"amount": 5}))
+    deposits = [encode([WITH_TYPES, Call("Account", str(number), "deposit", arguments)]) for number in range(_ACCOUNTS)]
     found = {}
     for name, service, operations in (
         ("a service of 15 lines", Texts(), [make(number) for number in range(_ACCOUNTS)]),

@@ -1,5 +1,6 @@
 """The compiled parts of Quorate, as Python sees them."""
 
+from array import array
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 
@@ -9,8 +10,7 @@ from quorate.core.ports import Context
 from quorate.errors import RequestFailed
 from quorate.messages.protocol import Reply
 from quorate.messages.reads import ReadReply
-from quorate.objects.classes import Plan
-from quorate.objects.surroundings import Host
+from quorate.objects.direct import DirectHost, Plan
 from quorate.state.table import Table as Table
 
 INTERFACE: int
@@ -375,9 +375,10 @@ class DirectCalls:
     def __init__(
         self,
         table: Table[Any],
-        host: Host,
+        stored: array[int],
+        host: DirectHost,
         go_on: Callable[[bytes, Context], bytes],
-        raised: Callable[[Exception, int], bytes],
+        raised: Callable[[Exception], bytes],
     ) -> None: ...
     def execute(self, operation: bytes, context: Context) -> bytes:
         """`ObjectsService.execute`. What is not one call of a known method, on an object that exists, is left to

@@ -26,7 +26,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "native": set(),
     "folder_sync": set(),
     "service_import": set(),
-    "objects": {"core", "errors"},
+    "objects": {"core", "errors", "nesting"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
     "auth": {"config", "core", "errors", "folder_sync", "messages", "native"},
     "folder": {"auth", "config", "errors", "messages"},

@@ -45,7 +45,10 @@ SECTIONS: Final = {
         *("Lock", "Semaphore", "batteries.Grant", "Election", "batteries.Leader"),
         *("Queue", "batteries.Taken", "Dict", "Set", "Counter"),
     ),
-    "Replicated classes": ("replicated", "reads", "Map", "Log", "now", "random", "caller", "next_token", "pretend"),
+    "Replicated classes": (
+        *("replicated", "reads", "migration", "Map", "Log", "now", "random", "caller", "next_token"),
+        *("open_object", "name_of", "call_at", "call_later", "cancel_call", "pretend"),
+    ),
     "Services of bytes": ("TableService", "Context", "Table", "Service"),
 }
 """The errors are not listed: they are found by their base class."""

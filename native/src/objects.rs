@@ -1,6 +1,7 @@
-//! `quorate.services.objects.ObjectsService`, for operations that are one call of an ordinary method.
+//! `quorate.objects.execution`, for operations that are one call of a simple method (`quorate.objects.direct`).
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use pyo3::buffer::PyBuffer;
@@ -10,7 +11,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyModule, PyString, PyTuple};
 
-use crate::python::{field, get, Object};
+use crate::python::{field, get, set, Object};
 use crate::state::leaf::Value;
 use crate::state::msgpack::{self, Plain, Reader};
 use crate::state::shape::Address;
@@ -19,64 +20,79 @@ use crate::state::values::{plain_in_python, write_plain};
 
 /// The place of a field of `core.ports.Context`.
 const PREFIXES: usize = 4;
-/// An answer before the result of its only call: `Returned` in msgpack.
-const RETURNED: [u8; 3] = [0x92, 0, 0x91];
+/// An operation before its only call: an array of two, and the call that says that it has types.
+const ONE_CALL: [u8; 8] = [0x92, 0x94, 0xa0, 0xa0, 0xa2, 0x2a, 0x33, 0x90];
+/// An answer before the result of its only call: `ReturnedWithTypes` in msgpack.
+const RETURNED: [u8; 3] = [0x92, 2, 0x91];
 /// None in msgpack.
 const NONE: u8 = 0xc0;
 
-/// `objects.classes.Plan`.
+/// `objects.direct.Plan`.
 #[derive(FromPyObject)]
 struct Plan {
     cls: Py<PyAny>,
-    read: Py<PyAny>,
-    size: usize,
-    is_plain: bool,
-    simple_fields: Option<Vec<(Py<PyString>, Py<PyAny>)>>,
-    write: Py<PyAny>,
+    prefix: String,
+    header: Vec<u8>,
+    fields: Vec<(Py<PyString>, Py<PyAny>)>,
     function: Py<PyAny>,
-    read_arguments: Py<PyAny>,
-    simple_arguments: Option<Vec<Py<PyAny>>>,
+    parameters: Vec<(String, Py<PyAny>, Option<Py<PyAny>>)>,
     write_result: Py<PyAny>,
-    refuse_change: Option<Py<PyAny>>,
+    only_reads: bool,
+    #[pyo3(from_py_with = flag)]
+    is_given_up: AtomicBool,
+}
+
+fn flag(value: &Bound<'_, PyAny>) -> PyResult<AtomicBool> {
+    value.extract::<bool>().map(AtomicBool::new)
 }
 
 impl Plan {
-    /// The fields of an object. None: they are not simple, or another version of the class has written them.
-    fn read_simple_fields<'py>(&self, py: Python<'py>, row: &[u8]) -> Option<Bound<'py, PyDict>> {
-        let (types, mut reader, fields) = (self.simple_fields.as_ref()?, Reader::new(row), PyDict::new(py));
-        for _ in 0..reader.short_map()? {
-            let Plain::Text(name) = reader.plain()? else { return None };
-            let (name, kind) = types.iter().find(|(known, _)| known.to_str(py).is_ok_and(|known| known == name))?;
-            fields.set_item(name, read_simple(py, &mut reader, kind)?).ok()?;
-        }
-        reader.is_at_end().then_some(fields)
-    }
-
-    /// The written fields. None: they are not simple, or not those that the class declares.
-    fn write_simple_fields(&self, fields: &Bound<'_, PyDict>) -> Option<Vec<u8>> {
-        let types = self.simple_fields.as_ref()?;
-        if fields.len() != types.len() || types.len() > msgpack::SHORT_MAP_MAX {
+    /// Puts the fields of a row into an object. None: they are not simple, or another version has written them.
+    fn read_fields(&self, row: &[u8], into: &Bound<'_, PyDict>) -> Option<()> {
+        let (py, mut reader) = (into.py(), Reader::new(row.strip_prefix(self.header.as_slice())?));
+        if reader.short_map()? != self.fields.len() {
             return None;
         }
-        let mut written = Vec::with_capacity(64);
-        msgpack::write_short_map(&mut written, types.len());
-        for (name, value) in fields.iter() {
-            let (_, kind) = types.iter().find(|(known, _)| known.is(&name))?;
-            let is_written = value.get_type().is(kind) && write_plain(&name, &mut written);
-            if !is_written || !write_plain(&value, &mut written) {
+        for (name, kind) in &self.fields {
+            if reader.plain()? != Plain::Text(name.to_str(py).ok()?) {
+                return None;
+            }
+            into.set_item(name, read_simple(py, &mut reader, kind)?).ok()?;
+        }
+        reader.is_at_end().then_some(())
+    }
+
+    /// The row of an object. None: its fields are not simple, or not all there.
+    fn write_fields(&self, fields: &Bound<'_, PyDict>) -> Option<Vec<u8>> {
+        let mut row = Vec::with_capacity(self.header.len() + 64);
+        row.extend_from_slice(&self.header);
+        msgpack::write_short_map(&mut row, self.fields.len());
+        for (name, kind) in &self.fields {
+            let value = fields.get_item(name).ok()??;
+            if !value.get_type().is(kind)
+                || !write_plain(name.bind(fields.py()), &mut row)
+                || !write_plain(&value, &mut row)
+            {
                 return None;
             }
         }
-        Some(written)
+        Some(row)
     }
 
-    /// The arguments of a call. None: they are not simple, or not all there.
-    fn read_simple_arguments<'py>(&self, py: Python<'py>, written: &[u8]) -> Option<Vec<Object<'py>>> {
-        let (types, mut reader) = (self.simple_arguments.as_ref()?, Reader::new(written));
-        if reader.array()? != types.len() {
-            return None;
+    /// Appends the arguments of a call. None: they are not simple, not in their order, or not all there.
+    fn read_arguments<'py>(&self, py: Python<'py>, written: &[u8], into: &mut Vec<Object<'py>>) -> Option<()> {
+        let mut reader = Reader::new(written);
+        let mut left = reader.short_map()?;
+        for (name, kind, default) in &self.parameters {
+            let mut ahead = reader.clone();
+            if left > 0 && ahead.plain()? == Plain::Text(name) {
+                into.push(read_simple(py, &mut ahead, kind)?);
+                (reader, left) = (ahead, left - 1);
+            } else {
+                into.push(default.as_ref()?.bind(py).clone());
+            }
         }
-        types.iter().map(|kind| read_simple(py, &mut reader, kind)).collect()
+        (left == 0).then_some(())
     }
 }
 
@@ -102,9 +118,6 @@ pub struct DirectCalls {
     names: Py<PyDict>,
     /// The surroundings of the last operation.
     last: Mutex<Option<Py<PyAny>>>,
-    /// msgspec's functions.
-    encode: Py<PyAny>,
-    astuple: Py<PyAny>,
     plans: Mutex<Arc<Plans>>,
 }
 
@@ -119,15 +132,15 @@ struct Call<'data> {
 impl<'data> Call<'data> {
     /// The only call of an operation. None: it is something else.
     fn read(operation: &'data [u8]) -> Option<Self> {
-        let mut reader = Reader::new(operation);
-        if reader.array()? != 1 || reader.array()? != 4 {
+        let mut reader = Reader::new(operation.strip_prefix(&ONE_CALL)?);
+        if reader.array()? != 4 {
             return None;
         }
         let mut text = || match reader.plain() {
             Some(Plain::Text(text)) => Some(text),
             _ => None,
         };
-        let (class, name, method) = (text()?, text()?, text()?);
+        let (class, name, method) = (text()?.rsplit(':').next()?, text()?, text()?);
         let arguments = reader.whole()?;
         (reader.is_at_end() && !name.contains('\0')).then_some(Call { class, name, method, arguments })
     }
@@ -136,11 +149,18 @@ impl<'data> Call<'data> {
 #[pymethods]
 impl DirectCalls {
     #[new]
-    fn new(table: Py<Table>, host: Py<PyAny>, go_on: Py<PyAny>, raised: Py<PyAny>, py: Python<'_>) -> PyResult<Self> {
+    fn new(
+        table: Py<Table>,
+        stored: PyBuffer<u32>,
+        host: Py<PyAny>,
+        go_on: Py<PyAny>,
+        raised: Py<PyAny>,
+        py: Python<'_>,
+    ) -> PyResult<Self> {
         let surroundings: Bound<'_, PyModule> = py.import("quorate.objects.surroundings")?;
         Ok(DirectCalls {
             table,
-            stored: PyBuffer::get(get!(host.bind(py), stored_checksums).as_any())?,
+            stored,
             host,
             go_on,
             raised,
@@ -148,8 +168,6 @@ impl DirectCalls {
             surroundings: surroundings.getattr("Surroundings")?.unbind(),
             names: surroundings.dict().unbind(),
             last: Mutex::default(),
-            encode: py.import("quorate.objects.calls")?.getattr("encode_plain")?.unbind(),
-            astuple: py.import("msgspec.structs")?.getattr("astuple")?.unbind(),
             plans: Mutex::default(),
         })
     }
@@ -167,6 +185,7 @@ impl DirectCalls {
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         visit.call(&self.host)?;
+        visit.call(&self.raised)?;
         if let Ok(last) = self.last.try_lock() {
             visit.call(&*last)?;
         }
@@ -181,34 +200,39 @@ impl DirectCalls {
         let Some(call) = Call::read(operation.cast::<PyBytes>()?.as_bytes()) else { return Ok(None) };
         let plans = Arc::clone(&self.plans.lock().unwrap_or_else(PoisonError::into_inner));
         let Some(plan) = plans.get(call.class).and_then(|methods| methods.get(call.method)) else { return Ok(None) };
-        if !field(context, PREFIXES)?.cast::<PyTuple>()?.is_empty() {
+        if plan.is_given_up.load(Ordering::Relaxed) || !field(context, PREFIXES)?.cast::<PyTuple>()?.is_empty() {
             return Ok(None);
         }
-        let key = [call.class, "/", call.name].concat();
+        let key = [plan.prefix.as_str(), call.name].concat();
         let address = self.table.bind(py).borrow().address_of(key.as_bytes());
         let Some(row) = self.row(py, address, key.as_bytes()) else { return Ok(None) };
         let Some((fields, arguments)) = self.prepare(py, plan, &row, call.arguments) else { return Ok(None) };
         let surroundings = self.surroundings_of(context)?;
         let before = self.surround(&surroundings)?;
-        let outcome = self.run(plan, &fields, arguments, &row);
+        let outcome = Self::run(plan, &fields, arguments);
         self.surround(&before)?;
         *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(surroundings.unbind());
+        if get!(self.host.bind(py), was_needed).is_truthy()? {
+            set!(self.host.bind(py), was_needed, false);
+            plan.is_given_up.store(true, Ordering::Relaxed);
+            return Ok(None);
+        }
         match outcome {
-            Ok((after, answer)) => {
-                if let Some(after) = after {
-                    self.table.bind(py).borrow_mut().put_bytes(address, key.as_bytes(), &after);
-                    self.note_stored(py, key.as_bytes(), &after)?;
-                }
+            Ok((Some(after), answer)) if after == row => Ok(Some(PyBytes::new(py, &answer).into_any())),
+            Ok((Some(after), answer)) if !plan.only_reads => {
+                self.table.bind(py).borrow_mut().put_bytes(address, key.as_bytes(), &after);
+                self.note_stored(py, key.as_bytes(), &after)?;
                 Ok(Some(PyBytes::new(py, &answer).into_any()))
             }
+            Ok(_) => Ok(None),
             Err(error) if error.is_instance_of::<PyException>(py) => {
-                self.raised.bind(py).call1((error.into_value(py), 0)).map(Some)
+                self.raised.bind(py).call1((error.into_value(py),)).map(Some)
             }
             Err(error) => Err(error),
         }
     }
 
-    /// As in `_Rows.write`.
+    /// As in `ObjectsService._write`.
     fn note_stored(&self, py: Python<'_>, key: &[u8], row: &[u8]) -> PyResult<()> {
         let mut checksum = crc32fast::Hasher::new();
         checksum.update(key);
@@ -232,7 +256,7 @@ impl DirectCalls {
         let py = context.py();
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(last) = last.map(|last| last.into_bound(py)) {
-            if get!(last, context).is(context) && get!(last, generator).is_none() {
+            if get!(last, context).is(context) {
                 return Ok(last);
             }
         }
@@ -256,65 +280,29 @@ impl DirectCalls {
         row: &[u8],
         written: &[u8],
     ) -> Option<(Bound<'py, PyDict>, Vec<Object<'py>>)> {
-        let fields = match plan.read_simple_fields(py, row) {
-            Some(fields) => fields,
-            None => plan.read.bind(py).call1((PyBytes::new(py, row),)).ok()?.cast_into().ok()?,
-        };
-        if fields.len() != plan.size {
-            return None;
-        }
         let target = self.new_object.bind(py).call1((&plan.cls,)).ok()?;
         // Fill its own dictionary: after `PyObject_GenericSetDict`, Python 3.13 reads the defaults of the class.
-        let own = target.getattr(pyo3::intern!(py, "__dict__")).ok()?.cast_into::<PyDict>().ok()?;
-        own.update(fields.as_mapping()).ok()?;
+        let own = target.getattr(intern!(py, "__dict__")).ok()?.cast_into::<PyDict>().ok()?;
+        plan.read_fields(row, &own)?;
         let mut arguments = vec![target];
-        match plan.read_simple_arguments(py, written) {
-            Some(simple) => arguments.extend(simple),
-            None => {
-                let read = plan.read_arguments.bind(py).call1((PyBytes::new(py, written),)).ok()?;
-                arguments.extend(self.astuple.bind(py).call1((read,)).ok()?.cast_into::<PyTuple>().ok()?.iter());
-            }
-        }
+        plan.read_arguments(py, written, &mut arguments)?;
         Some((own, arguments))
     }
 
-    /// Calls the method. Returns the written fields, if they have changed, and the answer.
+    /// Calls the method. Returns the row, if the fields are still simple, and the answer.
     fn run(
-        &self,
         plan: &Plan,
         fields: &Bound<'_, PyDict>,
         arguments: Vec<Object<'_>>,
-        row: &[u8],
     ) -> PyResult<(Option<Vec<u8>>, Vec<u8>)> {
         let py = fields.py();
         let result = plan.function.bind(py).call1(PyTuple::new(py, arguments)?)?;
-        let after = match plan.write_simple_fields(fields) {
-            Some(written) => written,
-            None => self.write(plan, fields)?.as_bytes().to_vec(),
-        };
-        let after = Some(after).filter(|after| after != row);
-        if let (Some(refuse_change), Some(_)) = (&plan.refuse_change, &after) {
-            refuse_change.bind(py).call0()?;
-        }
         let mut answer = RETURNED.to_vec();
         if result.is_none() {
             answer.push(NONE);
         } else if !write_plain(&result, &mut answer) {
             answer.extend_from_slice(plan.write_result.bind(py).call1((result,))?.cast::<PyBytes>()?.as_bytes());
         }
-        Ok((after, answer))
-    }
-
-    /// The written fields of an object.
-    fn write<'py>(&self, plan: &Plan, fields: &Bound<'py, PyDict>) -> PyResult<Bound<'py, PyBytes>> {
-        let py = fields.py();
-        if plan.is_plain {
-            if let Ok(written) = self.encode.bind(py).call1((fields,)) {
-                if plan.read.bind(py).call1((&written,)).is_ok() {
-                    return Ok(written.cast_into()?);
-                }
-            }
-        }
-        Ok(plan.write.bind(py).call1((fields,))?.cast_into()?)
+        Ok((plan.write_fields(fields), answer))
     }
 }

@@ -40,10 +40,21 @@ if TYPE_CHECKING:
         RequestTimeout,
         WatchTimeout,
     )
-    from quorate.objects.classes import reads, replicated
+    from quorate.objects.classes import migration, reads, replicated
     from quorate.objects.containers import Log, Map
     from quorate.objects.opened import aio, call
-    from quorate.objects.surroundings import caller, next_token, now, pretend, random
+    from quorate.objects.surroundings import (
+        call_at,
+        call_later,
+        caller,
+        cancel_call,
+        name_of,
+        next_token,
+        now,
+        open_object,
+        pretend,
+        random,
+    )
     from quorate.services.table import TableService
     from quorate.state import Table
 
@@ -75,11 +86,17 @@ __all__ = [
     "WatchTimeout",
     "aio",
     "call",
+    "call_at",
+    "call_later",
     "caller",
+    "cancel_call",
     "connect",
     "connect_sync",
+    "migration",
+    "name_of",
     "next_token",
     "now",
+    "open_object",
     "pretend",
     "random",
     "reads",
@@ -118,6 +135,12 @@ _MODULES = {
     "random": "quorate.objects.surroundings",
     "reads": "quorate.objects.classes",
     "replicated": "quorate.objects.classes",
+    "call_at": "quorate.objects.surroundings",
+    "call_later": "quorate.objects.surroundings",
+    "cancel_call": "quorate.objects.surroundings",
+    "name_of": "quorate.objects.surroundings",
+    "open_object": "quorate.objects.surroundings",
+    "migration": "quorate.objects.classes",
     "timeout": "quorate.client.timeouts",
 }
 """Where a public name is; an error is in `quorate.errors`."""

@@ -11,9 +11,11 @@ It is several thousands, and may differ between replicas. A service has to refus
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Final
+from typing import Any, Final, TypeVar
+
+_Result = TypeVar("_Result")
 
 NESTED_CALLS: Final = 1000
 """The calls of a service may be nested so deep. Python's own default is as large, but counts the other calls too."""
@@ -26,6 +28,17 @@ def equal_nesting() -> Iterator[None]:
     sys.setrecursionlimit(_present_depth() + NESTED_CALLS)
     try:
         yield
+    finally:
+        sys.setrecursionlimit(before)
+
+
+def call_nested(function: Callable[..., _Result], /, *arguments: Any, **named: Any) -> _Result:
+    """Call *function* as inside `equal_nesting`, but quicker. The native extension and Python reach the method of a
+    replicated class by different numbers of calls, so the limit is set anew just before it."""
+    before = sys.getrecursionlimit()
+    sys.setrecursionlimit(_present_depth() + NESTED_CALLS)
+    try:
+        return function(*arguments, **named)
     finally:
         sys.setrecursionlimit(before)
 

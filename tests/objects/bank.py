@@ -103,9 +103,6 @@ class Careless:
         self.count += 1
         return self.count
 
-    def huge(self) -> None:
-        self.count = 2**70
-
     async def waits(self) -> None:
         import asyncio
 

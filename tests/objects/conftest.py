@@ -9,7 +9,7 @@ import pytest
 
 from quorate.core.ports import Context
 from quorate.objects.classes import NAMES, kind_of
-from quorate.objects.opened import call_of_all, deletion, open_object, results_of, written
+from quorate.objects.opened import call_of_all, deletion, open_object, perform
 from quorate.services.objects import ObjectsService
 
 
@@ -43,15 +43,13 @@ class Replica:
         return open_object(cls, name, self)
 
     def names(self, cls: type, after: str | None = None, count: int = 1000) -> Any:
-        call = call_of_all(cls, self, "", NAMES, (after, count))
-        return results_of((call,), self.ask(*written((call,))))[0]
+        return self.together(call_of_all(cls, self, "", NAMES, (after, count)))[0]
 
     def delete(self, opened: object) -> Any:
-        call = deletion(opened)
-        return results_of((call,), self.ask(*written((call,))))[0]
+        return self.together(deletion(opened))[0]
 
     def together(self, *calls: Any) -> list[Any]:
-        return results_of(calls, self.ask(*written(calls)))
+        return perform(calls, self.ask)
 
 
 @pytest.fixture

@@ -13,7 +13,8 @@ import pytest
 import quorate
 from quorate import native
 from quorate.core.ports import Context
-from quorate.objects.calls import Call, encode
+from quorate.objects import codec
+from quorate.objects.calls import WITH_TYPES, Call, encode_plain
 from quorate.objects.classes import DELETE, FIELDS, kind_of
 from quorate.services.objects import ObjectsService
 
@@ -100,6 +101,28 @@ class Counter:
     def lose(self) -> None:
         del self.data
 
+    def draw(self) -> int:
+        try:
+            self.number += 1
+            self.number += quorate.random().randrange(100)
+        except BaseException:  # noqa: BLE001
+            self.name = "caught"
+        return self.number
+
+    def give(self) -> object:
+        return {self.name, (self.data, 2**70)}
+
+    def write(self, text: str) -> None:
+        quorate.open_object(Counter, "a").name = text
+
+    def fail(self) -> None:
+        self.number = -1
+        raise ValueError("no", self)
+
+    @quorate.reads
+    def lie(self) -> None:
+        self.number += 1
+
 
 CALLS: list[tuple[str, tuple[object, ...]]] = [
     *(("add", (5,)), ("add", ()), ("add", ("five",)), ("add", (1, 2)), ("add", (2**63 - 1,)), ("tag", ("b",))),
@@ -111,8 +134,14 @@ CALLS: list[tuple[str, tuple[object, ...]]] = [
 ]
 
 
+def call(kind, name, method, arguments):
+    known = kind_of(Counter if kind == "Counter" else Desk).methods.get(method)
+    bound = dict(zip([*(known.types if known else ()), "more"], arguments, strict=False))
+    return Call(f"tests:{kind}", name, method, msgspec.Raw(codec.write(bound)))
+
+
 def service(is_compiled: bool) -> ObjectsService:
-    kinds = {kind.name: kind for kind in map(kind_of, (Desk, Counter))}
+    kinds = {kind.name: kind for kind in map(kind_of, (Desk, Counter, Diver))}
     with patch("quorate.services.objects.native", SimpleNamespace(is_used=is_compiled)):
         return ObjectsService(kinds)
 
@@ -123,15 +152,16 @@ def test_both_give_the_same(seed: int) -> None:
     for number in range(OPERATIONS):
         calls = []
         for _ in range(random.choice([1, 1, 1, 2])):
-            (method, arguments), kind = random.choice(CALLS), random.choice(["Desk", "Desk", "Counter", "Chair"])
+            (method, arguments), kind = random.choice(CALLS), random.choice(["Desk", "Counter", "Counter", "Chair"])
             name = random.choice(["a", "b", "c", "\0"])
-            calls.append(Call(kind, name, method, msgspec.Raw(encode(arguments))))
-        operation = encode(calls) + random.choice([b""] * 20 + [b"more"])
+            calls.append(call(kind, name, method, arguments))
+        operation = encode_plain([WITH_TYPES, *calls]) + random.choice([b""] * 20 + [b"more"])
         prefixes: tuple[bytes, ...] = random.choice([()] * 9 + [(b"Desk/a",)])  # type: ignore[arg-type, list-item]
         context = Context(b"c" * 32, 1_800_000_000_000_000 + number, b"%d" % number, number, prefixes)
         if random.random() < 0.2:
             assert both[0].query(operation, context) == both[1].query(operation, context)
         assert both[0].execute(operation, context) == both[1].execute(operation, context)
+        assert both[0].stored_checksums == both[1].stored_checksums
         if random.random() < 0.05:
             checkpoint += 1
             digests = [each.checkpoint(checkpoint) for each in both]
@@ -147,6 +177,45 @@ def test_both_give_the_same_at_the_ends_of_64_bits(first: int) -> None:
     both, context = [service(True), service(False)], Context(b"c" * 32, 1, b"", 1)
     for number, second in enumerate((1, -1, 2**63 - 1, 2**63, -(2**63), 2**64 - 1), start=1):
         for amount in (0, first, second):
-            operation = encode([Call("Counter", str(second), "add", msgspec.Raw(encode((amount,))))])
+            operation = encode_plain([WITH_TYPES, call("Counter", str(second), "add", (amount,))])
             assert both[0].execute(operation, context) == both[1].execute(operation, context)
         assert both[0].checkpoint(number) == both[1].checkpoint(number)
+
+
+def test_a_simple_call_does_not_reach_python():
+    compiled, context = service(True), Context(b"c" * 32, 1, b"", 1)
+    operation = encode_plain([WITH_TYPES, call("Counter", "a", "add", ())])
+    compiled.execute(operation, context)
+    with patch.object(compiled, "_execute", side_effect=AssertionError):
+        assert msgspec.msgpack.decode(compiled.execute(operation, context)) == [2, [2]]
+
+
+@quorate.replicated
+class Diver:
+    depth: int = 0
+
+    def dive(self) -> int:
+        def deeper(depth):
+            try:
+                return deeper(depth + 1)
+            except RecursionError:
+                return depth
+
+        self.depth = deeper(0)
+        return self.depth
+
+
+@pytest.mark.parametrize("state_format", [2, 3])
+def test_guard_5_a_method_may_nest_its_calls_equally_deep_however_it_is_reached(state_format):
+    """The first call makes the object, so Python executes it. So it does after each restart."""
+    context, depths = Context(b"c" * 32, 1, b"", 1, state_format=state_format), set()
+    calls = [Call("Diver", "a", "dive", msgspec.Raw(b"\x90" if state_format == 2 else b"\x80"))]
+    operation = encode_plain(calls if state_format == 2 else [WITH_TYPES, *calls])
+
+    def execute(subject, frames):
+        return execute(subject, frames - 1) if frames else subject.execute(operation, context)
+
+    for subject in (service(True), service(False)):
+        depths |= {msgspec.msgpack.decode(execute(subject, frames))[1][0] for frames in range(30)}
+    assert len(depths) == 1
+    assert depths.pop() > 990

@@ -18,7 +18,7 @@ from quorate.cli.versions import switch
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, NotReady
 from quorate.objects.calls import Call, decode_answer, encode, encode_all
-from quorate.objects.classes import SWITCH
+from quorate.objects.classes import SWITCH, VERSION
 from quorate.services.loading import load_service, source_of
 from quorate.services.sources import split, whole_source
 from quorate.services.versions import Versions, folder_of, last_used, stage, version_of
@@ -370,6 +370,7 @@ def test_a_version_of_an_older_quorate_still_finds_that_module():
     restarted.first_version = old
     assert ask(restarted) == 1
     ask(restarted, SWITCH, stage(module))
+    ask(restarted, VERSION)
     assert "fees" not in sys.modules, "the next version does not inherit it"
 
 

@@ -60,7 +60,7 @@ def test_exceptions_reach_the_caller_and_nothing_is_changed(replica_of: Callable
 
 def test_an_exception_that_this_program_does_not_have(replica_of: Callable[..., Any]) -> None:
     alice = replica_of(Account).open(Account, "alice")
-    with pytest.raises(quorate.MethodFailed, match=r"^Account.strange raised StrangeError: odd, <dict>\n"):
+    with pytest.raises(quorate.MethodFailed, match=r"^Account.strange raised StrangeError: odd, {'not': 'plain'}\n"):
         alice.strange()
 
 
@@ -120,7 +120,6 @@ def test_sets_are_written_alike_by_every_process() -> None:
         ("itself", "Careless.itself returned a Careless, which cannot travel: return plain data"),
         ("wrong_type", "a field of Careless cannot be stored: Expected `int`, got `str` - at `Careless.count`"),
         ("lies", "Careless.lies changes the object: take `@quorate.reads` away from it"),
-        ("huge", "a field of Careless cannot be stored: an integer has to fit into 64 bits"),
     ],
 )
 def test_a_mistake_in_a_method_is_named_with_its_remedy(

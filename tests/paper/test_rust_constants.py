@@ -111,6 +111,7 @@ EXPECTED = {
     "journal/sectors:HEADER": sectors._HEADER.size,
     "journal/writer:LEISURE": timedelta(seconds=value_of("runtime.disk_writer.ASYNC_SECONDS")),
     "mailbox:EXECUTED": protocol.Outcome.EXECUTED,
+    "objects:ONE_CALL": [*value_of("objects.calls.encode_plain")([value_of("objects.calls.WITH_TYPES"), 0])[:-1]],
     "objects:PREFIXES": Context._fields.index("prefixes"),
     "redis/service:PREFIXES": Context._fields.index("prefixes"),
     "redis/service:STATE_FORMAT": Context._fields.index("state_format"),

@@ -1,10 +1,9 @@
 //! msgpack as msgspec writes it, for the values that are written most: each in its shortest form.
 
-/// The first byte of a map with up to `SHORT_MAP_MAX` pairs, besides their number.
+/// The first byte of a map with up to 15 pairs, besides their number.
 const SHORT_MAP: u8 = 0x80;
-pub const SHORT_MAP_MAX: usize = 15;
 
-/// Writes the header of a map with up to `SHORT_MAP_MAX` pairs.
+/// Writes the header of a map with up to 15 pairs.
 pub fn write_short_map(into: &mut Vec<u8>, pairs: usize) {
     into.push(SHORT_MAP | pairs as u8);
 }

@@ -99,6 +99,8 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
             await _ask(client, SWITCH, version)
     except PermissionError as error:
         raise PermissionDenied(str(error)) from None
+    except ValueError as error:
+        raise RequestFailed(f"nothing was changed: {error}") from None
     except TimeoutError:
         raise RequestTimeout(
             f"no answer that enough replicas vouch for came within {timeout:g} seconds; the same command again does no "

@@ -41,7 +41,7 @@ from quorate.net.links import LinkLimits
 from quorate.net.switchboard import FRAMES_MAX
 from quorate.net.tls import Credentials, credentials_of
 from quorate.objects.classes import NAMES
-from quorate.objects.opened import Pending, call_of_all, deletion, open_object, results_of, written
+from quorate.objects.opened import Pending, call_of_all, deletion, open_object, perform_later
 from quorate.service_import import connecting
 
 if TYPE_CHECKING:
@@ -163,7 +163,7 @@ class AsyncClient:
         anything. Without *timeout*, the shortest holds with which one of the objects was opened.
 
         Example: `await client.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`"""
-        return results_of(calls, await self.ask_later(*written(calls), timeout_of(calls, timeout)))
+        return await perform_later(calls, partial(self.ask_later, timeout=timeout_of(calls, timeout)))
 
     @overload
     def watch(self, watched: Pending[_Result], *, timeout: float | None = None) -> AsyncWatch[_Result]: ...

@@ -10,6 +10,7 @@ from __future__ import annotations
 import atexit
 import os
 import sys
+from functools import partial
 from types import TracebackType
 from typing import Any, Final, Self, TypeVar, overload
 from weakref import WeakSet
@@ -22,7 +23,7 @@ from quorate.client.waiting import CLOSED, ClientLimits, Operation
 from quorate.client.watches import Watch
 from quorate.errors import RequestFailed
 from quorate.objects.classes import NAMES
-from quorate.objects.opened import Pending, call_of_all, deletion, open_object, results_of, written
+from quorate.objects.opened import Pending, call_of_all, deletion, open_object, perform
 from quorate.service_import import connecting
 
 _Class = TypeVar("_Class")
@@ -83,7 +84,7 @@ class Client:
         anything. Without *timeout*, the shortest holds with which one of the objects was opened.
 
         Example: `cluster.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`"""
-        return results_of(calls, self.ask(*written(calls), timeout_of(calls, timeout)))
+        return perform(calls, partial(self.ask, timeout=timeout_of(calls, timeout)))
 
     @overload
     def watch(self, watched: Pending[_Result], *, timeout: float | None = None) -> Watch[_Result]: ...

@@ -1,7 +1,8 @@
-"""How calls, their results and an object's fields are written down: as msgpack. Nothing is ever unpickled.
+"""How calls and their answers travel: as msgpack. Nothing is ever unpickled.
 
-Equal values have to give equal bytes at every replica. That is so for everything but sets, whose order differs from
-process to process. So the elements of a set are written in the order of their bytes.
+An operation is a list of calls. If it begins with `WITH_TYPES`, arguments travel by name, and they and the results are
+written by `objects.codec`. Replicas refuse that while the state has format 1 or 2, and older clients do not know it.
+For these, arguments travel by position, and values are written without their types (`encode`).
 """
 
 from __future__ import annotations
@@ -10,10 +11,13 @@ import dataclasses
 from collections.abc import Iterable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from enum import Enum
 from typing import Any, Final
 from uuid import UUID
 
 import msgspec
+
+from quorate.objects.instances import StandIn, parts_of, plain
 
 PLAIN: Final = frozenset({int, str, bytes, float, bool, type(None), datetime, date, time, timedelta, Decimal, UUID})
 """Types whose values have no set inside."""
@@ -26,7 +30,7 @@ class Call(msgspec.Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     """One method call on one object."""
 
     kind: str
-    """The name of the class."""
+    """The name of the class. With types it is `module:Class`."""
     name: str
     """The name of the object."""
     method: str
@@ -48,12 +52,27 @@ class Raised(msgspec.Struct, array_like=True, frozen=True, tag=1):
     arguments: list[Any]
 
 
+class ReturnedWithTypes(Returned, frozen=True, tag=2):
+    """The same as `Returned`, for an operation with types."""
+
+
+class RaisedWithTypes(msgspec.Struct, array_like=True, frozen=True, tag=3):
+    """The same as `Raised`, for an operation with types."""
+
+    index: int
+    error: msgspec.Raw
+    """See `objects.exceptions`."""
+
+
+WITH_TYPES: Final = Call("", "", "*3", msgspec.Raw(b"\x90"))
+
 decode_calls: Final = msgspec.msgpack.Decoder(list[Call]).decode
-decode_answer: Final = msgspec.msgpack.Decoder(Returned | Raised).decode
+decode_answer: Final = msgspec.msgpack.Decoder(Returned | Raised | ReturnedWithTypes | RaisedWithTypes).decode
 
 
 def encode(value: Any) -> bytes:
-    """The bytes of a value. Raises TypeError or OverflowError if it cannot be written."""
+    """The bytes of a value, without its types. The elements of a set are written in the order of their bytes. Raises
+    TypeError or OverflowError if it cannot be written."""
     return encode_plain(value if type(value) in PLAIN else _without_sets(value))
 
 
@@ -72,6 +91,8 @@ def _without_sets(value: Any) -> Any:
     if kind is dict:
         if frozenset in map(type, value):
             raise TypeError("a set cannot be the key of a dictionary that travels; use a tuple")
+        if not PLAIN.issuperset(map(type, value)) and any(map(_has_loose_set, value)):
+            raise TypeError("a set cannot be part of the key of a dictionary that travels; use a tuple")
         if PLAIN.issuperset(map(type, value.values())):
             return value
         return {key: _without_sets(part) for key, part in value.items()}
@@ -81,7 +102,28 @@ def _without_sets(value: Any) -> Any:
         return _replaced(value, value.__struct_fields__, msgspec.structs.replace)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return _replaced(value, [field.name for field in dataclasses.fields(value)], dataclasses.replace)
-    return value
+    return _of_other_class(value)
+
+
+def _of_other_class(value: Any) -> Any:
+    """The same for subclasses and their like. Their sets are sorted only where that was needed, as replicas would have
+    differed: all other values keep the bytes that they always had."""
+    if not isinstance(value, StandIn) and not _has_loose_set(value):
+        return value
+    parts = parts_of(value)
+    if parts is None:
+        return value
+    return _without_sets(parts.base[0] if parts.base else dict(plain(parts)))
+
+
+def _has_loose_set(value: Any) -> bool:
+    """Whether there is a set in it whose order differs from process to process."""
+    if isinstance(value, set | frozenset):
+        return not all(type(part) in (int, float, bool) for part in value)
+    if type(value) in (list, tuple, dict):
+        return any(map(_has_loose_set, value.items() if type(value) is dict else value))
+    parts = None if type(value) in PLAIN or isinstance(value, Enum | BaseException) else parts_of(value)
+    return parts is not None and _has_loose_set([parts.attributes, *parts.base])
 
 
 def _replaced(value: Any, names: Any, replace: Any) -> Any:

@@ -10,19 +10,39 @@ import sys
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import cache
-from typing import Any, Final, Generic, NoReturn, ParamSpec, Protocol, TypeVar, cast, get_args, get_origin
+from typing import Any, Final, Generic, NamedTuple, NoReturn, ParamSpec, Protocol, TypeVar, cast, get_args, get_origin
+from weakref import WeakKeyDictionary
 
 import msgspec
 
 from quorate.errors import MethodFailed
-from quorate.objects.calls import Call, Raised, decode_answer, encode_all
-from quorate.objects.classes import DELETE, EVERY, FIELDS, OF_SERVICE, Kind, Method, kind_of
+from quorate.objects import codec
+from quorate.objects.calls import (
+    WITH_TYPES,
+    Call,
+    Raised,
+    RaisedWithTypes,
+    ReturnedWithTypes,
+    decode_answer,
+    encode_plain,
+)
+from quorate.objects.classes import DELETE, EVERY, FIELDS, OF_SERVICE, Kind, kind_of, with_their_fields
+from quorate.objects.exceptions import read_exception
+from quorate.objects.format_2.classes import in_format_2
+from quorate.objects.hints import classes_of, type_of
+from quorate.objects.instances import OpenScope
+from quorate.objects.methods import Method
 
 _Class = TypeVar("_Class")
 _Parameters = ParamSpec("_Parameters")
 _Result = TypeVar("_Result")
 
 _OPENED: Final = "__quorate_opened__"
+_NO_CLASS: Final = "the replicas have no replicated class ;"
+"""How replicas answer `WITH_TYPES` while their state has format 1 or 2."""
+_WITHOUT_TYPES: Final = 100
+"""After that answer so many operations are sent without types. Then they are tried again."""
+_without_types: Final[WeakKeyDictionary[Cluster, int]] = WeakKeyDictionary()
 
 
 class Cluster(Protocol):
@@ -35,30 +55,55 @@ class Cluster(Protocol):
         """The answer to an operation, for asyncio."""
 
 
+class _Opened(NamedTuple):
+    """What an opened object is made of."""
+
+    cluster: Cluster
+    kind: Kind | None
+    """None: it is the service itself."""
+    name: str
+    scope: OpenScope
+
+    def call(self, method: Method, arguments: tuple[Any, ...], named: dict[str, Any]) -> Pending[Any]:
+        """A call of a method."""
+        return Pending(self, method, method.write_arguments(method.bind(arguments, named), self.scope))
+
+
 class Pending(Generic[_Result]):
     """A call that is not sent yet. `quorate.call` makes it, for `cluster.together`."""
 
-    def __init__(self, cluster: Cluster, kind: Kind | None, method: Method, written: Call) -> None:
-        self.cluster: Final = cluster
-        self.kind: Final = kind
+    def __init__(self, opened: _Opened, method: Method, arguments: bytes) -> None:
+        self.cluster: Final = opened.cluster
+        self.kind: Final = opened.kind
         self.method: Final = method
-        self.written: Final = written
+        self._opened: Final = opened
+        self._arguments: Final = arguments
 
+    def _written(self, has_types: bool) -> Call:
+        kind, method, opened = self.kind, self.method, self._opened
+        if has_types and kind is not None:
+            return Call(kind.full_name, opened.name, method.name, msgspec.Raw(self._arguments))
+        bound = codec.read(self._arguments, opened.scope)
+        arguments = method.write_arguments_format_2(bound, is_complete=kind is None or not kind.is_built_in)
+        return Call("" if kind is None else kind.name, opened.name, method.name, msgspec.Raw(arguments))
 
-class _Opened:
-    """What an opened object is made of."""
+    def _result(self, written: msgspec.Raw, has_types: bool) -> Any:
+        kind, method = self.kind, self.method
+        result = method.read_result(written, self._opened.scope) if has_types else method.returns.read_format_2(written)
+        if kind is None or method.name != FIELDS:
+            return result
+        fields = result if has_types else in_format_2(kind).read(result)
+        return kind.make(kind.new_fields(name for name in kind.fields if name not in fields) | fields)
 
-    __slots__ = ("cluster", "kind", "name")
-
-    def __init__(self, cluster: Cluster, kind: Kind, name: str) -> None:
-        self.cluster = cluster
-        self.kind = kind
-        self.name = name
-
-    def call(self, method: Method, name: str, arguments: tuple[Any, ...], named: dict[str, Any]) -> Pending[Any]:
-        """A call of a method."""
-        written = msgspec.Raw(method.write_arguments(arguments, named))
-        return Pending(self.cluster, self.kind, method, Call(self.kind.name, self.name, name, written))
+    def _error(self, told: Raised | RaisedWithTypes) -> Exception:
+        if isinstance(told, RaisedWithTypes):
+            return read_exception(told.error, self._opened.scope, self.method.title)
+        module = None if self.kind is None else sys.modules.get(self.kind.cls.__module__)
+        found = getattr(module, told.kind, None) or getattr(builtins, told.kind, None)
+        if isinstance(found, type) and issubclass(found, Exception):
+            with suppress(TypeError):  # its __init__ takes something else
+                return found(*told.arguments)
+        return MethodFailed(f"{self.method.title} raised {told.kind}: {', '.join(map(str, told.arguments))}")
 
 
 def open_object(cls: type[_Class], name: str, cluster: Cluster) -> _Class:
@@ -66,21 +111,21 @@ def open_object(cls: type[_Class], name: str, cluster: Cluster) -> _Class:
     if not isinstance(name, str) or not name or "\0" in name:
         raise TypeError(f'the name of an object is text, for example cluster.open({cls.__name__}, "alice")')
     plain: type[Any] = get_origin(cls) or cls  # quorate.Queue[str] is a quorate.Queue
-    opened: Any = object.__new__(_class_of(plain, get_args(cls)))  # type: ignore[arg-type]
-    opened.__dict__[_OPENED] = _Opened(cluster, kind_of(plain), name)
+    remote, kind, scope = _class_of(plain, get_args(cls))  # type: ignore[arg-type]
+    opened: Any = object.__new__(remote)
+    opened.__dict__[_OPENED] = _Opened(cluster, kind, name, scope)
     return cast(_Class, opened)
 
 
 def call_of_all(cls: type[Any], cluster: Cluster, name: str, call: str, arguments: tuple[Any, ...]) -> Pending[Any]:
     """A call that every class has (`objects.classes.EVERY`)."""
-    return _Opened(cluster, kind_of(get_origin(cls) or cls), name).call(EVERY[call], call, arguments, {})
+    kind = kind_of(get_origin(cls) or cls)
+    return _Opened(cluster, kind, name, kind.scope).call(EVERY[call], arguments, {})
 
 
 def call_of_service(cluster: Cluster, name: str, arguments: tuple[Any, ...]) -> Pending[Any]:
     """A call that concerns no object (`objects.classes.OF_SERVICE`)."""
-    method = OF_SERVICE[name]
-    written = msgspec.Raw(method.write_arguments(arguments, {}))
-    return Pending(cluster, None, method, Call("", "", name, written))
+    return _Opened(cluster, None, "", OpenScope()).call(OF_SERVICE[name], arguments, {})
 
 
 def deletion(opened: Any) -> Pending[bool]:
@@ -88,7 +133,7 @@ def deletion(opened: Any) -> Pending[bool]:
     inside = getattr(opened, "__dict__", {}).get(_OPENED)
     if not isinstance(inside, _Opened):
         raise TypeError("only an object that `cluster.open` returned can be deleted")
-    return inside.call(EVERY[DELETE], DELETE, (), {})
+    return inside.call(EVERY[DELETE], (), {})
 
 
 def watched_call(watched: Any) -> Pending[Any]:
@@ -100,23 +145,60 @@ def watched_call(watched: Any) -> Pending[Any]:
     inside = getattr(watched, "__dict__", {}).get(_OPENED)
     if not isinstance(inside, _Opened):
         raise TypeError("watch an object that `cluster.open` returned, or a call: `quorate.call(alice.total)`")
-    if inside.kind.containers:
+    if inside.kind is not None and inside.kind.containers:
         name = inside.kind.cls.__name__
         raise TypeError(f"a {name} stores its entries one by one: watch one of its methods, as `quorate.call(it.size)`")
-    return inside.call(inside.kind.fields_of_object, FIELDS, (), {})
+    return inside.call(EVERY[FIELDS], (), {})
+
+
+def written(calls: tuple[Pending[Any], ...], *, has_types: bool | None = None) -> tuple[bytes, bool]:
+    """The operation that makes these calls, and whether it only reads."""
+    if has_types is None:
+        has_types = bool(calls) and calls[0].kind is not None and not (_without_types and _is_older(calls[0].cluster))
+    operation = [WITH_TYPES] * has_types + [call._written(has_types) for call in calls]
+    return encode_plain(operation), all(call.method.only_reads for call in calls)
+
+
+def _is_older(cluster: Cluster) -> bool:
+    left = _without_types.pop(cluster, 0)
+    if left > 1:
+        _without_types[cluster] = left - 1
+    return left > 0
+
+
+def refuses_types(calls: tuple[Pending[Any], ...], answer: bytes) -> bool:
+    """Whether the answer says that nothing was executed, and the calls have to be sent without types."""
+    if _NO_CLASS.encode() not in answer[:80]:
+        return False
+    told = decode_answer(answer)
+    if not isinstance(told, Raised) or told.kind != "LookupError" or not str(told.arguments[0]).startswith(_NO_CLASS):
+        return False
+    _without_types[calls[0].cluster] = _WITHOUT_TYPES
+    return True
 
 
 def results_of(calls: tuple[Pending[Any], ...], answer: bytes) -> list[Any]:
     """The results of calls that were sent together. Raises what the first one that failed raised."""
     told = decode_answer(answer)
-    if isinstance(told, Raised):
-        _raise(told, calls[min(told.index, len(calls) - 1)])
-    return [call.method.read_result(value) for call, value in zip(calls, told.values, strict=True)]
+    if isinstance(told, Raised | RaisedWithTypes):
+        call = calls[min(told.index, len(calls) - 1)]
+        error = call._error(told)
+        error.add_note(f"{call.method.title} raised it at the replicas. Nothing was changed.")
+        raise error
+    has_types = isinstance(told, ReturnedWithTypes)
+    return [call._result(value, has_types) for call, value in zip(calls, told.values, strict=True)]
 
 
-def written(calls: tuple[Pending[Any], ...]) -> tuple[bytes, bool]:
-    """The operation that makes these calls, and whether it only reads."""
-    return encode_all([call.written for call in calls], ()), all(call.method.only_reads for call in calls)
+def perform(calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], bytes]) -> list[Any]:
+    """Send calls as one operation, and return their results."""
+    answer = ask(*written(calls))
+    return results_of(calls, ask(*written(calls, has_types=False)) if refuses_types(calls, answer) else answer)
+
+
+async def perform_later(calls: tuple[Pending[Any], ...], ask: Callable[[bytes, bool], Awaitable[bytes]]) -> list[Any]:
+    """The same for asyncio."""
+    answer = await ask(*written(calls))
+    return results_of(calls, await ask(*written(calls, has_types=False)) if refuses_types(calls, answer) else answer)
 
 
 def call(
@@ -128,7 +210,7 @@ def call(
     opened = getattr(getattr(method, "__self__", None), "__dict__", {}).get(_OPENED)
     if not isinstance(opened, _Opened):
         raise TypeError("quorate.call and quorate.aio take a method of an object that `cluster.open` returned")
-    return opened.call(method.__quorate_method__, method.__name__, arguments, named)  # type: ignore[attr-defined]
+    return opened.call(method.__quorate_method__, arguments, named)  # type: ignore[attr-defined]
 
 
 def aio(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, Awaitable[_Result]]:
@@ -138,34 +220,43 @@ def aio(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, Awaitab
 
     async def later(*arguments: _Parameters.args, **named: _Parameters.kwargs) -> _Result:
         pending = call(method, *arguments, **named)
-        answer = await pending.cluster.ask_later(*written((pending,)))
-        return results_of((pending,), answer)[0]  # type: ignore[no-any-return]
+        return (await perform_later((pending,), pending.cluster.ask_later))[0]  # type: ignore[no-any-return]
 
     return later
 
 
 @cache
-def _class_of(cls: type[Any], types: tuple[Any, ...]) -> type[Any]:
-    """The class of opened objects: the methods ask the cluster, and the fields refuse. *types* are those that the class
-    was given, as `str` in `quorate.Queue[str]`: results are of these."""
+def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, OpenScope]:
+    """The class of opened objects: the methods and properties ask the cluster, and the fields refuse. *types* are those
+    that the class was given, as `str` in `quorate.Queue[str]`: arguments and results are of these."""
     kind = kind_of(cls)
-    methods = {name: method.of(cls, types) for name, method in kind.methods.items()}
-    names: dict[str, Any] = {name: _remote(name, method) for name, method in methods.items()}
+    given = dict(zip(getattr(cls, "__parameters__", ()), map(type_of, types), strict=False))
+    remote = {name: _remote(method) for name, method in (kind.methods_with(given) if given else kind.methods).items()}
+    names: dict[str, Any] = {
+        name: property(function) if isinstance(getattr(cls, name), property) else function
+        for name, function in remote.items()
+        if not name.endswith("=")
+    }
     names |= {name: property(_refuse_to_read(cls, name)) for name in kind.fields}
-    return type(cls.__name__, (cls,), names | {"__setattr__": _refuse_to_set, "__repr__": _describe})
+    if "__iter__" in remote:
+        names["__iter__"] = lambda self: iter(remote["__iter__"](self))
+    names |= {"__repr__": _describe, "__str__": _describe, "__eq__": _is_the_same, "__hash__": _hash}
+    names["__setattr__"] = _setter_of(cls, remote)
+    scope = OpenScope([*with_their_fields(classes_of(given.values())), *kind.classes]) if given else kind.scope
+    return type(cls.__name__, (cls,), names), kind, scope
 
 
-def _remote(name: str, method: Method) -> Callable[..., Any]:
-    async def ask_later(self: Any, *arguments: Any, **named: Any) -> Any:
-        pending = self.__dict__[_OPENED].call(method, name, arguments, named)
-        return results_of((pending,), await pending.cluster.ask_later(*written((pending,))))[0]
+def _remote(method: Method) -> Callable[..., Any]:
+    async def ask_later(self: Any, /, *arguments: Any, **named: Any) -> Any:
+        pending = self.__dict__[_OPENED].call(method, arguments, named)
+        return (await perform_later((pending,), pending.cluster.ask_later))[0]
 
-    def ask(self: Any, *arguments: Any, **named: Any) -> Any:
-        pending = self.__dict__[_OPENED].call(method, name, arguments, named)
-        return results_of((pending,), pending.cluster.ask(*written((pending,))))[0]
+    def ask(self: Any, /, *arguments: Any, **named: Any) -> Any:
+        pending = self.__dict__[_OPENED].call(method, arguments, named)
+        return perform((pending,), pending.cluster.ask)[0]
 
     remote: Any = ask_later if method.is_async else ask
-    remote.__name__, remote.__doc__ = name, method.function.__doc__
+    remote.__name__, remote.__doc__ = method.name, method.function.__doc__
     remote.__quorate_method__ = method
     return cast(Callable[..., Any], remote)
 
@@ -177,24 +268,24 @@ def _refuse_to_read(cls: type, name: str) -> Callable[[Any], NoReturn]:
     return refuse
 
 
-def _refuse_to_set(self: Any, name: str, value: Any) -> NoReturn:
-    kind = self.__dict__[_OPENED].kind
-    raise AttributeError(f"{kind.cls.__name__}.{name} lives at the replicas: write a method that changes it")
+def _setter_of(cls: type, remote: dict[str, Callable[..., Any]]) -> Callable[[Any, str, Any], None]:
+    def set_property(self: Any, name: str, value: Any) -> None:
+        if f"{name}=" not in remote:
+            raise AttributeError(f"{cls.__name__}.{name} lives at the replicas: write a method that changes it")
+        remote[f"{name}="](self, value)
+
+    return set_property
 
 
 def _describe(self: Any) -> str:
-    opened = self.__dict__[_OPENED]
-    return f"<{opened.kind.cls.__name__} {opened.name!r} in a cluster>"
+    return f"<{type(self).__name__} {self.__dict__[_OPENED].name!r} in a cluster>"
 
 
-def _raise(told: Raised, call: Pending[Any]) -> NoReturn:
-    """Raise what a method raised: a built-in exception, or one of the object's own module."""
-    module = None if call.kind is None else sys.modules.get(call.kind.cls.__module__)
-    found = getattr(module, told.kind, None) or getattr(builtins, told.kind, None)
-    text = ", ".join(map(str, told.arguments))
-    error: Exception = MethodFailed(f"{call.method.title} raised {told.kind}: {text}")
-    if isinstance(found, type) and issubclass(found, Exception):
-        with suppress(TypeError):  # its __init__ takes something else
-            error = found(*told.arguments)
-    error.add_note(f"{call.method.title} raised it at the replicas. Nothing was changed.")
-    raise error
+def _is_the_same(self: Any, other: object) -> bool:
+    """Whether both were opened by one client, with one class and name."""
+    found = getattr(other, "__dict__", {}).get(_OPENED)
+    return isinstance(found, _Opened) and found[:3] == self.__dict__[_OPENED][:3]
+
+
+def _hash(self: Any) -> int:
+    return hash(self.__dict__[_OPENED][1:3])

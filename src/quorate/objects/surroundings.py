@@ -1,22 +1,26 @@
-"""What a replicated method may know about the outside world: the agreed time, random numbers, and who called it."""
+"""What a replicated method may know about the outside world: the agreed time, random numbers, and who called it, other
+objects, and timers."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from random import Random
-from typing import Final, Protocol
+from typing import Any, Final, ParamSpec, Protocol, TypeVar, cast, get_origin
 
 import msgspec
 
 from quorate.core.ports import Context
 
+_Class = TypeVar("_Class")
+_Parameters = ParamSpec("_Parameters")
+
 _BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class Host(Protocol):
-    """The service that runs a method. It is asked only if the method wants random numbers or a token."""
+    """What runs a method."""
 
     def next_seed(self, context: Context) -> bytes:
         """Another seed for each operation."""
@@ -24,8 +28,40 @@ class Host(Protocol):
     def token_floor(self) -> int:
         """The number that all new fencing tokens lie above."""
 
+    def open(self, cls: type, name: str) -> Any:
+        """Another object."""
+
+    def name_of(self, instance: object) -> str:
+        """The name of an object."""
+
+    def set_timer(self, due: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
+        """Have a method called at this agreed time. Returns the number of the timer."""
+
+    def cancel_timer(self, number: int) -> bool:
+        """Whether the timer was still set."""
+
 
 class _PretendedHost:
+    def __init__(self) -> None:
+        self._objects: dict[tuple[type, str], Any] = {}
+        self._timers: list[bool] = []
+
+    def open(self, cls: type, name: str) -> Any:
+        return self._objects.setdefault((cls, name), cls())
+
+    def name_of(self, instance: object) -> str:
+        return next((name for (_, name), one in self._objects.items() if one is instance), "")
+
+    def set_timer(self, due: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
+        self._timers.append(True)
+        return len(self._timers)
+
+    def cancel_timer(self, number: int) -> bool:
+        was_set = 0 < number <= len(self._timers) and self._timers[number - 1]
+        if was_set:
+            self._timers[number - 1] = False
+        return was_set
+
     def next_seed(self, context: Context) -> bytes:
         return context.seed
 
@@ -104,9 +140,62 @@ def next_token(last: int) -> int:
     return max(last, 0 if _present is None else _present.host.token_floor()) + 1
 
 
+def open_object(cls: type[_Class], name: str) -> _Class:
+    """Another object, inside a replicated method. Its methods and fields are used as in plain Python. All objects that
+    one call changes are stored together, or none is.
+
+    Example: `quorate.open_object(Account, "bob").deposit(amount)`"""
+    if not isinstance(name, str) or not name or "\0" in name:
+        raise TypeError(f'the name of an object is text, for example quorate.open_object({cls.__name__}, "alice")')
+    return cast(_Class, _ask("open_object").host.open(get_origin(cls) or cls, name))
+
+
+def name_of(instance: object) -> str:
+    """The name under which an object was opened, inside a replicated method.
+
+    Example: `quorate.open_object(Ledger, "all").note(quorate.name_of(self), amount)`"""
+    return _ask("name_of").host.name_of(instance)
+
+
+def call_at(
+    when: datetime, method: Callable[_Parameters, Any], /, *arguments: _Parameters.args, **named: _Parameters.kwargs
+) -> int:
+    """Set a timer, inside a replicated method: the replicas call *method* exactly once, when the agreed time has
+    reached *when*. It is a method of this object or of another one, and may be private. Returns the number of the
+    timer, for `cancel_call`.
+
+    Example: `quorate.call_at(self.ends, self._close)`"""
+    if not isinstance(when, datetime) or when.utcoffset() is None:
+        raise TypeError("the time of a timer is a datetime with a time zone, as `quorate.now()` gives it")
+    due = (when - _BEGINNING) // timedelta(microseconds=1)
+    return _ask("call_at").host.set_timer(due, method, arguments, named)
+
+
+def call_later(
+    delay: float | timedelta,
+    method: Callable[_Parameters, Any],
+    /,
+    *arguments: _Parameters.args,
+    **named: _Parameters.kwargs,
+) -> int:
+    """The same as `call_at`, so many seconds from now.
+
+    Example: `self.timer = quorate.call_later(60, self._expire, order)`"""
+    span = delay if isinstance(delay, timedelta) else timedelta(seconds=delay)
+    return call_at(_ask("call_later").now() + span, method, *arguments, **named)
+
+
+def cancel_call(timer: int) -> bool:
+    """Cancel a timer, inside a replicated method. Returns False if it has run or was cancelled before.
+
+    Example: `quorate.cancel_call(self.timer)`"""
+    return _ask("cancel_call").host.cancel_timer(timer)
+
+
 @contextmanager
 def pretend(time: datetime | None = None, seed: int = 0, caller: str = "") -> Iterator[None]:
-    """For unit tests: let `now`, `random` and `caller` answer as they would at a replica.
+    """For unit tests: let `now`, `random` and `caller` answer as they would at a replica. Other objects live as long as
+    the block, and timers never run.
 
     Example: `with quorate.pretend(time=datetime(2030, 1, 1, tzinfo=UTC)): assert Account().is_closed()`"""
     present = datetime.now(UTC) if time is None else time

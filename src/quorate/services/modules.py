@@ -16,7 +16,7 @@ import typing
 from collections.abc import Iterator, Sequence
 from importlib import machinery
 from importlib.machinery import FileFinder, ModuleSpec, SourceFileLoader
-from importlib.util import spec_from_file_location
+from importlib.util import decode_source, spec_from_file_location
 from pathlib import Path
 from types import CodeType, ModuleType
 from typing import ClassVar, Final, Literal
@@ -41,6 +41,10 @@ class _Loader(SourceFileLoader):
     def get_code(self, fullname: str) -> CodeType:
         """The compiled source."""
         return self.source_to_code(self._source, self.path)
+
+    def get_source(self, fullname: str) -> str:
+        """The source as text."""
+        return decode_source(self._source)
 
 
 class _Folder(FileFinder):

@@ -1,16 +1,13 @@
-"""The service that runs the methods of replicated objects (`quorate.replicated`).
-
-Each object is one row of the table: its class and name are the key, and its fields the value. A method runs on an
-object that is made from the row, and the row is written when the method has returned. So a method that raises changes
-nothing, and what a method keeps elsewhere is no part of the state.
-"""
+"""The service that runs the methods of replicated objects (`quorate.replicated`), with the version that is in force."""
 
 from __future__ import annotations
 
+import logging
 from array import array
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 from random import Random
-from typing import Any, Final
+from typing import Any, Final, Protocol
 from zlib import crc32
 
 import msgspec
@@ -18,64 +15,62 @@ import msgspec
 from quorate import native
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, NotReady
+from quorate.messages.access import STATE_FORMAT
 from quorate.messages.tree import Path
-from quorate.objects.calls import Call, Raised, Returned, decode_calls, encode, encode_plain
-from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, OF_SERVICE, VERSION, Kind, Method
-from quorate.objects.containers import Map
+from quorate.nesting import call_nested
+from quorate.objects import timers
+from quorate.objects.calls import (
+    WITH_TYPES,
+    Call,
+    Raised,
+    RaisedWithTypes,
+    Returned,
+    ReturnedWithTypes,
+    decode_calls,
+    encode,
+    encode_plain,
+)
+from quorate.objects.classes import VERSION, Kind
+from quorate.objects.direct import DirectHost, plans_of
+from quorate.objects.exceptions import without_addresses, write_exception
+from quorate.objects.execution import Execution, method_of
+from quorate.objects.format_2 import execution as format_2
+from quorate.objects.format_2.classes import OF_SERVICE
+from quorate.objects.migrations import CATALOGUE, Catalogue, read_catalogue, updated
+from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.samples import sample_call
+from quorate.objects.served import Served
 from quorate.objects.surroundings import Surroundings, surround
 from quorate.services.registry import Description
 from quorate.services.table import TableService
-from quorate.services.versions import Versions
-from quorate.state import Table
 
 DESCRIPTION: Final = Description(service="quorate.batteries")
 """The built-in service `objects`: the classes that come with Quorate, and no others."""
 _TRAVELS: Final = (str, bytes, int, float, bool, type(None))
-"""Arguments of exceptions that the caller gets as they are."""
-_NAMES_MAX: Final = 10_000
+"""Arguments of exceptions that a caller without types gets as they are."""
 _DRAWS: Final = b"\0random"
 """The key under which the draws are counted. No object has it."""
 VERSION_KEY: Final = b"\0version"
 """The key of the version that is in force."""
 _TOKENS: Final = b"\0tokens"
 """The key of the number that all new fencing tokens lie above. Only a restore writes it."""
+_TIMERS_A_TICK: Final = 100
+_SWEPT_A_TICK: Final = 2000
+"""A tick does some milliseconds of work. Requests are executed before the next one."""
 
 
-class _Rows:
-    """The rows of the table as an operation sees them: with its own changes, which are not written yet."""
+class Versions(Protocol):
+    """The versions of a service's classes (`services.versions`)."""
 
-    __slots__ = ("_changed", "_table", "changes")
+    @property
+    def present(self) -> str:
+        """The one that the replica was started with."""
 
-    def __init__(self, table: Table[Any]) -> None:
-        self._table = table
-        self._changed: dict[bytes, Any] = {}
-        self.changes = 0
-        """How many there were."""
-
-    def get(self, key: bytes) -> bytes | None:
-        """The row with this key."""
-        return self._changed[key] if key in self._changed else self._table.get(key)
-
-    def put(self, key: bytes, row: bytes | None) -> None:
-        """Set a row; None removes it."""
-        self._changed[key] = row
-        self.changes += 1
-
-    def write(self) -> int:
-        """Write the changes into the table. Returns the sum of their checksums, in which order does not count."""
-        checksums = 0
-        for key, row in self._changed.items():
-            if row != self._table.get(key):
-                checksums += crc32(row.encode() if isinstance(row, str) else row or b"", crc32(key))
-            if row is None:
-                self._table.delete(key)
-            else:
-                self._table.put(key, row)
-        return checksums
+    def kinds(self, version: str) -> dict[str, Kind]:
+        """The classes of a version, whose modules are used from now on. Raises NotReady if it is not here."""
 
 
-class ObjectsService(TableService):
+class ObjectsService(TableService, format_2.NoLaterFeatures):
     """Replicated objects of the given classes."""
 
     def __init__(self, kinds: dict[str, Kind], versions: Versions | None = None) -> None:
@@ -86,16 +81,22 @@ class ObjectsService(TableService):
         self.first_version = self._version
         """The version that is in force while the state names none. A replica sets the one that it began with, so that
         its log is executed again by the code that answered it."""
-        self._is_in_force = False
-        """Whether the state is known to say that they are in force."""
+        self._format_in_force = 0
+        """The state format under which the state is known to say that they are in force; 0: none."""
+        self._served: tuple[bytes, Served] | None = None
+        """The classes as they were last served, with their catalogue."""
         self.stored_checksums: Final = array("I", [0])
         """The sum of the checksums of what operations have written. A replay has to come to the same (DISK-7)."""
+        self.objects_opened = 0
+        """How often a method has opened another object."""
+        self.on_timer_failure: Callable[[str, Exception], None] = _log_timer_failure
         self._direct = None
         """Calls most methods without this module's help."""
         if native.is_used:
             from quorate_native import DirectCalls
 
-            self._direct = DirectCalls(self.table, self, self.go_on, self._raised)
+            host, raised = DirectHost(self.token_floor), partial(self._raised, index=0, has_types=True)
+            self._direct = DirectCalls(self.table, self.stored_checksums, host, self.go_on, raised)
             self.execute = self._direct.execute  # type: ignore[method-assign]
 
     def execute(self, operation: bytes, context: Context) -> bytes:
@@ -103,47 +104,128 @@ class ObjectsService(TableService):
         return self.go_on(operation, context)
 
     def go_on(self, operation: bytes, context: Context) -> bytes:
-        """Execute an operation that has not been executed directly."""
-        if not self._is_in_force:
-            self._follow()
-            self._note_force(self._put_into_force())
+        """Execute an operation that has not been executed directly. Reading and writing values nests calls too, so all
+        of it begins at an equal depth (GUARD-5)."""
+        return call_nested(self._execute, operation, context)
+
+    def _execute(self, operation: bytes, context: Context) -> bytes:
+        served = self._prepare(context)
         try:
             calls = decode_calls(operation)
-        except msgspec.ValidationError as error:
-            return encode(Raised(0, "ValueError", [f"the operation is no list of calls: {error}"]))
-        except msgspec.DecodeError as error:
-            return encode(Raised(0, "ValueError", [f"the operation is damaged: {error}"]))
-        rows = _Rows(self.table)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            return _no_calls(error, context)
+        rows = ChangedRows(self.table)
+        execution = None if served is None else Execution(served, self, context, rows)
+        has_types = execution is not None and calls[:1] == [WITH_TYPES]
         values: list[msgspec.Raw] = []
-        before = surround(Surroundings(context, self))
+        before = surround(Surroundings(context, self if execution is None else execution))
         try:
-            for call in calls:
-                values.append(msgspec.Raw(self._run(call, context, rows)))
+            for call in calls[has_types:]:
+                if call.method in OF_SERVICE:
+                    value = encode(self._of_service(call, context, rows))
+                elif execution is None:
+                    value = format_2.run(self._kinds, call, context, rows)
+                else:
+                    value = execution.call(call, has_types=has_types)
+                values.append(msgspec.Raw(value))
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
-            return self._raised(error, len(values))
+            return self._raised(error, len(values), has_types)
         finally:
             surround(before)
-        self.stored_checksums[0] = (self.stored_checksums[0] + rows.write()) & 0xFFFF_FFFF
-        return encode_plain(Returned(values))
+        self._write(rows)
+        return encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
 
-    def _raised(self, error: Exception, index: int) -> bytes:
-        """The result of an operation whose call with this number raised. This replica's own trouble is no result: it is
-        raised again. But a query that lacks memory says so. No table keeps that answer, a client believes it only from
-        a quorum, and the operation would stop all those replicas if it were ordered (GUARD-2)."""
+    def _write(self, rows: ChangedRows) -> None:
+        """Write changes into the table, and add up their checksums, in which order does not count."""
+        self._raise_own_trouble(None)
+        checksums = self.stored_checksums[0]
+        for key, row in rows.changed.items():
+            if row == self.table.get(key):
+                continue
+            written = row or b"" if row is None or type(row) is bytes else str(row).encode()
+            checksums += crc32(written, crc32(key))
+            if row is None:
+                self.table.delete(key)
+            else:
+                self.table.put(key, row)
+        self.stored_checksums[0] = checksums & 0xFFFF_FFFF
+
+    def _raise_own_trouble(self, error: Exception | None) -> None:
+        """This replica's own trouble is no result. But a query that lacks memory says so. No table keeps that answer, a
+        client believes it only from a quorum, and the operation would stop all those replicas if it were ordered
+        (GUARD-2)."""
+        if self._served is not None and (served := self._served[1]).trouble is not None:
+            error, served.trouble = served.trouble, None
         if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not self.table.is_asked):
             raise error
+
+    def _raised(self, error: Exception, index: int, has_types: bool) -> bytes:
+        """The result of an operation whose call with this number raised."""
+        self._raise_own_trouble(error)
+        if has_types:
+            return encode_plain(RaisedWithTypes(index, msgspec.Raw(write_exception(error))))
         arguments = [part if type(part) in _TRAVELS else f"<{type(part).__name__}>" for part in error.args]
+        arguments = [without_addresses(part) if type(part) is str else part for part in arguments]
         return encode(Raised(index, type(error).__name__, arguments))
+
+    def next_deadline(self) -> int | None:
+        """When the first timer is due; at once if there are entries to sweep up."""
+        return 0 if GARBAGE in self.table else timers.next_due(self.table)
+
+    def tick(self, context: Context) -> None:
+        """Sweep up some entries, and make the calls of some timers. Each is atomic by itself."""
+        served = self._prepare(context)
+        assert served is not None, "older formats have no deadlines"
+        rows = ChangedRows(self.table)
+        sweep(rows, _SWEPT_A_TICK)
+        self._write(rows)
+        for _ in range(_TIMERS_A_TICK):
+            rows = ChangedRows(self.table)
+            timer = timers.take_due(rows, context.time)
+            self._write(rows)
+            if timer is None:
+                return
+            call_nested(self._fire, served, timer, context._replace(client=timer.client))
+
+    def _fire(self, served: Served, timer: timers.Timer, context: Context) -> None:
+        rows = ChangedRows(self.table)
+        execution = Execution(served, self, context, rows)
+        before = surround(Surroundings(context, execution))
+        try:
+            execution.fire(timer)
+        except Exception as error:  # noqa: BLE001 - there is no caller
+            self._raise_own_trouble(error)
+            self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
+        else:
+            self._write(rows)
+        finally:
+            surround(before)
 
     def revert(self) -> None:
         """Go back to the newest checkpoint, and to the classes that were in force there."""
-        self._note_force(False)
+        self._note_force(0)
         super().revert()
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Replace the contents with those of another replica's checkpoint, whose classes are in force from now on."""
-        self._note_force(False)
+        self._note_force(0)
         super().install(sequence_number, leaves)
+
+    def _prepare(self, context: Context) -> Served | None:
+        """Use the classes that are in force, and let the state say so unless a query is asked. None: the state has
+        format 1 or 2."""
+        if self._format_in_force == context.state_format:
+            return self._served[1] if self._served is not None and context.state_format >= 3 else None
+        self._follow()
+        rows = ChangedRows(self.table)
+        served = self._serve(rows) if context.state_format >= 3 else None
+        if self._version is not None and VERSION_KEY not in self.table:
+            rows.put(VERSION_KEY, self._version)
+        if not (rows.changed and self.table.is_asked):
+            for key, row in rows.changed.items():
+                self.table.put(key, row)
+            self._note_force(context.state_format)
+        return served
 
     def _follow(self) -> None:
         """Use the classes of the version that is in force."""
@@ -152,29 +234,48 @@ class ObjectsService(TableService):
         version = self.table.get(VERSION_KEY) or self.first_version or self._versions.present
         self._kinds, self._version = self._versions.kinds(version), version
 
-    def _put_into_force(self) -> bool:
-        """Let the state say which version is in force, if it does not yet. False: a query is asked, which cannot."""
-        if self._version is None or VERSION_KEY in self.table:
-            return True
-        if self.table.is_asked:
-            return False
-        self.table.put(VERSION_KEY, self._version)
-        return True
+    def _serve(self, rows: ChangedRows) -> Served:
+        """The classes of the version that is in force. *rows* get the catalogue, if that is not up to date."""
+        row = rows.get(CATALOGUE)
+        catalogue = Catalogue(lenient=rows.get(VERSION_KEY)) if row is None else read_catalogue(row)
+        if self._version is None or catalogue.version != self._version:
+            catalogue, _ = updated(catalogue, self._kinds, self._version or "")
+        written = encode_plain(catalogue)
+        if written != row and catalogue.classes:
+            rows.put(CATALOGUE, written)
+        if self._served is None or self._served[0] != written:
+            use = (lambda _: self._kinds) if self._versions is None else self._versions.kinds
+            self._served = written, Served(self._kinds, catalogue, use)
+        return self._served[1]
 
-    def _note_force(self, is_in_force: bool) -> None:
+    def _note_force(self, state_format: int) -> None:
         """Only the classes that are in force may be called directly."""
-        self._is_in_force = is_in_force
+        self._format_in_force = state_format
         if self._direct is not None:
-            self._direct.learn({name: kind.plans for name, kind in self._kinds.items()} if is_in_force else {})
+            self._direct.learn(plans_of(self._served[1]) if state_format >= 3 and self._served is not None else {})
+
+    def query(self, operation: bytes, context: Context) -> bytes | None:
+        """Answer an operation that only reads at once. None: it has to be ordered."""
+        return self._asked(operation, context) if self.only_reads_in(operation, context.state_format) else None
 
     def only_reads(self, operation: bytes) -> bool:
         """Whether all methods that are called are marked with `@quorate.reads`."""
-        if not self._is_in_force:
+        return self.only_reads_in(operation, STATE_FORMAT)
+
+    def only_reads_in(self, operation: bytes, state_format: int) -> bool:
+        """The same as replicas decide it under this state format."""
+        if not self._format_in_force:
             self._follow()
         try:
             calls = decode_calls(operation)
-            return all((OF_SERVICE.get(call.method) or self._method(call)[1]).only_reads for call in calls)
-        except (msgspec.DecodeError, LookupError, TypeError):
+            if state_format < 3:
+                find: Any = partial(format_2.method_of, self._kinds)
+            else:
+                known = self._served if self._format_in_force >= 3 else None
+                find = partial(method_of, self._serve(ChangedRows(self.table)) if known is None else known[1])
+                calls = calls[calls[:1] == [WITH_TYPES] :]
+            return all((OF_SERVICE.get(call.method) or find(call)[1]).only_reads for call in calls)
+        except (msgspec.DecodeError, LookupError, TypeError, UnicodeDecodeError, RecursionError):
             return True  # the answer is an error, whatever the state is
 
     def sample_operation(self, random: Random) -> bytes:
@@ -184,67 +285,27 @@ class ObjectsService(TableService):
     @property
     def sampled_kinds(self) -> list[str]:
         """The user's classes; those that come with Quorate where there are none."""
-        return [name for name in self._kinds if "." not in name] or list(self._kinds)
+        return [name for name, kind in self._kinds.items() if not kind.is_built_in] or list(self._kinds)
 
-    def _run(self, call: Call, context: Context, rows: _Rows) -> bytes:
-        """The written result of one call. What it changes goes into *rows*."""
-        if call.method in OF_SERVICE:
-            return encode(self._of_service(call, context, rows))
-        kind, method = self._method(call)
-        key = _key_of(kind, call.name)
-        if context.prefixes and not key.startswith(context.prefixes):
-            raise PermissionError(f"this client may not use {call.kind} {call.name!r}")
-        if call.method == NAMES:
-            after, count = method.read_arguments(call.arguments)
-            return encode(_names_of(kind, rows).after(after, min(count, _NAMES_MAX)))
-        if call.method == DELETE:
-            return encode(_names_of(kind, rows).pop(call.name, False) and _delete(kind, call.name, rows))
-        if call.method == FIELDS:
-            return encode(rows.get(key) or kind.new)
-        before, changes = rows.get(key), rows.changes
-        fields = kind.read(before)
-        as_it_was = kind.as_written(before, fields)
-        target = kind.make(fields, rows, key)
-        value = method.run(target, call.arguments)
-        if method.is_async:
-            value = _finish(value, method)
-        if kind.containers:
-            kind.flush(target)
-        after = kind.write(target.__dict__)
-        if after != as_it_was:
-            rows.put(key, after)
-        if rows.changes != changes:
-            if method.only_reads:
-                method.refuse_change()
-            if before is None:
-                _names_of(kind, rows)[call.name] = True
-        return method.write_result(value)
-
-    def _of_service(self, call: Call, context: Context, rows: _Rows) -> str | None:
+    def _of_service(self, call: Call, context: Context, rows: ChangedRows) -> str | None:
         """Say which version of the module is in force, or put another one into force."""
         arguments = OF_SERVICE[call.method].read_arguments(call.arguments)
         if call.method == VERSION:
             return self._version
         if not context.is_administrator:
             raise PermissionError("only an administrator may put another version of the classes into force")
-        if self._versions is None:
+        if self._versions is None or self._version is None:
             raise LookupError("these classes come with Quorate, and have its version")
-        self._versions.kinds(*arguments)  # a replica that lacks it stops here, and says so
+        kinds = self._versions.kinds(*arguments)  # a replica that lacks it stops here, and says so
+        self._note_force(0)
+        if context.state_format >= 3:
+            self._versions.kinds(self._version)  # for the rest of the operation
+            catalogue, objections = updated(read_catalogue(rows.get(CATALOGUE)), kinds, *arguments)
+            if objections:
+                raise ValueError("; ".join(objections))
+            rows.put(CATALOGUE, encode_plain(catalogue))
         rows.put(VERSION_KEY, arguments[0])
-        self._note_force(False)
         return None
-
-    def _method(self, call: Call) -> tuple[Kind, Method]:
-        kind = self._kinds.get(call.kind)
-        if "\0" in call.name:
-            raise LookupError("the name of an object has a zero byte in it")
-        if kind is None:
-            known = ", ".join(sorted(self._kinds)) or "none"
-            raise LookupError(f"the replicas have no replicated class {call.kind}; they have {known}")
-        method = kind.methods.get(call.method) or EVERY.get(call.method)
-        if method is None:
-            raise LookupError(f"{call.kind} has no method {call.method} at the replicas: is their file an older one?")
-        return kind, method
 
     def next_seed(self, context: Context) -> bytes:
         """Another seed for each operation that draws: those of one batch have the same one in their context."""
@@ -271,28 +332,22 @@ class ObjectsService(TableService):
     def adopt(self, version: str) -> None:
         """Let the state name this version."""
         self.table.put(VERSION_KEY, version)
-        self._note_force(False)
+        self._note_force(0)
 
 
-def _key_of(kind: Kind, name: str) -> bytes:
-    return f"{kind.name}/{name}".encode()
+def _no_calls(error: Exception, context: Context) -> bytes:
+    """The answer to bytes that are no operation. From format 3 on it has no words of a library, which may differ."""
+    if context.state_format >= 3 or isinstance(error, RecursionError):
+        return encode(Raised(0, "ValueError", ["the operation is no list of calls"]))
+    if isinstance(error, UnicodeDecodeError):
+        raise error
+    what = "no list of calls" if isinstance(error, msgspec.ValidationError) else "damaged"
+    return encode(Raised(0, "ValueError", [f"the operation is {what}: {error}"]))
 
 
-def _names_of(kind: Kind, rows: _Rows) -> Map[str, bool]:
-    """The names of all objects of a class."""
-    names: Map[str, bool] = Map()
-    names.attach(rows, b"\0names\0%b\0" % kind.name.encode(), (str, bool))
-    return names
-
-
-def _delete(kind: Kind, name: str, rows: _Rows) -> bool:
-    """Remove the rows of an object."""
-    key = _key_of(kind, name)
-    made = kind.make({}, rows, key)
-    for field in kind.containers:
-        made.__dict__[field].clear()
-    rows.put(key, None)
-    return True
+def _log_timer_failure(title: str, error: Exception) -> None:
+    fields = {"timer": title, "problem": f"{type(error).__name__}: {error}"}
+    logging.getLogger("quorate").warning("timer-failed", extra={"fields": fields})
 
 
 def service_of(module: str, kinds: dict[str, Kind], versions: Versions | None = None) -> Callable[[], ObjectsService]:
@@ -306,13 +361,3 @@ def service_of(module: str, kinds: dict[str, Kind], versions: Versions | None = 
         except (TypeError, NameError) as error:
             raise ConfigurationError(f"service {module!r}: {error}") from error
     return lambda: ObjectsService(kinds, versions)
-
-
-def _finish(running: Coroutine[Any, Any, Any], method: Method) -> Any:
-    """Run an `async def` method to its end. It may await other methods of its object, and nothing else."""
-    try:
-        running.send(None)
-    except StopIteration as end:
-        return end.value
-    running.close()
-    raise RuntimeError(f"{method.title} waits for something else than a method of its own object")

@@ -87,8 +87,9 @@ class TableService:
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """Answer an operation that only reads at once, by executing it on the present state. If it looks at the time
         or the seed, it is ordered instead."""
-        if not self.only_reads(operation):
-            return None
+        return self._asked(operation, context) if self.only_reads(operation) else None
+
+    def _asked(self, operation: bytes, context: Context) -> bytes | None:
         self.table.is_asked = True
         try:
             return self.execute(operation, _QueryContext(*context))

@@ -10,7 +10,8 @@ from typing import Final
 import msgspec
 
 from quorate.objects.calls import decode_calls
-from quorate.objects.classes import OF_SERVICE, SWITCH
+from quorate.objects.classes import SWITCH
+from quorate.objects.format_2.classes import OF_SERVICE
 
 _VERSION: Final = re.compile("[0-9a-f]{16}")
 

@@ -5,8 +5,8 @@ calls, says what the replicas have to answer. After a call whose outcome nobody 
 because that call may still be executed. At the end each object is asked once more: everything that was acknowledged
 has to be there, once.
 
-Answers that depend on the time, on chance or on the caller cannot be foreseen. An object is not judged any more after
-one.
+Answers that depend on the time, on chance, on the caller, on a timer or on other objects cannot be foreseen. An object
+is not judged any more after one.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from quorate.errors import ConfigurationError, RequestFailed
 from quorate.lab.attack.callers import now
 from quorate.lab.chaos.history import Deed
 from quorate.lab.chaos.workload import PATIENCE_SECONDS, CallersAtWork, patient_among
-from quorate.objects.calls import decode_calls, encode_all
+from quorate.objects.calls import decode_calls, encode_plain
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
 from quorate.services.registry import descriptions
@@ -56,7 +56,8 @@ class Expected:
         answers = {
             replica.execute(operation, context) for replica, context in zip(self._replicas, _CONTEXTS, strict=True)
         }
-        self.is_foreseeable = self.is_foreseeable and len(answers) == 1
+        is_alone = not any(one.objects_opened or one.next_deadline() is not None for one in self._replicas)
+        self.is_foreseeable = self.is_foreseeable and len(answers) == 1 and is_alone
         return answers.pop() if self.is_foreseeable else None
 
     def last_answers(self, operation: bytes) -> set[bytes | None]:
@@ -172,9 +173,9 @@ class ClassCallers(CallersAtWork):
     def _sample(self, kind: str, name: str) -> bytes:
         """A call of an object with this class and name. Its arguments are made up from the types of the method."""
         while True:
-            [call] = decode_calls(self._sampler.sample_operation(self._random))
-            if call.kind == kind:
-                return encode_all([msgspec.structs.replace(call, name=name)], ())
+            mark, call = decode_calls(self._sampler.sample_operation(self._random))
+            if kind in (call.kind, call.kind.rpartition(":")[2]):
+                return encode_plain([mark, msgspec.structs.replace(call, name=name)])
 
 
 def _classes(service: str) -> ObjectsService:
@@ -188,5 +189,5 @@ def _classes(service: str) -> ObjectsService:
 
 
 def _describe(operation: bytes) -> str:
-    [call] = decode_calls(operation)
-    return f"{call.kind}.{call.method} {call.name}"
+    call = decode_calls(operation)[-1]
+    return f"{call.kind.rpartition(':')[2]}.{call.method} {call.name}"

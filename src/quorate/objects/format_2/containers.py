@@ -1,26 +1,18 @@
-"""Fields for much data: `quorate.Map` and `quorate.Log` store each entry by itself.
+"""`quorate.Map` and `quorate.Log` as state format 2 has them.
 
-    @quorate.replicated
-    class Shop:
-        prices: quorate.Map[str, int] = quorate.Map()
-
-An ordinary `dict` in a field is written as a whole after each call that changed the object. A `Map` writes only the
-entries that changed, so it may have a million of them.
-
-The rows of a map form a chain. So it keeps the order in which its keys came, and any of them can be removed at once:
-
-    PREFIX            [number of entries, first key, last key]
-    PREFIX + key      [value, key before, key after]
+PREFIX            [number of entries, first key, last key]
+PREFIX + key      [value, key before, key after]
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping
-from typing import Any, Final, Generic, NoReturn, Protocol, TypeVar
+from typing import Any, Final, Generic, NoReturn, TypeVar
 
 import msgspec
 
 from quorate.objects.calls import PLAIN, encode
+from quorate.objects.rows import MemoryRows, Rows
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
@@ -35,34 +27,6 @@ _read_head: Final = msgspec.msgpack.Decoder(_Head).decode
 _read_entry: Final = msgspec.msgpack.Decoder(_Entry).decode
 _read_ends: Final = msgspec.msgpack.Decoder(tuple[int, int]).decode
 _EMPTY: Final[_Head] = (0, None, None)
-
-
-class Rows(Protocol):
-    """Where the entries are: in the table of a replica, or in memory."""
-
-    def get(self, key: bytes) -> bytes | None:
-        """The row with this key."""
-
-    def put(self, key: bytes, row: bytes | None) -> None:
-        """Set a row; None removes it."""
-
-
-class MemoryRows:
-    """Rows of an object that lives outside of a cluster, as in a unit test."""
-
-    def __init__(self) -> None:
-        self._rows: dict[bytes, bytes] = {}
-
-    def get(self, key: bytes) -> bytes | None:
-        """The row with this key."""
-        return self._rows.get(key)
-
-    def put(self, key: bytes, row: bytes | None) -> None:
-        """Set a row; None removes it."""
-        if row is None:
-            self._rows.pop(key, None)
-        else:
-            self._rows[key] = row
 
 
 class Container:

@@ -1,0 +1,304 @@
+"""The one codec of fields, arguments, results and exceptions. Nothing is ever unpickled.
+
+A value has one encoding, and comes back equal and of the same type, whatever its annotation says. It is written as
+msgpack. What msgpack has no type for is an array that begins with a tag (`objects.forms`):
+
+    {"a": (1, 2.5)}   is written as   {"a": [Ext(1), 1, 2.5]}
+
+The elements of a set are written in the order of their bytes. A mutable value that is in two places of one value is
+written once, and is one again when it is read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from math import nan
+from typing import Any, Final
+
+import msgspec
+from msgspec.msgpack import Ext
+
+from quorate.objects.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
+from quorate.objects.instances import Layout, Parts, Scope, StandIn, layout_of, parts_of, plain, stand_in
+
+DEPTH_MAX: Final = 200
+"""Values may be nested so deep. The limit is not left to Python, whose own depends on what else is in progress."""
+_REPEATED_MAX: Final = 1 << 22
+"""Arguments may repeat so many parts. A few hundred bytes could otherwise name more than any replica can compare."""
+_TOO_DEEP: Final = f"a value contains itself or is nested more than {DEPTH_MAX} deep; keep its parts by their keys"
+
+ATOMS: Final = frozenset({type(None), bool, int, float, str, bytes})
+_ALWAYS_FIT: Final = frozenset({type(None), bool, bytes})
+_KEYS: Final = frozenset({str, int, bytes})
+_TAGS: Final = [Ext(tag, b"") for tag in range(AGAIN + 1)]
+_SETS: Final = (FORMS[set].tag, FORMS[frozenset].tag)
+_NEGATIVE_NAN: Final = b"\xcb\xff\xf8"
+
+_encode: Final = msgspec.msgpack.Encoder().encode
+_decode: Final = msgspec.msgpack.Decoder().decode
+
+
+def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, title: str = "") -> bytes:
+    """The bytes of a value. Raises TypeError if it cannot be written, or if *scope* would not find a class again."""
+    writer = _Writer(scope, ATOMS)
+    try:
+        written = _encode(writer.lower(value, DEPTH_MAX))
+    except (OverflowError, UnicodeEncodeError):
+        written = _NEGATIVE_NAN
+    if _NEGATIVE_NAN in written:  # these cases are rare, so numbers and text are looked at only now
+        writer = _Writer(scope, _ALWAYS_FIT)
+        written = _encode(writer.lower(value, DEPTH_MAX))
+    if owners is not None:
+        owners.claim(writer.mutables, title)
+    return written
+
+
+def read(written: bytes | msgspec.Raw, scope: Scope | None) -> Any:
+    """The value that was written. Without a *scope*, instances come without their classes (`instances.plain`)."""
+    return _Reader(scope).read(written)
+
+
+def read_arguments(written: bytes | msgspec.Raw, scope: Scope) -> Any:
+    """The same for what a client has sent, who need not have used the constructors: their checks run on a copy. Raises
+    TypeError for bytes that are no value, or whatever those checks raise."""
+    reader = _Reader(scope, _REPEATED_MAX)
+    value = reader.read(written)
+    if reader.to_validate:
+        for layout, made in reader.to_validate:
+            _validate(layout, made)
+        return _Reader(scope).read(written)
+    return value
+
+
+def _validate(layout: Layout, made: Any) -> None:
+    assert layout.validate is not None
+    try:
+        layout.validate(made)
+    except ValueError as error:
+        if type(error).__module__.startswith("pydantic"):  # its text names its version
+            raise ValueError(f"an argument is no valid {layout.name}: make it with its constructor") from None
+        raise
+
+
+class Owners:
+    """Says in which row each mutable value is stored. One that is in two rows would be two values when they are read,
+    and a change of one would not reach the other."""
+
+    def __init__(self) -> None:
+        self._owners: dict[int, tuple[Any, str]] = {}
+
+    def claim(self, mutables: Iterable[Any], title: str) -> None:
+        """Raise TypeError if another row has one of these values."""
+        mine = {id(value): (value, title) for value in mutables}
+        for value, other in (self._owners[key] for key in reversed(mine) if key in self._owners):
+            raise TypeError(
+                f"one {type(value).__name__} is stored both in {other} and in {title}, where it would become two: "
+                "store a copy (`copy.deepcopy`), or its key"
+            )
+        self._owners |= mine
+
+
+class _Writer:
+    """Turns a value into what msgpack can write."""
+
+    def __init__(self, scope: Scope | None, as_they_are: frozenset[type]) -> None:
+        self._scope = scope
+        self._as_they_are = as_they_are
+        self._numbers: dict[int, int] = {}
+        self.mutables: list[Any] = []
+
+    def lower(self, value: Any, room: int) -> Any:
+        kind = type(value)
+        if kind in self._as_they_are:
+            return value
+        if kind in ATOMS:
+            return _atom(value)
+        if room == 0:
+            raise TypeError(_TOO_DEEP)
+        if (number := self._numbers.get(id(value))) is not None:
+            return [_TAGS[AGAIN], number]
+        lowered, is_mutable = self._compound(value, kind, room - 1)
+        if is_mutable:
+            self._numbers[id(value)] = len(self.mutables)
+            self.mutables.append(value)
+        return lowered
+
+    def _compound(self, value: Any, kind: type, room: int) -> tuple[Any, bool]:
+        if kind is list:
+            return self._all(value, room), True
+        if kind is dict:
+            return self._dictionary(value, room), True
+        if kind is set or kind is frozenset:
+            return [_TAGS[FORMS[kind].tag], *self._sorted(value)], kind is set
+        if (form := FORMS.get(kind)) is not None:
+            return [_TAGS[form.tag], *self._all(list(form.parts(value)), room)], form.is_mutable
+        parts = parts_of(value)
+        if parts is None:
+            raise TypeError(_cannot_travel(value))
+        layout = None if isinstance(value, StandIn) else layout_of(kind)
+        if layout is not None and self._scope is not None:
+            self._scope.admit(layout)
+        attributes = parts.attributes and self._dictionary(parts.attributes, room)
+        is_mutable = value.is_mutable if isinstance(value, StandIn) else layout is not None and layout.is_mutable
+        lowered = [_TAGS[INSTANCE], parts.name, parts.module, is_mutable, attributes, *self._all(parts.base, room)]
+        return lowered, is_mutable
+
+    def _all(self, values: Any, room: int) -> Any:
+        if self._as_they_are.issuperset(map(type, values)):
+            return values
+        lowered = []
+        for value in values:  # a comprehension would be one more nested call
+            lowered.append(self.lower(value, room))
+        return lowered
+
+    def _dictionary(self, value: dict[Any, Any], room: int) -> Any:
+        if _KEYS.issuperset(map(type, value)) and (self._as_they_are is ATOMS or all(map(_fits, value))):
+            values = value.values()
+            lowered = self._all(values, room)
+            return value if lowered is values else dict(zip(value, lowered, strict=True))
+        return [_TAGS[FORMS[dict].tag], *self._all(list(pairs_in_a_row(value)), room)]
+
+    def _sorted(self, elements: Iterable[Any]) -> list[msgspec.Raw]:
+        """The elements of a set. Not even an error may depend on their order."""
+        written, errors = [], []
+        for element in elements:
+            try:
+                written.append(_element(element, self._scope))
+            except TypeError as error:
+                errors.append(str(error))
+        if errors:
+            raise TypeError(min(errors))
+        return [msgspec.Raw(one) for one in sorted(written)]
+
+
+def _element(element: Any, scope: Scope | None) -> bytes:
+    if type(element) in ATOMS:
+        return _encode(_atom(element))
+    cls: Any = type(element)
+    if cls.__hash__ is object.__hash__ and layout_of(cls) is not None:
+        raise TypeError(f"a {cls.__name__} equals only itself, so no set can keep it; use a frozen dataclass")
+    try:
+        return write(element, scope)
+    except RecursionError:
+        raise TypeError(_TOO_DEEP) from None
+
+
+def _fits(value: Any) -> bool:
+    """Whether msgpack can write a number or a text."""
+    if type(value) is int:
+        return -(2**63) <= value < 2**64
+    return type(value) is not str or value.isascii() or not any("\ud800" <= one <= "\udfff" for one in value)
+
+
+def _atom(value: Any) -> Any:
+    if type(value) is float:
+        return value if value == value else nan  # processors differ in the sign that they give it
+    form = None if _fits(value) else FORMS[type(value)]
+    return value if form is None else [_TAGS[form.tag], *form.parts(value)]
+
+
+def _cannot_travel(value: Any) -> str:
+    name = type(value).__name__
+    if callable(value):
+        return "a function cannot travel; pass plain data, and write the function as a method"
+    if hasattr(value, "__quorate_kind__"):
+        return f"a {name} is a replicated object and cannot travel; use its name, and `quorate.open_object`"
+    if isinstance(value, Iterable):
+        return f"a {name} cannot travel; make a list of it"
+    return f"a {name} cannot travel; use plain data, or a dataclass of it"
+
+
+class _Reader:
+    """Turns what msgpack has read into the value."""
+
+    def __init__(self, scope: Scope | None, repeated_max: int | None = None) -> None:
+        self._scope = scope
+        self._repeated_max = repeated_max
+        self._mutables: list[tuple[Any, int]] = []
+        """With the number of their parts."""
+        self._parts = 0
+        self._repeated = 0
+        self.to_validate: list[tuple[Layout, Any]] = []
+
+    def read(self, written: bytes | msgspec.Raw) -> Any:
+        try:
+            return self._value(_decode(written), DEPTH_MAX + 1)
+        except MemoryError:
+            raise
+        except Exception:  # noqa: BLE001 - whatever a library says of bad bytes may differ between replicas
+            raise TypeError(
+                "these bytes are no value, or name a time zone that is not known here: is the client's Quorate newer?"
+            ) from None
+
+    def _value(self, node: Any, room: int) -> Any:
+        kind, before = type(node), self._parts
+        if kind in ATOMS:
+            return node
+        if room == 0 or (kind is not dict and kind is not list):
+            raise ValueError
+        self._parts += len(node)
+        if kind is dict:
+            value, is_mutable = self._dictionary(node, room - 1), True
+        elif not node or type(node[0]) is not Ext:
+            value, is_mutable = self._all(node, room - 1), True
+        else:
+            value, is_mutable = self._tagged(node[0].code, node[1:], room - 1)
+        if is_mutable:
+            self._mutables.append((value, self._parts - before))
+        return value
+
+    def _all(self, nodes: Any, room: int) -> Any:
+        if ATOMS.issuperset(map(type, nodes)):
+            return nodes
+        values = []
+        for node in nodes:  # a comprehension would be one more nested call
+            values.append(self._value(node, room))
+        return values
+
+    def _dictionary(self, node: dict[Any, Any], room: int) -> dict[Any, Any]:
+        nodes = node.values()
+        values = self._all(nodes, room)
+        return node if values is nodes else dict(zip(node, values, strict=True))
+
+    def _tagged(self, tag: int, nodes: list[Any], room: int) -> tuple[Any, bool]:
+        if tag == AGAIN:
+            return self._again(*nodes), False
+        if tag == INSTANCE:
+            name, module, is_mutable, attributes, *base = nodes
+            if type(name) is not str or type(module) is not str or len(base) > 1:
+                raise ValueError
+            attributes = attributes and self._attributes(attributes, room)
+            return self._instance(Parts(name, module, attributes, tuple(self._all(base, room))), is_mutable), is_mutable
+        form = BY_TAG[tag]
+        if tag in _SETS and not ATOMS.issuperset(map(type, nodes)):  # each element was written by itself
+            mutables, values = self._mutables, []
+            for node in nodes:
+                self._mutables = []
+                values.append(self._value(node, room))
+            self._mutables = mutables
+            return form.make(*values), form.is_mutable
+        return form.make(*self._all(nodes, room)), form.is_mutable
+
+    def _attributes(self, attributes: dict[str, Any], room: int) -> dict[str, Any]:
+        if not {str}.issuperset(map(type, attributes)):
+            raise ValueError
+        return self._dictionary(attributes, room)
+
+    def _again(self, number: int) -> Any:
+        value, parts = self._mutables[number]
+        self._parts += parts
+        self._repeated += parts
+        if self._repeated_max is not None and self._repeated > self._repeated_max:
+            raise ValueError
+        return value
+
+    def _instance(self, parts: Parts, is_mutable: bool) -> Any:
+        if self._scope is None:
+            return plain(parts)
+        layout = self._scope.find(parts.name, parts.module)
+        made = None if layout is None else layout.try_to_put_together(parts)
+        if layout is None or made is None:
+            return stand_in(parts, is_mutable=bool(is_mutable))
+        if self._repeated_max is not None and layout.validate is not None:
+            self.to_validate.append((layout, made))
+        return made

@@ -1,0 +1,148 @@
+"""What `Map` and `Log` have in common.
+
+Each has a head row, which says how the keys of its entries begin. So it is cleared by removing the head, and its
+entries are swept up later (`objects.rows`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import (
+    Callable,
+)
+from dataclasses import dataclass
+from typing import Any, Final
+
+import msgspec
+
+from quorate.objects import codec
+from quorate.objects.hints import ANY, Misfit, Type, classes_of, type_of
+from quorate.objects.instances import OpenScope, Scope
+from quorate.objects.rows import Entry, MemoryRows, Rows, discard, sweep
+
+_CLEARED_AT_ONCE: Final = 100
+UNWRITTEN: Final = msgspec.Raw(b"\xc0")
+NEW: Final = (-1, 0)
+"""The value and the stamp of an entry that is not written yet."""
+
+
+@dataclass(frozen=True)
+class Contents:
+    """What a container holds, and how that is read and written."""
+
+    title: str
+    key: Type
+    value: Type
+    scope: Scope
+    migrations: int = 0
+    """How many its class has had."""
+    migrate: Callable[[Entry], Entry] | None = None
+    """Brings an entry up to date."""
+    is_lenient: bool = False
+    """Whether it allows what state format 2 did and a `dict` does not (`objects.migrations.Catalogue.lenient`)."""
+    converts: bool = False
+    """Whether values are converted to their annotation when they are stored, as state format 2 did."""
+    is_plain: bool = False
+    """Whether values are read without their classes, for a migration."""
+
+    def read(self, entry: Entry) -> Any:
+        """The value of an entry. Raises TypeError if it is not what the class declares by now."""
+        if self.migrate is not None:
+            entry = self.migrate(entry)
+        if self.is_plain:
+            return plain_value_of(entry)
+        if entry.stamp is None:
+            value = self.value.read_format_2(entry.value)
+        else:
+            value = codec.read(entry.value, self.scope)
+            value = value if entry.stamp[1] == self.value.shape else self.value.adapt(value)
+        try:
+            self.value.check(value)
+        except Misfit as misfit:
+            field = self.title.rpartition(".")[2]
+            raise TypeError(
+                f"an entry was stored by an older version: {misfit.at(self.title + '[...]')}; give the class a static "
+                f"method `def upgrade_{field}(old)` that returns the new value"
+            ) from None
+        return value
+
+    def write(self, value: Any, owners: codec.Owners | None = None) -> bytes:
+        """The bytes of a value. Raises TypeError if it cannot be stored, or is not what the class declares."""
+        try:
+            if self.converts:
+                value = self.value.adapt(codec.read(codec.write(value, self.scope), self.scope))
+            written = codec.write(value, self.scope, owners, self.title)
+            self.value.check(value)
+        except Misfit as misfit:
+            raise TypeError(f"this field holds something else: {misfit.at(self.title + '[...]')}") from None
+        except TypeError as error:
+            raise TypeError(f"an entry of {self.title} cannot be stored: {error}") from None
+        return written
+
+
+def plain_value_of(entry: Entry) -> Any:
+    """The value of an entry, without the classes of its instances."""
+    return msgspec.msgpack.decode(entry.value) if entry.stamp is None else codec.read(entry.value, None)
+
+
+_ANYTHING: Final = Contents("a container", ANY, ANY, OpenScope())
+
+
+class Container:
+    """What `Map` and `Log` have in common: rows, and the values that a method has stored or looked at.
+
+    These values are written at the end of the call. So a change in place is kept, as with a `dict`."""
+
+    def __init__(self) -> None:
+        self._rows: Rows = MemoryRows()
+        self._head_key = b""
+        self._contents = _ANYTHING
+        self._live: dict[Any, Any] = {}
+
+    def attach(self, rows: Rows, prefix: bytes, types: tuple[Any, ...] | Contents) -> None:
+        """Use these rows, of which *prefix* is the key of the head. Quorate calls it for each field."""
+        if not isinstance(types, Contents):
+            key, value = (ANY, ANY, *map(type_of, types))[-2:]
+            types = Contents("a container", key, value, OpenScope(classes_of((key, value))))
+        self._rows, self._head_key, self._contents = rows, prefix, types
+
+    @property
+    def is_attached(self) -> bool:
+        """Whether this is a field of an object in a cluster."""
+        return bool(self._head_key)
+
+    def flush(self, owners: codec.Owners | None = None, *, only_changes: bool = False) -> None:
+        """Write the values that were stored or looked at. With *only_changes*, one that has not changed stays in its
+        row, even if an older version wrote that."""
+        contents = self._contents
+        stamp = (contents.migrations, contents.value.shape)
+        for place, value in self._live.items():
+            entry, written = self._known(place), contents.write(value, owners)
+            if entry.stamp == stamp and bytes(entry.value) == written:
+                continue
+            if not only_changes or entry.stamp == NEW or written != contents.write(contents.read(entry)):
+                entry.value, entry.stamp = msgspec.Raw(written), stamp
+                self._put(place, entry)
+
+    def _known(self, place: Any) -> Entry:
+        raise NotImplementedError
+
+    def _put(self, place: Any, entry: Entry) -> None:
+        raise NotImplementedError
+
+    def _value(self, place: Any, entry: Entry | None = None) -> Any:
+        if place in self._live:
+            return self._live[place]
+        value = self._contents.read(entry or self._known(place))
+        if type(value) not in codec.ATOMS and not self._contents.is_plain:
+            self._live[place] = value
+        return value
+
+    def _discard(self, count: int, prefix: bytes, first: bytes | int, end: int = 0) -> None:
+        self._live.clear()
+        if not self.is_attached:
+            self._rows = MemoryRows()
+            return
+        self._rows.put(self._head_key, None)
+        discard(self._rows, prefix, first, end)
+        if count <= _CLEARED_AT_ONCE:
+            sweep(self._rows, count)

@@ -1,0 +1,238 @@
+"""`quorate.Log`. Its items have consecutive numbers:
+
+HEAD               [first number, the number after the last, PREFIX]
+PREFIX + number    the item
+"""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import (
+    Callable,
+    Iterable,
+    Iterator,
+    MutableSequence,
+)
+from reprlib import recursive_repr
+from typing import Any, Final, Generic, Self, SupportsIndex, TypeVar, overload
+
+import msgspec
+
+from quorate.objects.containers.base import NEW, UNWRITTEN, Container
+from quorate.objects.forms import Form, add_form
+from quorate.objects.rows import Entry, encode, new_prefix, read_entry
+
+_Item = TypeVar("_Item")
+
+_MARK: Final = b"\xc1"
+"""Begins the row of an item. No msgpack begins so, as the rows of state format 2 do."""
+
+
+class _Ends(msgspec.Struct, array_like=True):
+    first: int = 0
+    end: int = 0
+    prefix: bytes | None = None
+    """None: it is the key of the head, as in state format 2."""
+
+
+_read_ends: Final = msgspec.msgpack.Decoder(_Ends).decode
+
+
+class Log(Container, MutableSequence[_Item], Generic[_Item]):
+    """A field that is used like a `list`. It stores each item by itself, so it may be large. Appending, and removing at
+    either end, are quick. Inserting or removing elsewhere moves the items behind that place.
+
+    Example: `history: quorate.Log[str] = quorate.Log()`"""
+
+    def __init__(self, items: Iterable[_Item] = ()) -> None:
+        super().__init__()
+        if items:
+            self.extend(items)
+
+    def append(self, item: _Item) -> None:
+        """Add an item at the end."""
+        ends = self._ends()
+        if ends.first == ends.end:
+            ends.prefix = new_prefix(self._rows)
+        ends.end += 1
+        self._rows.put(self._head_key, encode(ends))
+        self._rows.put(self._prefix(ends) + encode(ends.end - 1), _MARK + encode(Entry(UNWRITTEN, stamp=NEW)))
+        self._live[ends.end - 1] = item
+
+    def popleft(self) -> _Item:
+        """Remove the first item and return it. Raises IndexError if there is none."""
+        return self.pop(0)
+
+    def pop(self, index: SupportsIndex = -1) -> _Item:
+        """Remove an item, by default the last one, and return it."""
+        place = self._place(index, "pop index out of range" if self else "pop from empty list")
+        item: _Item = self._value(place)
+        del self[index]
+        return item
+
+    def insert(self, index: SupportsIndex, item: _Item) -> None:
+        """Put an item before the one at *index*."""
+        self[index:index] = [item]
+
+    def index(self, item: Any, start: SupportsIndex = 0, stop: SupportsIndex | None = None) -> int:
+        """The index of the first item that equals *item*. Raises ValueError if there is none."""
+        for index in range(len(self))[start:stop]:
+            if (found := self[index]) is item or found == item:
+                return index
+        return [].index(item)  # in the words of this Python
+
+    def remove(self, item: _Item) -> None:
+        """Remove the first item that equals *item*. Raises ValueError if there is none."""
+        if item not in self:
+            raise ValueError("list.remove(x): x not in list")
+        del self[self.index(item)]
+
+    def sort(self, *, key: Callable[[_Item], Any] | None = None, reverse: bool = False) -> None:
+        """As `list.sort`."""
+        items: list[Any] = self.copy()
+        try:
+            items.sort(key=key, reverse=reverse)
+        finally:
+            self[:] = items
+
+    def clear(self) -> None:
+        """Remove all items. It is quick however many there are."""
+        ends = self._ends()
+        if ends.first < ends.end:
+            self._discard(ends.end - ends.first, self._prefix(ends), ends.first, ends.end)
+
+    def copy(self) -> list[_Item]:
+        """A `list` of all items."""
+        return self[:]
+
+    @overload
+    def __getitem__(self, index: SupportsIndex) -> _Item: ...
+    @overload
+    def __getitem__(self, index: slice) -> list[_Item]: ...
+    def __getitem__(self, index: SupportsIndex | slice) -> Any:
+        if isinstance(index, slice):
+            return [self._value(place) for place in self._places()[index]]
+        return self._value(self._place(index, "list index out of range"))
+
+    def __setitem__(self, index: Any, item: Any) -> None:
+        if not isinstance(index, slice):
+            self._live[self._place(index, "list assignment index out of range")] = item
+            return
+        start, stop, step = index.indices(len(self))
+        items: list[Any] = []
+        items[:] = item
+        if step == 1 and len(items) != max(stop - start, 0):
+            self._replace_from(start, items + self[max(start, stop) :])
+            return
+        places = self._places()[index]
+        if len(items) != len(places):
+            raise ValueError(f"attempt to assign sequence of size {len(items)} to extended slice of size {len(places)}")
+        self._live.update(zip(places, items, strict=True))
+
+    def __delitem__(self, index: SupportsIndex | slice) -> None:
+        places = self._places()
+        if isinstance(index, slice):
+            gone = places[index] if places[index].step > 0 else places[index][::-1]
+        else:
+            gone = range(place := self._place(index, "list assignment index out of range"), place + 1)
+        if gone and gone == places[: len(gone)]:
+            self._keep(places[len(gone) :])
+        elif gone:
+            kept = [self._value(place) for place in range(gone[0], places.stop) if place not in gone]
+            self._replace_from(gone[0] - places.start, kept)
+
+    def __len__(self) -> int:
+        return len(self._places())
+
+    def __iter__(self) -> Iterator[_Item]:
+        index = 0
+        while index < len(places := self._places()):
+            yield self._value(places[index])
+            index += 1
+
+    def __add__(self, other: list[Any] | Log[Any]) -> list[Any]:
+        return self.copy() + _as_list(other)  # type: ignore[no-any-return]
+
+    def __radd__(self, other: list[Any]) -> list[Any]:
+        return other + self.copy()
+
+    def __mul__(self, times: SupportsIndex) -> list[_Item]:
+        return self.copy() * times
+
+    __rmul__ = __mul__
+
+    def __imul__(self, times: SupportsIndex) -> Self:
+        self[:] = self * times
+        return self
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, list | Log) and len(self) == len(other) and self.copy() == _as_list(other)
+
+    __hash__ = None  # type: ignore[assignment]
+
+    def __lt__(self, other: Any) -> bool:
+        return bool(self.copy() < _as_list(other))
+
+    def __le__(self, other: Any) -> bool:
+        return bool(self.copy() <= _as_list(other))
+
+    def __gt__(self, other: Any) -> bool:
+        return bool(self.copy() > _as_list(other))
+
+    def __ge__(self, other: Any) -> bool:
+        return bool(self.copy() >= _as_list(other))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Log, (self.copy(),)
+
+    @recursive_repr("[...]")
+    def __repr__(self) -> str:
+        return repr(self.copy())
+
+    def _replace_from(self, index: int, items: list[Any]) -> None:
+        self._keep(self._places()[:index])
+        self.extend(items)
+
+    def _keep(self, places: range) -> None:
+        """Remove the items before and behind these."""
+        if not places:
+            self.clear()
+            return
+        ends = self._ends()
+        for place in (*range(ends.first, places.start), *range(places.stop, ends.end)):
+            self._live.pop(place, None)
+            self._rows.put(self._prefix(ends) + encode(place), None)
+        self._rows.put(self._head_key, encode(_Ends(places.start, places.stop, ends.prefix)))
+
+    def _ends(self) -> _Ends:
+        row = self._rows.get(self._head_key)
+        return _Ends() if row is None else _read_ends(row)
+
+    def _prefix(self, ends: _Ends) -> bytes:
+        return ends.prefix or self._head_key
+
+    def _places(self) -> range:
+        ends = self._ends()
+        return range(ends.first, ends.end)
+
+    def _place(self, index: SupportsIndex, complaint: str) -> int:
+        if not hasattr(index, "__index__"):
+            raise TypeError(f"list indices must be integers or slices, not {type(index).__name__}")
+        try:
+            return self._places()[operator.index(index)]
+        except IndexError:
+            raise IndexError(complaint) from None
+
+    def _known(self, place: int) -> Entry:
+        row: bytes = self._rows.get(self._prefix(self._ends()) + encode(place))
+        return read_entry(row[1:]) if row.startswith(_MARK) else Entry(msgspec.Raw(row))
+
+    def _put(self, place: int, entry: Entry) -> None:
+        self._rows.put(self._prefix(self._ends()) + encode(place), _MARK + encode(entry))
+
+
+def _as_list(other: Any) -> Any:
+    return other.copy() if isinstance(other, Log) else other
+
+
+add_form(Log, Form(29, list, lambda *items: Log(items), is_mutable=True))

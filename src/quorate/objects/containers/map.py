@@ -1,0 +1,305 @@
+"""`quorate.Map`. Its rows form a chain. So it keeps the order in which its keys came, and removes any of them at once:
+
+HEAD              [number of entries, first place, last place, PREFIX]
+PREFIX + place    [value, place before, place after, stamp, key]
+"""
+
+from __future__ import annotations
+
+from collections.abc import (
+    ItemsView,
+    Iterable,
+    Iterator,
+    KeysView,
+    Mapping,
+    MutableMapping,
+    ValuesView,
+)
+from contextlib import suppress
+from reprlib import recursive_repr
+from typing import Any, Final, Generic, Self, TypeVar
+
+import msgspec
+
+from quorate.objects import calls, codec
+from quorate.objects.containers.base import NEW, UNWRITTEN, Container
+from quorate.objects.forms import Form, add_form, paired, pairs_in_a_row
+from quorate.objects.hints import VARIABLE, Misfit
+from quorate.objects.keys import OWN_PLACE, place_of
+from quorate.objects.rows import Entry, encode, new_prefix, read_entry
+
+_Key = TypeVar("_Key")
+_Value = TypeVar("_Value")
+
+
+class _Head(msgspec.Struct, array_like=True):
+    count: int = 0
+    first: bytes | None = None
+    last: bytes | None = None
+    prefix: bytes | None = None
+    """None: it is the key of the head, as in state format 2."""
+
+
+_read_head: Final = msgspec.msgpack.Decoder(_Head).decode
+
+
+class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
+    """A field that is used like a `dict`. It stores each entry by itself, so it may be large.
+
+    Example: `prices: quorate.Map[str, int] = quorate.Map()`"""
+
+    def __init__(self, values: Mapping[_Key, _Value] | Iterable[tuple[_Key, _Value]] = (), **named: _Value) -> None:
+        super().__init__()
+        self._keys: dict[bytes, Any] = {}
+        """Those that were stored during this call."""
+        if values or named:
+            self.update(values, **named)
+
+    @classmethod
+    def fromkeys(cls, keys: Iterable[Any], value: Any = None) -> Map[Any, Any]:
+        """As `dict.fromkeys`."""
+        return Map(dict.fromkeys(keys, value))
+
+    def __getitem__(self, key: _Key) -> _Value:
+        place, entry = self._find(key)
+        if entry is None:
+            raise KeyError(key)
+        return self._value(place, entry)  # type: ignore[no-any-return]
+
+    def __setitem__(self, key: _Key, value: _Value) -> None:
+        place, entry = self._find(key, is_to_be_set=True)
+        if entry is None:
+            self._add(place, key)
+        self._live[place] = value
+
+    def __delitem__(self, key: _Key) -> None:
+        place, entry = self._find(key)
+        if entry is None:
+            raise KeyError(key)
+        self._remove(place, entry)
+
+    def __contains__(self, key: object) -> bool:
+        return self._find(key)[1] is not None
+
+    def __len__(self) -> int:
+        return self._head().count
+
+    def __iter__(self) -> Iterator[_Key]:
+        return (self._key(*found) for found in self._walk())
+
+    def __reversed__(self) -> Iterator[_Key]:
+        return (self._key(*found) for found in self._walk(is_backwards=True))
+
+    def keys(self) -> KeysView[_Key]:
+        """As `dict.keys`."""
+        return _Keys(self)
+
+    def values(self) -> ValuesView[_Value]:
+        """As `dict.values`."""
+        return _Values(self)
+
+    def items(self) -> ItemsView[_Key, _Value]:
+        """As `dict.items`."""
+        return _Items(self)
+
+    def popitem(self) -> tuple[_Key, _Value]:
+        """Remove the last entry and return it."""
+        for place, entry in self._walk(is_backwards=True):
+            item = self._key(place, entry), self._value(place, entry)
+            self._remove(place, entry)
+            return item
+        raise KeyError("popitem(): dictionary is empty")
+
+    def clear(self) -> None:
+        """Remove all entries. It is quick however many there are."""
+        head = self._head()
+        if head.first is not None:
+            self._keys.clear()
+            self._discard(head.count, self._prefix(head), head.first)
+
+    def copy(self) -> dict[_Key, _Value]:
+        """A `dict` of all entries."""
+        return dict(self.items())
+
+    def after(self, key: _Key | None, count: int) -> list[_Key]:
+        """Up to *count* keys that follow *key*, to go through a large map in pages. If *key* is None or absent, they
+        are the first ones."""
+        entry = None if key is None else self._find(key)[1]
+        place = self._head().first if entry is None else entry.after
+        keys: list[_Key] = []
+        while place is not None and len(keys) < count:
+            entry = self._known(place)
+            keys.append(self._key(place, entry))
+            place = entry.after
+        return keys
+
+    def before(self, key: _Key) -> _Key | None:
+        """The key that precedes *key*; None if it is the first or absent."""
+        entry = self._find(key)[1]
+        return None if entry is None or entry.before is None else self._key(entry.before, self._known(entry.before))
+
+    def __or__(self, other: Mapping[Any, Any]) -> dict[Any, Any]:
+        return self.copy() | dict(other) if isinstance(other, Mapping) else NotImplemented
+
+    def __ror__(self, other: Mapping[Any, Any]) -> dict[Any, Any]:
+        return dict(other) | self.copy() if isinstance(other, Mapping) else NotImplemented
+
+    def __ior__(self, other: Any) -> Self:  # type: ignore[misc]
+        self.update(other)
+        return self
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Map, (self.copy(),)
+
+    @recursive_repr("{...}")
+    def __repr__(self) -> str:
+        return repr(self.copy())
+
+    def _find(self, key: Any, *, is_to_be_set: bool = False) -> tuple[bytes, Entry | None]:
+        """The place of a key, and its entry."""
+        contents, head = self._contents, self._head()
+        is_untyped = contents.key is VARIABLE  # older clients send a UUID as text, and a tuple as a list
+        if not is_untyped and not contents.is_lenient:
+            hash(key)
+        place = place_of(key)
+        entry = self._entry(head, place)
+        if entry is None and head.count and (head.prefix is None or is_untyped):
+            return self._find_in_format_2(head, key) or (place, None)
+        is_same = entry is None or is_untyped or entry.key is None or (not entry.key and type(key) in OWN_PLACE)
+        if is_same or entry is None or (other := self._key(place, entry)) == key:
+            return place, entry
+        if is_to_be_set:
+            names = f"a {type(key).__name__} and a {type(other).__name__}"
+            raise TypeError(f"{contents.title} cannot tell apart {names} with the same value: use keys of one type")
+        return place, None
+
+    def _find_in_format_2(self, head: _Head, key: Any) -> tuple[bytes, Entry] | None:
+        for one in (key, self._contents.key.adapt(key)):
+            with suppress(TypeError, OverflowError, ValueError):
+                entry = self._entry(head, place := calls.encode(one))
+                if entry is not None and (entry.key is None or self._contents.key is VARIABLE):
+                    return place, entry
+        return None
+
+    def _key(self, place: bytes, entry: Entry) -> Any:
+        contents = self._contents
+        if place in self._keys:
+            return self._keys[place]
+        if entry.key is None:
+            return contents.key.read_format_2(place)
+        return codec.read(entry.key or place, contents.scope)
+
+    def _add(self, place: bytes, key: Any) -> None:
+        contents, head = self._contents, self._head()
+        try:
+            contents.key.check(key)
+        except Misfit as misfit:
+            raise TypeError(f"this field has other keys: {misfit.at(contents.title)}") from None
+        written = b"" if type(key) in OWN_PLACE else codec.write(key, contents.scope)
+        if head.last is None:
+            head.first, head.prefix = place, new_prefix(self._rows)
+        self._link(head, head.last, after=place)
+        self._rows.put(self._prefix(head) + place, encode(Entry(UNWRITTEN, head.last, None, NEW, written)))
+        head.count, head.last = head.count + 1, place
+        self._rows.put(self._head_key, encode(head))
+        self._keys[place] = key
+
+    def _remove(self, place: bytes, entry: Entry) -> None:
+        head = self._head()
+        self._link(head, entry.before, after=entry.after)
+        self._link(head, entry.after, before=entry.before)
+        self._rows.put(self._prefix(head) + place, None)
+        self._live.pop(place, None)
+        self._keys.pop(place, None)
+        head.count -= 1
+        head.first = entry.after if head.first == place else head.first
+        head.last = entry.before if head.last == place else head.last
+        self._rows.put(self._head_key, encode(head) if head.count else None)
+
+    def _link(self, head: _Head, place: bytes | None, **neighbour: bytes | None) -> None:
+        if place is not None:
+            key = self._prefix(head) + place
+            self._rows.put(key, encode(msgspec.structs.replace(read_entry(self._rows.get(key)), **neighbour)))
+
+    def _walk(self, *, is_backwards: bool = False) -> Iterator[tuple[bytes, Entry]]:
+        head = self._head()
+        return self._chain(head.last if is_backwards else head.first, head.count, is_backwards)
+
+    def _chain(self, place: bytes | None, count: int, is_backwards: bool) -> Iterator[tuple[bytes, Entry]]:
+        is_strict = not self._contents.is_lenient
+        for number in range(count + 1 if is_strict else 1 << 62):
+            head = self._head()
+            if is_strict and head.count != count:
+                raise RuntimeError("dictionary changed size during iteration")
+            if place is None:
+                return
+            entry = self._entry(head, place)
+            if entry is None or (is_strict and number == count):
+                raise RuntimeError("dictionary keys changed during iteration")
+            yield place, entry
+            entry = self._entry(self._head(), place) or entry
+            place = entry.before if is_backwards else entry.after
+
+    def _head(self) -> _Head:
+        row = self._rows.get(self._head_key)
+        return _Head() if row is None else _read_head(row)
+
+    def _prefix(self, head: _Head) -> bytes:
+        return head.prefix or self._head_key
+
+    def _entry(self, head: _Head, place: bytes) -> Entry | None:
+        row = self._rows.get(self._prefix(head) + place) if head.count else None
+        return None if row is None else read_entry(row)
+
+    def _known(self, place: bytes) -> Entry:
+        entry = self._entry(self._head(), place)
+        assert entry is not None, "the rows of a map are a chain"
+        return entry
+
+    def _put(self, place: bytes, entry: Entry) -> None:
+        self._rows.put(self._prefix(self._head()) + place, encode(entry))
+
+
+class _Keys(KeysView[Any]):
+    _mapping: Map[Any, Any]
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self._mapping)
+
+    def __reversed__(self) -> Iterator[Any]:
+        return self._mapping.__reversed__()
+
+    def __repr__(self) -> str:
+        return f"dict_keys({list(self)})"
+
+
+class _Values(ValuesView[Any]):
+    _mapping: Map[Any, Any]
+
+    def __iter__(self) -> Iterator[Any]:
+        return (self._mapping._value(*found) for found in self._mapping._walk())
+
+    def __reversed__(self) -> Iterator[Any]:
+        return (self._mapping._value(*found) for found in self._mapping._walk(is_backwards=True))
+
+    def __repr__(self) -> str:
+        return f"dict_values({list(self)})"
+
+
+class _Items(ItemsView[Any, Any]):
+    _mapping: Map[Any, Any]
+
+    def __iter__(self) -> Iterator[Any]:
+        return map(self._item, self._mapping._walk())
+
+    def __reversed__(self) -> Iterator[Any]:
+        return map(self._item, self._mapping._walk(is_backwards=True))
+
+    def _item(self, found: tuple[bytes, Entry]) -> tuple[Any, Any]:
+        return self._mapping._key(*found), self._mapping._value(*found)
+
+    def __repr__(self) -> str:
+        return f"dict_items({list(self)})"
+
+
+add_form(Map, Form(28, pairs_in_a_row, lambda *parts: Map(paired(parts)), is_mutable=True))

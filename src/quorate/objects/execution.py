@@ -1,0 +1,239 @@
+"""One operation on replicated objects.
+
+A method runs on objects that are made from their rows, and the rows are written when it has returned. So a method that
+raises changes nothing, and what a method keeps elsewhere is no part of the state.
+"""
+
+from __future__ import annotations
+
+import inspect
+from dataclasses import dataclass
+from functools import cache
+from typing import Any, Final, Protocol
+
+from quorate.core.ports import Context
+from quorate.objects import calls, codec, timers
+from quorate.objects.calls import Call
+from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES
+from quorate.objects.format_2.classes import in_format_2
+from quorate.objects.methods import Method
+from quorate.objects.names import Names
+from quorate.objects.rows import ChangedRows, next_number
+from quorate.objects.served import Served
+from quorate.objects.stored import Loaded, StoredClass
+from quorate.objects.timers import Timer
+
+_LIVES: Final = b"\0lives"
+_LIFE: Final = b"\0\0life"
+"""With the key of an object: the number by which its timers know it."""
+_TOKEN: Final = b"\0token\0"
+"""With the name of a class: the highest `Token` of its deleted objects."""
+_DUE_MAX: Final = 1 << 62
+
+
+class Service(Protocol):
+    """What outlasts an operation."""
+
+    objects_opened: int
+
+    def next_seed(self, context: Context) -> bytes:
+        """Another seed for each operation."""
+
+    def token_floor(self) -> int:
+        """The number that all new fencing tokens lie above."""
+
+
+@dataclass
+class _Used:
+    """An object that the present call uses."""
+
+    name: str
+    loaded: Loaded
+    is_new: bool
+    as_it_was: bytes | None
+    """None: it is stored whether it changes or not."""
+
+
+def method_of(served: Served, call: Call) -> tuple[StoredClass, Method]:
+    """What a call means. Raises LookupError if nothing."""
+    if "\0" in call.name:
+        raise LookupError("the name of an object has a zero byte in it")
+    stored = served.named(call.kind)
+    method = stored.kind.methods.get(call.method) or EVERY.get(call.method)
+    if method is None:
+        name = stored.kind.name
+        raise LookupError(f"{name} has no method {call.method} at the replicas: is their file an older one?")
+    return stored, method
+
+
+class Execution:
+    """Runs the calls of one operation, whose changes go into *rows*. It is a `surroundings.Host`."""
+
+    def __init__(self, served: Served, service: Service, context: Context, rows: ChangedRows) -> None:
+        self._served, self._service, self._context, self._rows = served, service, context, rows
+        self._used: dict[bytes, _Used] = {}
+        self._changes = 0
+        """How many changes the rows would have if the method had made none."""
+        self._is_migrating = False
+        self.next_seed, self.token_floor = service.next_seed, service.token_floor
+
+    def call(self, call: Call, *, has_types: bool) -> bytes:
+        """The written result of one call."""
+        stored, method = method_of(self._served, call)
+        prefixes = self._context.prefixes
+        if prefixes and not stored.key_of(call.name).startswith(prefixes):
+            raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
+        if has_types:
+            bound = codec.read_arguments(call.arguments, stored.scope)
+        else:
+            bound = method.read_arguments_format_2(call.arguments, stored.history.signatures.get(call.method, ()))
+        method.check(bound)
+        if stored.is_lenient:
+            bound = {name: method.types[name].adapt(value) for name, value in bound.items()}
+        write = codec.write if has_types else calls.encode
+        if call.method == NAMES:
+            return write(Names(self._rows, stored.name).after(bound["after"], bound["count"]))
+        if call.method == DELETE:
+            return write(self._delete(stored, call.name))
+        if call.method == FIELDS:
+            return write(self._fields(stored, call.name, has_types))
+        return self._run(stored, call.name, method, bound, write)
+
+    def fire(self, timer: Timer) -> None:
+        """Make the call of a timer, unless its object was deleted."""
+        stored = self._served.classes.get(timer.kind)
+        function = None if stored is None else getattr(stored.kind.cls, timer.method, None)
+        if self._rows.get(f"{timer.kind}/{timer.name}".encode() + _LIFE) != timer.life:
+            return
+        if stored is None or not inspect.isfunction(function):
+            raise LookupError("the version in force has no such method")
+        method, bound = _method(stored.kind.cls, timer.method), codec.read(timer.arguments, stored.scope)
+        method.check(bound)
+        self._run(stored, timer.name, method, bound, lambda _: b"")
+
+    def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
+        self._used, self._changes = {}, self._rows.changes
+        target = self._use(stored, name, is_stored=not method.only_reads)
+        result = method.write_result(method.run(target, bound), write)
+        if method.only_reads:
+            if self._has_changed():
+                method.refuse_change()
+        else:
+            self._store(None if stored.is_lenient else codec.Owners())
+        return result
+
+    def _use(self, stored: StoredClass, name: str, *, is_stored: bool = False) -> Any:
+        key, rows = stored.key_of(name), self._rows
+        if key not in self._used:
+            row = rows.get(key)
+            if row is not None and stored.missed_by(row):
+                row = self._migrate(stored, key, row)
+            loaded = stored.load(rows, key, row)
+            for field in stored.kind.tokens if row is None else ():
+                loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0
+            self._used[key] = _Used(name, loaded, row is None, None if is_stored else loaded.row(is_stored=False))
+        return self._used[key].loaded.instance
+
+    def _migrate(self, stored: StoredClass, key: bytes, row: bytes) -> bytes:
+        _ = self._context.sequence_number  # a query has none, and is ordered instead: a migration runs once
+        rows, self._is_migrating = ChangedRows(self._rows), True  # the caller may catch what it raises
+        try:
+            row = stored.migrate(rows, key, row)
+        finally:
+            self._is_migrating = False
+        for changed in rows.changed.items():
+            self._rows.put(*changed)
+        self._changes += len(rows.changed)
+        return row
+
+    def _has_changed(self) -> bool:
+        for used in self._used.values():
+            for container in used.loaded.attached.values():
+                container.flush(only_changes=True)
+            if used.loaded.row(is_stored=False) != used.as_it_was:
+                return True
+        return self._rows.changes != self._changes
+
+    def _store(self, owners: codec.Owners | None) -> None:
+        """Write the objects of a call. Another one than that of the call stays unmade while it is not changed."""
+        rows, all_used = self._rows, [used for used in self._used.values() if self._is_to_be_stored(used)]
+        replacements = [used.loaded.take_replacements() for used in all_used]
+        for used, entries in zip(all_used, replacements, strict=True):
+            used.loaded.fill(entries)
+        for used in all_used:
+            rows.put(used.loaded.key, used.loaded.row(owners))
+            for container in used.loaded.attached.values():
+                container.flush(owners)
+            if used.is_new:
+                Names(rows, used.loaded.stored.name).add(used.name)
+
+    def _is_to_be_stored(self, used: _Used) -> bool:
+        if used.as_it_was is None or not used.is_new or any(used.loaded.attached.values()):
+            return True
+        return used.loaded.row(is_stored=False) != used.as_it_was
+
+    def _fields(self, stored: StoredClass, name: str, has_types: bool) -> Any:
+        self._used = {}
+        own = self._use(stored, name).__dict__
+        fields = {name: own[name] for name in stored.kind.fields if name not in stored.kind.containers}
+        return fields if has_types else in_format_2(stored.kind).write(fields)
+
+    def _delete(self, stored: StoredClass, name: str) -> bool:
+        key, rows = stored.key_of(name), self._rows
+        if not Names(rows, stored.name).remove(name):
+            return False
+        if stored.kind.tokens and (row := rows.get(key)) is not None:
+            values, floor = stored.read(row).values, _TOKEN + stored.name.encode()
+            rows.put(floor, max(rows.get(floor) or 0, *(values.get(field, 0) for field in stored.kind.tokens)))
+        for field in stored.history.containers:
+            stored.container(rows, key, field).clear()
+        rows.put(key, None)
+        rows.put(key + _LIFE, None)
+        return True
+
+    # For `objects.surroundings`
+
+    def open(self, cls: type, name: str) -> Any:
+        """Another object."""
+        self._refuse_in_migration()
+        self._service.objects_opened += 1
+        return self._use(self._served.of_class(cls), name)
+
+    def name_of(self, instance: object) -> str:
+        """The name of an object."""
+        return self._used_as(instance).name
+
+    def set_timer(self, due: int, method: Any, arguments: tuple[Any, ...], named: dict[str, Any]) -> int:
+        """Have a method called at this agreed time. Returns the number of the timer."""
+        used, rows = self._used_as(getattr(method, "__self__", None)), self._rows
+        stored = used.loaded.stored
+        if getattr(stored.kind.cls, method.__name__, None) is not method.__func__:
+            raise TypeError("a timer calls a method under its own name, as in `quorate.call_later(5, self.close)`")
+        found = _method(stored.kind.cls, method.__name__)
+        written = found.write_arguments(found.bind(arguments, named), stored.scope)
+        due = min(max(due, self._context.time + 1), _DUE_MAX)  # not in the past, where it would overtake all others
+        life = rows.get(used.loaded.key + _LIFE) or next_number(rows, _LIVES)
+        rows.put(used.loaded.key + _LIFE, life)
+        used.as_it_was = None
+        return timers.add(rows, due, Timer(stored.name, used.name, found.name, written, self._context.client, life))
+
+    def cancel_timer(self, number: int) -> bool:
+        """Whether the timer was still set."""
+        self._refuse_in_migration()
+        return type(number) is int and timers.remove(self._rows, number) is not None
+
+    def _used_as(self, instance: object) -> _Used:
+        self._refuse_in_migration()
+        for used in self._used.values():
+            if used.loaded.instance is instance:
+                return used
+        raise TypeError("this is neither `self` nor from `quorate.open_object`, or no method of such an object")
+
+    def _refuse_in_migration(self) -> None:
+        if self._is_migrating:
+            raise RuntimeError("a migration uses no other objects and no timers: do that in an ordinary method")
+
+
+@cache
+def _method(cls: type, name: str) -> Method:
+    return Method(cls, name, getattr(cls, name))

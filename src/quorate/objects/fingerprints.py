@@ -1,0 +1,54 @@
+"""The name of a migration that has none: a digest of its code. Comments, layout, annotations and the version of Python
+do not change it."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from hashlib import sha256
+from typing import Any, Final
+
+LABEL: Final = "__quorate_migration__"
+"""The attribute in which `@quorate.migration` keeps a name."""
+
+
+def fingerprint(function: Callable[..., Any]) -> str:
+    """The name of a migration."""
+    if (label := getattr(function, LABEL, None)) is not None:
+        return str(label)
+    function = inspect.unwrap(function)
+    definition, code = _definition_of(function), function.__code__
+    if definition is None:
+        words = [code.co_code.hex(), *code.co_names, *(repr(one) for one in code.co_consts if type(one) in (int, str))]
+    else:
+        body = definition.body[1:] if ast.get_docstring(definition) is not None else definition.body
+        words = [word for statement in body for word in _words(statement)]
+    return sha256("\0".join(words).encode(errors="surrogatepass")).hexdigest()[:8]
+
+
+def _definition_of(function: Any) -> ast.FunctionDef | None:
+    """None: it was made without a file, as by `exec`."""
+    with suppress(AttributeError, ImportError, KeyError, SyntaxError, TypeError):
+        names = function.__globals__
+        for node in ast.walk(ast.parse(names["__loader__"].get_source(names["__name__"]))):
+            if isinstance(node, ast.FunctionDef) and node.name == function.__name__:
+                first_line = min([node.lineno, *(one.lineno for one in node.decorator_list)])
+                if first_line == function.__code__.co_firstlineno:
+                    return node
+    return None
+
+
+def _words(node: Any) -> Iterator[str]:
+    if isinstance(node, ast.Constant):
+        yield from [repr(node.value)] if node.value != "" else []  # some Pythons put empty ones into f-strings
+    elif isinstance(node, ast.AST):
+        yield f"{type(node).__name__}("
+        for name, part in ast.iter_fields(node):
+            yield from () if name in ("annotation", "returns") else _words(part)
+        yield ")"
+    elif isinstance(node, list):
+        yield from (word for part in node for word in _words(part))
+    elif isinstance(node, str):
+        yield node

@@ -1,0 +1,88 @@
+"""One call, as state format 2 executes it. A method runs on an object that is made from its row."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final, NoReturn
+
+from quorate.core.ports import Context
+from quorate.objects import classes
+from quorate.objects.calls import Call, encode
+from quorate.objects.classes import DELETE, FIELDS, NAMES
+from quorate.objects.format_2.classes import EVERY, Kind, Method, in_format_2
+from quorate.objects.format_2.containers import Map
+from quorate.objects.methods import finish
+from quorate.objects.names import NAMES_MAX
+from quorate.objects.rows import ChangedRows
+
+_NOT_YET: Final = "other objects and timers need format 3 of the replicated state: run `quorate upgrade`"
+
+
+class NoLaterFeatures:
+    """The part of a `surroundings.Host` that came with format 3."""
+
+    def _refuse(self, *_: Any, **__: Any) -> NoReturn:
+        raise NotImplementedError(_NOT_YET)
+
+    open = name_of = set_timer = cancel_timer = _refuse
+
+
+def method_of(kinds: Mapping[str, classes.Kind], call: Call) -> tuple[Kind, Method]:
+    """What a call means. Raises LookupError if nothing."""
+    if "\0" in call.name:
+        raise LookupError("the name of an object has a zero byte in it")
+    if call.kind not in kinds or ":" in call.kind:
+        known = ", ".join(sorted(name for name in kinds if ":" not in name)) or "none"
+        raise LookupError(f"the replicas have no replicated class {call.kind}; they have {known}")
+    kind = in_format_2(kinds[call.kind])
+    method = kind.methods.get(call.method) or EVERY.get(call.method)
+    if method is None:
+        raise LookupError(f"{call.kind} has no method {call.method} at the replicas: is their file an older one?")
+    return kind, method
+
+
+def run(kinds: Mapping[str, classes.Kind], call: Call, context: Context, rows: ChangedRows) -> bytes:
+    """The written result of one call. What it changes goes into *rows*."""
+    kind, method = method_of(kinds, call)
+    key = f"{call.kind}/{call.name}".encode()
+    if context.prefixes and not key.startswith(context.prefixes):
+        raise PermissionError(f"this client may not use {call.kind} {call.name!r}")
+    if call.method == NAMES:
+        after, count = method.read_arguments(call.arguments)
+        return encode(_names_of(call, rows).after(after, min(count, NAMES_MAX)))
+    if call.method == DELETE:
+        return encode(_names_of(call, rows).pop(call.name, False) and _delete(kind, key, rows))
+    if call.method == FIELDS:
+        return encode(rows.get(key) or kind.new)
+    before, changes = rows.get(key), rows.changes
+    fields = kind.read(before)
+    as_it_was = kind.as_written(before, fields)
+    target = kind.make(fields, rows, key)
+    value = method.run(target, call.arguments)
+    if method.is_async:
+        value = finish(value, method.title)
+    if kind.containers:
+        kind.flush(target)
+    after = kind.write(target.__dict__)
+    if after != as_it_was:
+        rows.put(key, after)
+    if rows.changes != changes:
+        if method.only_reads:
+            method.refuse_change()
+        if before is None:
+            _names_of(call, rows)[call.name] = True
+    return method.write_result(value)
+
+
+def _names_of(call: Call, rows: ChangedRows) -> Map[str, bool]:
+    names: Map[str, bool] = Map()
+    names.attach(rows, b"\0names\0%b\0" % call.kind.encode(), (str, bool))
+    return names
+
+
+def _delete(kind: Kind, key: bytes, rows: ChangedRows) -> bool:
+    made = kind.make({}, rows, key)
+    for field in kind.containers:
+        made.__dict__[field].clear()
+    rows.put(key, None)
+    return True

@@ -1,0 +1,395 @@
+"""What annotations say about values. They never change how a value is written. They are used to
+
+- refuse a value that is not what was declared (`check`);
+- convert a value that was stored under another annotation, or by a Quorate that kept no types (`adapt`);
+- notice that an annotation has changed (`shape`).
+"""
+
+from __future__ import annotations
+
+import operator
+import typing
+from collections import OrderedDict, abc, deque
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from decimal import Decimal
+from fractions import Fraction
+from functools import cache, cached_property
+from types import NoneType, UnionType
+from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin, get_type_hints
+from zlib import crc32
+
+import msgspec
+
+from quorate.objects.forms import FORMS
+from quorate.objects.instances import Layout, Parts, StandIn, is_model, layout_of, parts_of
+
+_NUMBERS: Final[dict[type, tuple[type, ...]]] = {
+    float: (float, int),
+    complex: (complex, float, int),
+    Decimal: (Decimal, int, float),
+    Fraction: (Fraction, int),
+    bytes: (bytes, bytearray, memoryview),
+    bytearray: (bytes, bytearray, memoryview),
+}
+"""What may stand for what: `max(amount - 5, 0)` is a Decimal or an int."""
+_CONCRETE: Final[dict[Any, type]] = {abc.Set: set, abc.MutableSet: set, abc.Mapping: dict, abc.MutableMapping: dict}
+_COLLECTIONS: Final = (list, tuple, set, frozenset, deque)
+_TRANSPARENT: Final = (Final, typing.Required, typing.NotRequired)
+
+Given = Mapping[Any, "Type"]
+"""What type variables stand for."""
+
+
+class Misfit(TypeError):
+    """A value is not what was declared."""
+
+    def __init__(self, problem: str, place: str = "") -> None:
+        super().__init__(problem, place)
+
+    def inside(self, step: str) -> Misfit:
+        """The same, seen from the value that contains it."""
+        return Misfit(self.args[0], step + self.args[1])
+
+    def at(self, title: str) -> str:
+        """The problem in words, for a value of this name."""
+        return f"{self.args[0]} - at `{title}{self.args[1]}`"
+
+
+class Type:
+    """An annotation. This class itself is `Any`."""
+
+    exact: frozenset[type] = frozenset()
+    """All values of these types fit."""
+    parts: tuple[Type, ...] = ()
+
+    def __init__(self, hint: Any = Any, name: str = "Any") -> None:
+        self.hint: Final = hint
+        self.name: Final = name
+
+    def check(self, value: Any) -> None:
+        """Raise Misfit if the value is something else."""
+
+    def fits(self, value: Any) -> bool:
+        """Whether `check` is content."""
+        try:
+            self.check(value)
+        except Misfit:
+            return False
+        return True
+
+    def adapt(self, value: Any) -> Any:
+        """The value of this type that *value* stands for, as a set for a list. Otherwise *value* itself."""
+        return value
+
+    def describe(self, inside: frozenset[type] = frozenset()) -> str:
+        """Its name with the fields of its records, alike in every process."""
+        return f"{self.name}({', '.join(part.describe(inside) for part in self.parts)})" if self.parts else self.name
+
+    @cached_property
+    def shape(self) -> int:
+        """A checksum of its description."""
+        return crc32(self.describe().encode())
+
+    def read_format_2(self, written: bytes | msgspec.Raw) -> Any:
+        """A value that was written without its types, as state formats 1 and 2 and their clients do. It may not fit."""
+        if self._decode_format_2 is not None:
+            with suppress(msgspec.ValidationError):
+                return self._decode_format_2(written)
+        return self.adapt(msgspec.msgpack.decode(written))
+
+    @cached_property
+    def _decode_format_2(self) -> Callable[[Any], Any] | None:
+        try:
+            return msgspec.msgpack.Decoder(self.hint).decode
+        except (TypeError, NameError):
+            return None
+
+    def _misfit(self, value: Any) -> Misfit:
+        if isinstance(value, StandIn):
+            return Misfit(f"Expected `{self.name}`, got a `{value.parts.name}` that is unknown or different here")
+        return Misfit(f"Expected `{self.name}`, got `{'None' if value is None else type(value).__name__}`")
+
+
+ANY: Final = Type()
+VARIABLE: Final = Type(Any, "Any")
+"""A type variable. Its type is known to clients only."""
+
+
+class Scalar(Type):
+    """A class whose instances have no parts to look at: `int`, `datetime`, an enum."""
+
+    def __init__(self, cls: type) -> None:
+        super().__init__(cls, "None" if cls is NoneType else cls.__name__)
+        self._classes: Final = _NUMBERS.get(cls, (cls,))
+        self.exact = frozenset(self._classes)
+
+    def check(self, value: Any) -> None:
+        if not isinstance(value, self._classes) or (isinstance(value, StandIn) and layout_of(self.hint) is not None):
+            raise self._misfit(value)
+
+    def adapt(self, value: Any) -> Any:
+        if isinstance(value, self.hint):
+            return value
+        parts = parts_of(value)
+        with suppress(msgspec.ValidationError, TypeError):
+            return msgspec.convert(parts.base[0] if parts and parts.base else value, self.hint)
+        return value
+
+
+class Choice(Type):
+    """`Literal["red", "green"]`."""
+
+    def check(self, value: Any) -> None:
+        if value not in get_args(self.hint):
+            raise self._misfit(value)
+
+
+class Either(Type):
+    """`int | None`."""
+
+    def __init__(self, hint: Any, parts: Iterable[Type]) -> None:
+        self.parts = tuple(sorted(parts, key=lambda part: (part.name == "None", part.name)))  # `typing` forgets it
+        super().__init__(hint, " | ".join(part.name for part in self.parts))
+        self.exact = frozenset().union(*(part.exact for part in self.parts))
+
+    def check(self, value: Any) -> None:
+        if type(value) in self.exact:
+            return
+        inner = None
+        for part in self.parts:
+            try:
+                part.check(value)
+            except Misfit as misfit:
+                inner = misfit if misfit.args[1] else inner
+            else:
+                return
+        raise inner or self._misfit(value)
+
+    def adapt(self, value: Any) -> Any:
+        """A value stays if it is of one of the types. A record is not guessed among several."""
+        own = [part for part in self.parts if type(value) is (get_origin(part.hint) or part.hint)]
+        adapted = [new for part in own or self.parts if part.fits(new := part.adapt(value))]
+        is_plain = len(adapted) == 1 or (adapted and not isinstance(value, dict) and not self.fits(value))
+        return adapted[0] if is_plain else value
+
+
+class Constrained(Type):
+    """`Annotated[int, msgspec.Meta(gt=0)]`."""
+
+    def __init__(self, hint: Any, inner: Type) -> None:
+        super().__init__(hint, inner.name)
+        self.parts = (inner,)
+
+    def check(self, value: Any) -> None:
+        self.parts[0].check(value)
+        try:
+            msgspec.convert(value, self.hint)
+        except msgspec.ValidationError:
+            raise Misfit(f"Expected `{self.name}` within the limits of its annotation") from None
+
+    def adapt(self, value: Any) -> Any:
+        return self.parts[0].adapt(value)
+
+    def describe(self, inside: frozenset[type] = frozenset()) -> str:
+        return self.parts[0].describe(inside)
+
+
+class Collection(Type):
+    """`list[int]`, `set[str]`, `tuple[int, ...]`. As in Python, any of them may hold any of the others."""
+
+    def __init__(self, hint: Any, cls: type, parts: tuple[Type, ...]) -> None:
+        super().__init__(hint, f"{cls.__name__}[{', '.join(part.name for part in parts)}]")
+        self.cls: Final[Any] = cls
+        self.parts = parts
+
+    def check(self, value: Any) -> None:
+        if not isinstance(value, (self.cls, *_COLLECTIONS, abc.MutableSequence)):
+            raise self._misfit(value)
+        _check_all(self.parts[0], value, "[...]")
+
+    def adapt(self, value: Any) -> Any:
+        if type(value) not in _COLLECTIONS:
+            return value
+        items = [self.parts[0].adapt(item) for item in value]
+        cls = self.cls if self.cls in _COLLECTIONS else _CONCRETE.get(self.cls, type(value))
+        if all(map(operator.is_, items, value)) and type(value) is cls:
+            return value
+        is_unordered = isinstance(value, abc.Set) and not issubclass(cls, abc.Set)
+        with suppress(TypeError):  # they cannot be hashed, or sorted
+            return cls(sorted(items) if is_unordered else items)
+        return value
+
+
+class Row(Collection):
+    """`tuple[int, str]`."""
+
+    def check(self, value: Any) -> None:
+        if not isinstance(value, tuple | list) or len(value) != len(self.parts):
+            raise self._misfit(value)
+        for number, part in enumerate(self.parts):
+            _check_all(part, (value[number],), f"[{number}]")
+
+    def adapt(self, value: Any) -> Any:
+        if type(value) not in (tuple, list) or len(value) != len(self.parts):
+            return value
+        return tuple(part.adapt(item) for part, item in zip(self.parts, value, strict=True))
+
+
+class Dictionary(Collection):
+    """`dict[str, int]`."""
+
+    def check(self, value: Any) -> None:
+        if not isinstance(value, abc.Mapping):
+            raise self._misfit(value)
+        _check_all(self.parts[0], value.keys(), ".keys()")
+        _check_all(self.parts[1], value.values(), "[...]")
+
+    def adapt(self, value: Any) -> Any:
+        if type(value) is not dict:
+            return value
+        new = {self.parts[0].adapt(key): self.parts[1].adapt(item) for key, item in value.items()}
+        is_same = all(key in new and new[key] is item for key, item in value.items())
+        return OrderedDict(new) if self.cls is OrderedDict else value if is_same else new
+
+
+class Record(Type):
+    """A class with annotated fields: a dataclass, a pydantic model, a NamedTuple, a TypedDict and their like."""
+
+    def __init__(self, hint: Any, cls: type, given: Given) -> None:
+        super().__init__(hint, cls.__name__)
+        self.cls: Final[Any] = cls
+        self._layout: Final[Layout | None] = None if _is_typed_dict(cls) else layout_of(cls)
+        self._given: Final = given
+
+    @cached_property
+    def fields(self) -> dict[str, Type]:
+        """The types of its fields."""
+        cls, hints = self.cls, {}
+        if is_model(cls):
+            hints = {name: field.annotation for name, field in getattr(cls, "__pydantic_fields__", {}).items()}
+        else:
+            with suppress(NameError, TypeError):  # as for names that only a type checker imports
+                hints = get_type_hints(cls, localns={cls.__name__: cls}, include_extras=True)
+        names = hints if self._layout is None else self._layout.fields
+        return {name: type_of(hints.get(name, Any), self._given) for name in names}
+
+    def check(self, value: Any) -> None:
+        if self._layout is None:
+            self._check_typed_dict(value)
+        elif type(value) is self.cls:
+            for name, field in self.fields.items():
+                part = getattr(value, name, None)
+                if type(part) not in field.exact and not (part is None and self._layout.fields[name] is not None):
+                    _check_all(field, (part,), f".{name}")
+        elif isinstance(value, self.cls):
+            record_of(type(value)).check(value)
+        else:
+            raise self._misfit(value)
+
+    def _check_typed_dict(self, value: Any) -> None:
+        if not isinstance(value, dict):
+            raise self._misfit(value)
+        for name, field in self.fields.items():
+            if name in value:
+                _check_all(field, (value[name],), f".{name}")
+            elif name in self.cls.__required_keys__:
+                raise Misfit(f"Expected `{self.name}`, got a dict without {name!r}")
+
+    def adapt(self, value: Any) -> Any:
+        layout = self._layout
+        if layout is not None and isinstance(value, self.cls) and type(value) is not self.cls:
+            return record_of(type(value)).adapt(value)
+        parts = parts_of(value)
+        found: Any = value if parts is None else parts.base[0] if parts.base else parts.attributes
+        if layout is not None and layout.base is tuple and type(found) in (list, tuple):
+            items = tuple(field.adapt(item) for field, item in zip(self.fields.values(), found, strict=False))
+            made = layout.try_to_put_together(Parts("", "", None, (items + tuple(found[len(items) :]),)))
+            return value if made is None else made
+        if not isinstance(found, dict):
+            return value
+        fields = {name: self.fields.get(name, ANY).adapt(item) for name, item in found.items()}
+        if isinstance(value, dict if layout is None else self.cls) and all(fields[one] is found[one] for one in found):
+            return value
+        made = fields if layout is None else layout.try_to_put_together(Parts("", "", fields))
+        return value if made is None else made
+
+    def describe(self, inside: frozenset[type] = frozenset()) -> str:
+        if self.cls in inside:
+            return self.name
+        fields = (f"{name}: {field.describe(inside | {self.cls})}" for name, field in self.fields.items())
+        return f"{self.name}({', '.join(fields)})"
+
+
+def _check_all(declared: Type, values: Iterable[Any], step: str) -> None:
+    if type(declared) is Type or declared.exact.issuperset(map(type, values)):
+        return
+    misfits = []
+    for value in values:
+        try:
+            declared.check(value)
+        except Misfit as misfit:
+            misfits.append(misfit)
+    if misfits:  # not the first, as a set has none
+        raise min(misfits, key=lambda misfit: misfit.args).inside(step)
+
+
+def _is_typed_dict(cls: type) -> bool:
+    return issubclass(cls, dict) and hasattr(cls, "__required_keys__")
+
+
+record_of: Final[Callable[[type], Record]] = cache(lambda cls: Record(cls, cls, {}))
+"""The type of a record without type arguments."""
+
+
+def type_of(hint: Any, given: Given | None = None) -> Type:
+    """What an annotation says. One that Quorate does not understand says nothing."""
+    origin, arguments = get_origin(hint), get_args(hint)
+    if isinstance(hint, TypeVar):
+        return (given or {}).get(hint, VARIABLE)
+    if origin is Annotated:
+        inner = type_of(arguments[0], given)
+        return Constrained(hint, inner) if any(isinstance(one, msgspec.Meta) for one in arguments) else inner
+    if origin in _TRANSPARENT or hasattr(hint, "__supertype__"):
+        return type_of(arguments[0] if arguments else hint.__supertype__, given)
+    if type(hint).__name__ == "TypeAliasType" and hint.__name__ not in repr(hint.__value__):
+        return type_of(hint.__value__, given)
+    if origin is Literal:
+        return Choice(hint, " | ".join(sorted(map(repr, arguments))))
+    if origin is UnionType or origin is typing.Union:
+        return Either(hint, (type_of(one, given) for one in arguments))
+    cls = NoneType if hint is None else origin or hint
+    if not isinstance(cls, type) or cls in (Any, object) or getattr(cls, "_is_protocol", False):
+        return ANY
+    return _of_class(hint, cls, tuple(type_of(one, given) for one in arguments if one is not ...))
+
+
+def _of_class(hint: Any, cls: type, parts: tuple[Type, ...]) -> Type:
+    layout = layout_of(cls)
+    if _is_typed_dict(cls) or (layout is not None and (layout.base is None or layout.fields)):
+        variables = getattr(cls, "__parameters__", ())
+        return Record(hint, cls, dict(zip(variables, parts, strict=False))) if parts else record_of(cls)
+    is_generic = hasattr(cls, "__class_getitem__") and (cls in FORMS or cls is list or cls.__module__ == abc.__name__)
+    if is_generic and issubclass(cls, abc.Mapping):
+        return Dictionary(hint, cls, (*parts, ANY, ANY)[:2])
+    if cls is tuple and parts and ... not in get_args(hint):
+        return Row(hint, cls, parts)
+    if is_generic and issubclass(cls, abc.Iterable) and cls is not memoryview:
+        return Collection(hint, cls, (*parts, ANY)[:1])
+    return Scalar(cls)
+
+
+def classes_of(types: Iterable[Type]) -> Iterator[type]:
+    """The classes that these annotations name, at any depth."""
+    waiting, seen = list(types), set()
+    while waiting:
+        one = waiting.pop()
+        waiting += one.parts
+        if isinstance(one, Scalar):
+            yield one.hint
+        elif isinstance(one, Record):
+            yield one.cls
+            waiting += one._given.values()
+            if one.cls not in seen:
+                seen.add(one.cls)
+                waiting += one.fields.values()

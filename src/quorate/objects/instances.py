@@ -1,0 +1,373 @@
+"""Instances of users' classes: how they are taken apart and put together, and how their classes are found by name.
+
+No constructor runs when an instance is put together, so `__post_init__` runs once, as in plain Python. Nothing is ever
+imported because a value names it.
+"""
+
+from __future__ import annotations
+
+import builtins
+import dataclasses
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from copy import deepcopy
+from decimal import Decimal
+from enum import Enum
+from functools import cache, cached_property, partial
+from pathlib import PurePath
+from types import MemberDescriptorType, ModuleType
+from typing import Any, Final, NamedTuple, NoReturn
+
+import msgspec
+
+_IMMUTABLE_BASES: Final = (str, bytes, int, float, tuple, frozenset, Decimal)
+_FILLED_BY: Final[dict[Any, Callable[[Any, Any], None]]] = {list: list.extend, dict: dict.update, set: set.update}
+_NO_STATE: Final = frozenset({"__dict__", "__weakref__", "__orig_class__"})
+_OF_PYDANTIC: Final[dict[str, Callable[[], Any]]] = {
+    "__pydantic_fields_set__": set,
+    "__pydantic_extra__": type(None),
+    "__pydantic_private__": type(None),
+}
+_PLAIN_CLASS: Final = 1 << 9
+"""The flag of a class that a `class` statement made (Py_TPFLAGS_HEAPTYPE)."""
+
+
+class Parts(NamedTuple):
+    """An instance, taken apart."""
+
+    name: str
+    module: str
+    attributes: dict[str, Any] | None
+    base: tuple[Any, ...] = ()
+    """What it is besides, if anything: the value of an enum, the `str` of a subclass of `str`."""
+
+
+def module_of(cls: type) -> str:
+    """The module of a class. A script counts as the module that replicas import it as."""
+    if cls.__module__ not in ("__main__", "__mp_main__"):
+        return cls.__module__
+    main = sys.modules[cls.__module__]
+    return getattr(main.__spec__, "name", None) or PurePath(getattr(main, "__file__", "__main__")).stem
+
+
+class Layout:
+    """Where the instances of one class keep their state."""
+
+    def __init__(self, cls: type[Any], base: type[Any] | None) -> None:
+        self.cls: Final = cls
+        self.base: Final = base
+        """None: it is a record, which is a dataclass, a pydantic model, a msgspec struct or an attrs class."""
+        self.name: Final = cls.__qualname__
+        self.module: Final = module_of(cls)
+        self.fields: Final = _fields_of(cls) or {}
+        """What makes the default of each field; None: it has none."""
+        self.is_mutable: Final = base in _FILLED_BY or (base is None and not _is_frozen(cls))
+        members = {name: member for one in reversed(cls.__mro__) for name, member in vars(one).items()}
+        own = {name for one in cls.__mro__ if one.__flags__ & _PLAIN_CLASS for name in vars(one)} - _NO_STATE
+        self._slots: Final = sorted(name for name in own if isinstance(members[name], MemberDescriptorType))
+        self._left_out: Final = _NO_STATE | {name for name in members if isinstance(members[name], cached_property)}
+        self._methods: Final = {name for name in own if hasattr(type(members[name]), "__get__")} - {
+            *self._slots,
+            *self.fields,
+        }
+        self._attributes: Final = {} if base is tuple else self.fields | (_OF_PYDANTIC if is_model(cls) else {})
+
+    def take_apart(self, value: Any) -> Parts:
+        """The parts of an instance. Equal ones have their attributes in equal order."""
+        if self.base is Enum:
+            return Parts(self.name, self.module, None, (value._value_,))
+        found = getattr(value, "__dict__", {})
+        if self._slots:
+            found = found | {name: getattr(value, name) for name in self._slots if hasattr(value, name)}
+        attributes = {name: found[name] for name in self._attributes if name in found}
+        if len(attributes) != len(found):
+            attributes |= {name: found[name] for name in sorted(found) if name not in self._left_out}
+        if self.base is None:
+            return Parts(self.name, self.module, attributes)
+        return Parts(self.name, self.module, attributes or None, (self._base_of(value),))
+
+    def _base_of(self, value: Any) -> Any:
+        assert self.base is not None
+        if issubclass(self.base, BaseException):  # `args` lacks the file name of an OSError
+            return self.base.__reduce__(value)[1], value.args
+        if self.base in (str, bytes, int, float):  # `str(value)` would ask the subclass
+            return self.base.__getnewargs__(value)[0]
+        return self.base(value)
+
+    def try_to_put_together(self, parts: Parts) -> Any:
+        """The instance. Fields that the class has gained since have their defaults. None: the parts are not those of
+        this class."""
+        try:
+            return self._put_together(parts)
+        except MemoryError:
+            raise
+        except Exception:  # noqa: BLE001 - an enum or a default runs the user's code
+            return None
+
+    def _put_together(self, parts: Parts) -> Any:
+        if (self.base is None) != (not parts.base):
+            raise TypeError
+        if self.base is Enum:
+            return self.cls(*parts.base)
+        attributes = parts.attributes or {}
+        if not self._methods.isdisjoint(attributes):
+            raise TypeError
+        if not attributes.keys() >= self._attributes.keys():
+            attributes = attributes | self._defaults(name for name in self._attributes if name not in attributes)
+        made = self._blank(attributes, *parts.base)
+        if not self._slots and attributes:
+            made.__dict__.update(attributes)
+            return made
+        assign = msgspec.structs.force_setattr if isinstance(made, msgspec.Struct) else object.__setattr__
+        for name, value in attributes.items():
+            if name in self._slots:
+                assign(made, name, value)
+            elif hasattr(made, "__dict__"):
+                made.__dict__[name] = value
+        return made
+
+    def _defaults(self, names: Iterable[str]) -> dict[str, Any]:
+        makers = {name: (self._attributes or self.fields)[name] for name in names}
+        if None in makers.values():
+            raise TypeError
+        return {name: make() for name, make in makers.items() if make is not None}
+
+    def _blank(self, attributes: dict[str, Any], value: Any = None) -> Any:
+        """An instance without its attributes."""
+        cls = self.cls
+        base: Any = self.base
+        if base is None and issubclass(cls, msgspec.Struct):  # only its constructor makes one: give that copies
+            fields = {name: attributes[name] for name in self.fields}
+            return cls(**(deepcopy(fields) if hasattr(cls, "__post_init__") else fields))
+        if base is None:
+            return object.__new__(cls)
+        if issubclass(cls, BaseException):
+            error = base.__new__(cls, *value[0])
+            base.__init__(error, *value[0])
+            error.args = value[1]
+            return error
+        if type(value) is not base or (self.fields and base is tuple and len(value) > len(self.fields)):
+            raise TypeError
+        if base is tuple:
+            value += tuple(self._defaults(list(self.fields)[len(value) :]).values())
+        if base not in _FILLED_BY:
+            return base.__new__(cls, value)
+        made = base.__new__(cls)
+        _FILLED_BY[base](made, value)
+        return made
+
+    @cached_property
+    def validate(self) -> Callable[[Any], object] | None:
+        """Runs the checks of the constructor again, and may spoil the instance. None: there are none."""
+        cls = self.cls
+        if is_model(cls):
+            return lambda made: cls.model_validate(vars(made), by_name=True)
+        has_init_variables = len(getattr(cls, "__dataclass_fields__", ())) > len(self.fields) and any(
+            field._field_type.name == "_FIELD_INITVAR" for field in cls.__dataclass_fields__.values()
+        )
+        if has_init_variables:
+            return None
+        return getattr(cls, "__post_init__", None) or getattr(cls, "__attrs_post_init__", None)
+
+
+def _layout_of(cls: type[Any]) -> Layout | None:
+    if issubclass(cls, Enum):
+        return Layout(cls, Enum)
+    if issubclass(cls, BaseException):
+        return Layout(cls, next(one for one in cls.__mro__ if one.__module__ == "builtins"))
+    bases = (*_IMMUTABLE_BASES, *_FILLED_BY)
+    compiled = next(one for one in cls.__mro__ if one in bases or not one.__flags__ & _PLAIN_CLASS)
+    if compiled in bases:
+        return None if compiled is cls else Layout(cls, compiled)
+    is_record = _fields_of(cls) is not None and (compiled is object or issubclass(cls, msgspec.Struct))
+    return Layout(cls, None) if is_record else None
+
+
+layout_of: Final[Callable[[type], Layout | None]] = cache(_layout_of)
+"""The layout of a class. None: its instances cannot be stored."""
+
+
+def is_model(cls: type[Any]) -> bool:
+    """Whether it is a model of pydantic, which need not be installed."""
+    return hasattr(cls, "__pydantic_fields_set__") and hasattr(cls, "model_validate")
+
+
+def _is_frozen(cls: type[Any]) -> bool:
+    options = getattr(cls, "__dataclass_params__", None) or getattr(cls, "__struct_config__", None)
+    return bool(cls.model_config.get("frozen") if is_model(cls) else getattr(options, "frozen", False))
+
+
+def _fields_of(cls: type[Any]) -> dict[str, Callable[[], Any] | None] | None:
+    """The fields of a record or of a named tuple, with what makes their defaults. None: it is neither."""
+    if dataclasses.is_dataclass(cls):
+        return {one.name: maker_of(one) for one in dataclasses.fields(cls)}
+    if issubclass(cls, msgspec.Struct):
+        defaults = zip(reversed(cls.__struct_fields__), reversed(cls.__struct_defaults__), strict=False)
+        return dict.fromkeys(cls.__struct_fields__) | {name: _maker(one) for name, one in defaults}
+    if is_model(cls):
+        fields = getattr(cls, "__pydantic_fields__", {})
+        return {
+            name: None if one.is_required() else partial(one.get_default, call_default_factory=True)
+            for name, one in fields.items()
+        }
+    if hasattr(cls, "__attrs_attrs__"):
+        return {one.name: _maker(one.default) for one in cls.__attrs_attrs__}
+    if issubclass(cls, tuple) and hasattr(cls, "_field_defaults"):
+        return dict.fromkeys(cls._fields) | {name: _maker(one) for name, one in cls._field_defaults.items()}  # type: ignore[attr-defined]
+    return None
+
+
+def maker_of(default: Any) -> Callable[[], Any] | None:
+    """What makes a default, which is a value or a `field(...)` of dataclasses, msgspec or pydantic. None: it is a
+    `field()` without one."""
+    if type(default).__name__ not in ("Field", "FieldInfo") or not hasattr(default, "default_factory"):
+        return partial(deepcopy, default)
+    return default.default_factory if callable(default.default_factory) else _maker(default.default)
+
+
+def _maker(default: Any) -> Callable[[], Any] | None:
+    if type(default).__name__ in ("_MISSING_TYPE", "NoDefaultType", "_Nothing", "PydanticUndefinedType"):
+        return None
+    return default.factory if type(default).__name__ == "Factory" else partial(deepcopy, default)
+
+
+class StandIn:
+    """An instance of a class that this process does not have. It is passed on and stored as it came, so replicas keep
+    the items of a `quorate.Queue[Job]` without knowing `Job`."""
+
+    parts: Parts
+    is_mutable: bool
+
+    def __getattr__(self, name: str) -> NoReturn:
+        if name.startswith("__") or name in ("parts", "is_mutable"):
+            raise AttributeError(name)
+        raise AttributeError(f"the class {self.parts.name} is not known here: import it at the top of the module")
+
+
+class UnknownRecord(StandIn, dict[str, Any]):
+    """Stands in for a record. It is the dictionary of its fields."""
+
+    def __eq__(self, other: object) -> bool:
+        is_of_other_class = isinstance(other, StandIn) and other.parts.name != self.parts.name
+        return not is_of_other_class and dict.__eq__(self, other) is True
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    def __hash__(self) -> int:  # type: ignore[override]
+        values = (value for value in self.values() if isinstance(value, str | int | float | bytes))
+        return hash(frozenset(values))
+
+
+class _UnknownValue(StandIn):
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, StandIn) and (self.parts.name, self.parts.base) == (other.parts.name, other.parts.base)
+
+    def __hash__(self) -> int:
+        return hash(self.parts.name)
+
+    def __repr__(self) -> str:
+        return f"<{self.parts.name}>"
+
+
+_STAND_INS: Final = {base: type("Unknown", (StandIn, base), {}) for base in _IMMUTABLE_BASES}
+
+
+def stand_in(parts: Parts, *, is_mutable: bool = False) -> StandIn:
+    """What stands in for an instance."""
+    made: Any
+    if not parts.base:
+        made = UnknownRecord(parts.attributes or {})
+    elif type(parts.base[0]) in _STAND_INS:
+        made = _STAND_INS[type(parts.base[0])](parts.base[0])
+    else:
+        made = _UnknownValue()
+    made.parts, made.is_mutable = parts, is_mutable
+    return made  # type: ignore[no-any-return]
+
+
+def parts_of(value: Any) -> Parts | None:
+    """The parts of an instance or of its stand-in. None: it is neither."""
+    if isinstance(value, StandIn):
+        return value.parts._replace(attributes=dict(value)) if isinstance(value, dict) else value.parts
+    layout = layout_of(type(value))
+    return None if layout is None else layout.take_apart(value)
+
+
+def plain(parts: Parts) -> Any:
+    """An instance without its class: the dictionary of a record, the value of an enum. That dictionary may be in a set,
+    and becomes an instance again when it is stored."""
+    if parts.base:
+        return parts.base[0]
+    fields = {name: value for name, value in (parts.attributes or {}).items() if name not in _OF_PYDANTIC}
+    return stand_in(parts._replace(attributes=fields), is_mutable=True)
+
+
+def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[type]:
+    """The classes among the names of a module, with those inside them and those of the modules that it imports."""
+    for value in list(names.values()):
+        if isinstance(value, type) and (not is_imported or value.__module__ == names.get("__name__")):
+            yield value
+            inside = f"{value.__qualname__}."
+            inner = {name: one for name, one in vars(value).items() if isinstance(one, type)}
+            yield from classes_in({name: one for name, one in inner.items() if one.__qualname__.startswith(inside)})
+        elif isinstance(value, ModuleType) and not is_imported:
+            yield from classes_in(vars(value), is_imported=True)
+
+
+class Scope:
+    """The classes that values may name. At a replica they follow from the source of the service alone, so all replicas
+    find the same ones."""
+
+    def __init__(self, classes: Iterable[type] = (), *, is_exact: bool = False) -> None:
+        self._is_exact: Final = is_exact
+        """Otherwise a class is also found after it has moved to another module, if no other one has its name."""
+        self._known: Final[dict[str, dict[str, Layout]]] = {}
+        for cls in classes:
+            self.add(cls)
+
+    def add(self, cls: type) -> None:
+        """Know this class too, unless one of its name and module is known."""
+        if (layout := layout_of(cls)) is not None:
+            self._known.setdefault(layout.name, {}).setdefault(layout.module, layout)
+
+    def find(self, name: str, module: str) -> Layout | None:
+        """The class of this name."""
+        if module == "builtins":
+            found = getattr(builtins, name, None)
+            return layout_of(found) if isinstance(found, type) else None
+        known = self._known.get(name, {})
+        is_the_only_one = len(known) == 1 and not self._is_exact
+        return next(iter(known.values())) if is_the_only_one else known.get(module)
+
+    def admit(self, layout: Layout) -> None:
+        """Raise TypeError unless an instance of this class would be read back as one."""
+        found = self.find(layout.name, layout.module)
+        if found is not layout:
+            raise TypeError(
+                f"the class {layout.name} would not be found again: define or import it at the top of the module, "
+                "under a name of its own"
+            )
+
+
+class OpenScope(Scope):
+    """The classes of a client, which need not be those of any other process: all that it has sent or imported."""
+
+    def find(self, name: str, module: str) -> Layout | None:
+        """The class of this name."""
+        known = self._known.get(name, {}).get(module)
+        if known is not None:
+            return known
+        for place in (module, "__main__"):
+            with suppress(KeyError, TypeError):
+                found: Any = sys.modules[place]
+                for part in name.split("."):
+                    found = vars(found)[part]
+                if isinstance(found, type) and module_of(found) == module:
+                    return layout_of(found)
+        return super().find(name, module)
+
+    def admit(self, layout: Layout) -> None:
+        """Remember the class."""
+        self._known.setdefault(layout.name, {})[layout.module] = layout

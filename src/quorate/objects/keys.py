@@ -1,0 +1,89 @@
+"""Where a `quorate.Map` keeps a key. Keys that are equal in Python have one place: 1, 1.0, True and Decimal("1.00")."""
+
+from __future__ import annotations
+
+import dataclasses
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from enum import Enum
+from fractions import Fraction
+from math import inf
+from typing import Any, Final
+from uuid import UUID
+
+import msgspec
+from msgspec.msgpack import Ext
+
+from quorate.objects.codec import DEPTH_MAX, write
+from quorate.objects.instances import StandIn, parts_of
+
+OWN_PLACE: Final = frozenset({str, bytes, int})
+"""The place of such a key is its encoding."""
+_AS_MSGSPEC_WRITES_THEM: Final = frozenset({type(None), date, datetime, timedelta, UUID})
+_EXPONENT_MAX: Final = 4000
+_RATIO: Final = Ext(0, b"/")
+_SET: Final = Ext(0, b"{")
+_RECORD: Final = Ext(0, b".")
+
+_encode: Final = msgspec.msgpack.Encoder().encode
+
+
+def place_of(key: Any) -> bytes:
+    """The place of a key. Keys of different types may have the same one, as an enum and its value do. Raises TypeError
+    for a key whose equality cannot be told from its parts."""
+    return write(key) if type(key) in OWN_PLACE else _encode(_normal(key, DEPTH_MAX // 2))
+
+
+def _normal(key: Any, room: int) -> Any:
+    kind = type(key)
+    if room == 0:
+        raise TypeError("a key is nested too deep; use a flat tuple")
+    if kind in OWN_PLACE:
+        return msgspec.Raw(write(key))
+    if kind in _AS_MSGSPEC_WRITES_THEM or (kind is time and key.tzinfo is None):
+        return key
+    if kind in (bool, float, Decimal, Fraction):
+        return _number(key)
+    if kind is tuple or kind is list:
+        return [_normal(part, room - 1) for part in key]
+    if kind is frozenset or kind is set:
+        return [_SET, *map(msgspec.Raw, sorted(_encode(_normal(part, room - 1)) for part in key))]
+    if kind is dict:
+        return {name: _normal(part, room - 1) for name, part in key.items()}
+    parts = parts_of(key)
+    if parts is None or not _is_equal_by_parts(key):
+        raise TypeError(
+            f"a {kind.__name__} cannot be the key of a Map; use text, numbers, tuples or a frozen dataclass"
+        )
+    if parts.base:
+        return _normal(parts.base[0], room - 1)
+    fields = parts.attributes or {}
+    return [_RECORD, parts.name, *(_normal(fields.get(name), room - 1) for name in _compared(key, fields))]
+
+
+def _number(number: Any) -> Any:
+    if isinstance(number, Decimal) and (number.is_nan() or abs(number.adjusted()) > _EXPONENT_MAX):
+        raise TypeError("a NaN or so extreme a Decimal cannot be the key of a Map; use its text")
+    if number != number:
+        raise TypeError("NaN equals nothing, so it cannot be the key of a Map; use None")
+    if number in (inf, -inf):
+        return float(number)
+    numerator, denominator = (msgspec.Raw(write(int(part))) for part in number.as_integer_ratio())
+    return numerator if bytes(denominator) == b"\1" else [_RATIO, numerator, denominator]
+
+
+def _is_equal_by_parts(key: Any) -> bool:
+    """Whether its class has the usual `__eq__`, and none of the user's."""
+    equals: Any = type(key).__eq__
+    if isinstance(key, StandIn | Enum):
+        return True
+    code = getattr(equals, "__code__", None)
+    if code is None:
+        return equals is not object.__eq__
+    return bool(code.co_filename.startswith("<") or equals.__module__.startswith("pydantic."))
+
+
+def _compared(record: Any, fields: dict[str, Any]) -> list[str]:
+    if dataclasses.is_dataclass(record):
+        return [field.name for field in dataclasses.fields(record) if field.compare]
+    return [name for name in fields if not name.startswith("__pydantic_")]

@@ -1,0 +1,143 @@
+"""A method of a replicated class: how its arguments are named, checked and written, and how it is called."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from copy import deepcopy
+from typing import Any, Final, NoReturn, get_type_hints
+
+import msgspec
+
+from quorate.nesting import call_nested
+from quorate.objects import calls, codec
+from quorate.objects.hints import ANY, Given, Misfit, Type, type_of
+from quorate.objects.instances import Scope
+
+READS: Final = "__quorate_reads__"
+"""The attribute with which `@quorate.reads` marks a function."""
+
+_read_list: Final = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
+
+
+class Method:
+    """A method that a client or a timer can call. *given* says what the type variables of its class stand for."""
+
+    def __init__(self, owner: type, name: str, function: Callable[..., Any], given: Given | None = None) -> None:
+        self.owner: Final = owner
+        self.name: Final = name
+        self.title: Final = f"{owner.__name__}.{name}"
+        self.function: Final = function
+        self.only_reads: Final[bool] = getattr(function, READS, False)
+        self.is_async: Final = inspect.iscoroutinefunction(function)
+        parameters = list(inspect.signature(function).parameters.values())[1:]
+        if any(one.kind in (one.VAR_POSITIONAL, one.VAR_KEYWORD) for one in parameters):
+            raise TypeError(f"{self.title} takes any number of arguments; give it one list or dict instead")
+        hints = get_type_hints(function, include_extras=True)
+        self.types: Final[dict[str, Type]] = {one.name: type_of(hints.get(one.name, Any), given) for one in parameters}
+        """Those of its parameters, in their order."""
+        self.returns: Final = type_of(hints.get("return", Any), given)
+        self.defaults: Final = {one.name: one.default for one in parameters if one.default is not one.empty}
+        self.keywords: Final = tuple(one.name for one in parameters if one.kind is one.KEYWORD_ONLY)
+        self._is_generic: Final = bool(given)
+
+    def bind(self, arguments: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
+        """By name the arguments of a call. Raises TypeError if the method does not take them."""
+        if len(arguments) > len(self.types):
+            raise TypeError(f"{self.title}: Extra positional arguments provided")
+        bound = dict(zip(self.types, arguments, strict=False))
+        if named:
+            for name in bound.keys() & named.keys():
+                raise TypeError(f"{self.title}: Argument {name!r} given by name and position")
+            bound |= named
+        return bound
+
+    def check(self, bound: Any) -> None:
+        """Raise TypeError if the method does not take these arguments."""
+        if type(bound) is not dict:
+            raise TypeError(f"{self.title}: its arguments have no names")
+        for name, value in bound.items():
+            declared = self.types.get(name)
+            if declared is None:
+                raise TypeError(f"{self.title}: Unexpected keyword argument {name!r}")
+            if type(value) not in declared.exact and not (value is None and self.defaults.get(name, ...) is None):
+                try:
+                    declared.check(value)
+                except Misfit as misfit:
+                    raise TypeError(f"{self.title}: {misfit.at(name)}") from None
+        if len(bound) < len(self.types):
+            for name in (name for name in self.types if name not in bound and name not in self.defaults):
+                raise TypeError(f"{self.title}: Missing required argument {name!r}")
+
+    def write_arguments(self, bound: dict[str, Any], scope: Scope) -> bytes:
+        """The arguments as they travel. Raises TypeError if they cannot, or the method does not take them."""
+        try:
+            written = codec.write(bound, scope)
+        except TypeError as error:
+            raise TypeError(f"{self.title}: {error}") from None
+        self.check(bound)
+        return written
+
+    def write_arguments_format_2(self, bound: dict[str, Any], *, is_complete: bool) -> bytes:
+        """The same by position, and without types. Unless they have to be complete, defaults at the end stay out."""
+        names = list(self.types)
+        while names and not is_complete and names[-1] not in bound:
+            names.pop()
+        try:
+            return calls.encode([bound[name] if name in bound else self.defaults[name] for name in names])
+        except (TypeError, OverflowError, ValueError) as error:
+            raise TypeError(f"{self.title}: {error}; this needs a newer state format: run `quorate upgrade`") from None
+
+    def read_arguments_format_2(self, written: msgspec.Raw, signatures: Sequence[Sequence[str]]) -> dict[str, Any]:
+        """By name the arguments that travelled by position. Their number says which of the method's *signatures*, from
+        the newest to the oldest, the client has."""
+        try:
+            parts = _read_list(written)
+            names = next((names for names in signatures if len(names) == len(parts)), list(self.types))
+            bound = {
+                name: self.types.get(name, ANY).read_format_2(one) for name, one in zip(names, parts, strict=False)
+            }
+        except (msgspec.DecodeError, ValueError, RecursionError, OverflowError):
+            raise TypeError(f"{self.title}: its arguments cannot be read") from None
+        if len(parts) > len(names):
+            raise TypeError(f"{self.title}: Extra positional arguments provided")
+        return bound
+
+    def run(self, target: Any, bound: dict[str, Any]) -> Any:
+        """Call the method of *target* with checked arguments."""
+        values = {name: bound[name] if name in bound else deepcopy(self.defaults[name]) for name in self.types}
+        named = {name: values.pop(name) for name in self.keywords}
+        result = call_nested(self.function, target, *values.values(), **named)
+        if self.is_async:
+            return call_nested(finish, result, self.title)
+        return call_nested(list, result) if self.name == "__iter__" and isinstance(result, Iterator) else result
+
+    def write_result(self, result: Any, write: Callable[[Any], bytes] = codec.write) -> bytes:
+        """A result as it travels. Raises TypeError if it cannot."""
+        try:
+            return write(result)
+        except (TypeError, OverflowError) as error:
+            name = type(result).__name__
+            raise TypeError(
+                f"{self.title} returned a {name}, which cannot travel: return plain data ({error})"
+            ) from None
+
+    def read_result(self, written: msgspec.Raw, scope: Scope) -> Any:
+        """The result that travelled. The items of a `Queue[Job]` may be from older clients, or from programs whose
+        class has another name: they are converted to `Job`."""
+        result = codec.read(written, scope)
+        return self.returns.adapt(result) if self._is_generic else result
+
+    def refuse_change(self) -> NoReturn:
+        """A method that only reads has changed something."""
+        raise TypeError(f"{self.title} changes the object: take `@quorate.reads` away from it")
+
+
+def finish(running: Coroutine[Any, Any, Any], title: str) -> Any:
+    """Run an `async def` method to its end. It may await other methods, and nothing else."""
+    try:
+        running.send(None)
+    except StopIteration as end:
+        return end.value
+    running.close()
+    raise RuntimeError(f"{title} waits for something else than a method of its own object")

@@ -1,0 +1,186 @@
+"""The catalogue: what the state remembers of the versions that its classes had.
+
+Each class has a list of its migrations, which only grows. A row says how many of them its class had when it was
+written. So an object, or an entry, goes through each later one exactly once, however many versions it has missed. That
+happens when it is used next, which keeps an upgrade quick at any size.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from copy import deepcopy
+from typing import Final
+from zlib import crc32
+
+import msgspec
+
+from quorate.objects.classes import Kind
+from quorate.objects.containers import Map
+from quorate.objects.fingerprints import LABEL
+from quorate.objects.format_2.classes import shape_of
+from quorate.objects.hints import classes_of, record_of
+from quorate.objects.instances import layout_of
+
+CATALOGUE: Final = b"\0classes"
+"""The key of its row."""
+
+
+class Migration(msgspec.Struct, array_like=True):
+    """A method `upgrade` or `upgrade_FIELD` that was in force."""
+
+    target: str
+    """The field whose entries it migrates; "": the object."""
+    name: str
+    before: int
+    after: int
+    """The shapes of the target in the version that was replaced, and in the last one that had this migration."""
+    version: str = ""
+    level: int = 0
+    """That version, whose code runs it, and its number of migrations."""
+    of_format_2: tuple[str, list[str] | None] | None = None
+    """If it was in force under state format 2: the shape that this noted in migrated objects. And the names of their
+    fields, if that shape names the user's classes, as it then differed from process to process."""
+
+
+class History(msgspec.Struct, array_like=True):
+    """What is remembered of one class."""
+
+    module: str
+    migrations: list[Migration] = []
+    level: int = 0
+    """How many of them the version in force has behind it: all, unless an earlier version was put back."""
+    shapes: dict[str, int] = {}
+    """Those of the targets in that version."""
+    containers: dict[str, tuple[bool, list[int]]] = {}
+    """Each field that ever was a container: whether it is a Map, and the shapes of the records in its keys."""
+    containers_of_format_2: list[str] = []
+    signatures: dict[str, list[list[str]]] = {}
+    """The parameters that each method had, the newest first, for clients whose arguments travel by position."""
+
+
+class Catalogue(msgspec.Struct, array_like=True):
+    """What is remembered of all classes."""
+
+    version: str | None = None
+    """The version that it is up to date with."""
+    lenient: str | None = None
+    """The version that was in force under state format 2. It may go on with what that allowed and Python does not:
+    values are converted to their annotations, one value may be stored in two rows, and a Map may shrink in a loop."""
+    classes: dict[str, History] = {}
+    """By the name that the keys of its objects begin with."""
+
+    def name_of(self, kind: Kind) -> str:
+        """The name under which the objects of a class are stored. It is the full one if another class had its own."""
+        return kind.full_name if kind.full_name in self.classes else kind.name
+
+
+read_catalogue: Final = msgspec.msgpack.Decoder(Catalogue).decode
+
+
+def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tuple[Catalogue, list[str]]:
+    """The catalogue once *version* is in force, and the reasons, if any, for which an upgrade to it is refused."""
+    new, objections = deepcopy(catalogue), []
+    new.version = version
+    own = [kind for kind in kinds.values() if not kind.is_built_in]
+    for name in dict.fromkeys(kind.name for kind in own):
+        objections += _give_names(new, [kind for kind in own if kind.name == name], kinds[name])
+    for kind in own:
+        history = new.classes[new.name_of(kind)]
+        is_of_format_2 = catalogue.version is None and catalogue.lenient == version
+        objections += _note_migrations(history, kind, version, is_of_format_2)
+        objections += _note_containers(history, kind, is_of_format_2)
+        for name, method in kind.methods.items():
+            earlier = [names for names in history.signatures.get(name, ()) if len(names) != len(method.types)]
+            history.signatures[name] = [list(method.types), *earlier]
+    return new, objections
+
+
+def history_of_built_in(kind: Kind) -> History:
+    """The classes that come with Quorate have no versions."""
+    history = History(kind.module)
+    _note_containers(history, kind, is_of_format_2=True)
+    return history
+
+
+def _give_names(catalogue: Catalogue, namesakes: list[Kind], last: Kind) -> list[str]:
+    """The class that had the short name keeps it, also if it has moved to another module."""
+    short = [kind for kind in namesakes if kind.full_name not in catalogue.classes]
+    if not short:
+        return []
+    known = catalogue.classes.get(last.name)
+    same = [kind for kind in short if known is not None and kind.module == known.module]
+    holder = (same or [kind for kind in short if kind is last] or short)[0]
+    catalogue.classes.setdefault(last.name, History(holder.module)).module = holder.module
+    catalogue.classes |= {kind.full_name: History(kind.module) for kind in short if kind is not holder}
+    if known is not None and not same and len(short) > 1:
+        return [
+            f"it is unclear which class {last.name} is the one that was here: move it and add the other in two steps"
+        ]
+    return []
+
+
+def _shapes_of(kind: Kind) -> dict[str, int]:
+    described = ", ".join(sorted(f"{name}: {declared.shape}" for name, declared in kind.types.items()))
+    return {"": crc32(described.encode())} | {name: kind.types[name].parts[-1].shape for name in kind.containers}
+
+
+def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2: bool) -> list[str]:
+    shapes, migrations, objections, own = _shapes_of(kind), history.migrations, [], []
+    for target, name in kind.migrations.items():
+        earlier = [one for one in migrations if one.target == target]
+        found = next((one for one in earlier if one.name == name), None)
+        is_unclear = earlier and shapes[target] == earlier[-1].after and not hasattr(kind.upgrades[target], LABEL)
+        if found is None and is_unclear:
+            found = earlier[-1]
+            objections.append(
+                f"{kind.cls.__name__}.{kind.upgrades[target].__name__} has changed, and the fields have not. If it is "
+                f'a correction, for objects that are not migrated yet, write `@quorate.migration("{found.name}")` '
+                "above it. If it is a new migration, for all objects, give it any other name there"
+            )
+        if found is None:
+            migrations.append(found := Migration(target, name, history.shapes.get(target, 0), shapes[target]))
+        if is_of_format_2 and not target:
+            found.of_format_2 = shape_of(kind.hints), list(kind.fields) if _records_in(kind, kind.fields) else None
+        own.append(found)
+    history.level = _level_of(history, own, shapes)
+    for one in own:
+        one.version, one.level, one.after = version, history.level, shapes[one.target]
+    history.shapes = shapes
+    return objections
+
+
+def _level_of(history: History, own: list[Migration], shapes: dict[str, int]) -> int:
+    """A version is from before a migration if it lacks that, and has the fields that it began from."""
+    migrations, level = history.migrations, history.level
+    newest = {one.target: one.after for one in migrations}
+    for number, one in enumerate(migrations):
+        if one in own or one.before != one.after == shapes.get(one.target):
+            level = max(level, number + 1)
+    for number, one in reversed(list(enumerate(migrations[:level]))):
+        if one in own:
+            break
+        if shapes.get(one.target) == one.before != newest[one.target]:
+            level = number
+    return level
+
+
+def _records_in(kind: Kind, fields: tuple[str, ...]) -> list[type]:
+    return [cls for cls in classes_of(kind.types[name] for name in fields) if layout_of(cls) is not None]
+
+
+def _note_containers(history: History, kind: Kind, is_of_format_2: bool) -> list[str]:
+    objections = []
+    for name, cls in kind.containers.items():
+        keys = classes_of(kind.types[name].parts[:-1])
+        records = [record_of(one) for one in keys if (layout := layout_of(one)) is not None and layout.fields]
+        form = cls is Map, sorted({crc32(" ".join((one.name, *one.fields)).encode()) for one in records})
+        was_map, shapes = history.containers.get(name, form)
+        if was_map != form[0] or not set(shapes) <= set(form[1]):
+            objections.append(
+                f"the entries of {kind.cls.__name__}.{name} would not be found, as its keys are of another class now: "
+                f'give the field a new name, and fill it from `old["{name}"]` in `upgrade`'
+            )
+        history.containers[name] = form
+    if is_of_format_2:
+        history.containers_of_format_2 = list(kind.containers)
+    return objections

@@ -1,0 +1,59 @@
+"""The names of the objects of a class, oldest first."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.objects.containers import Map
+from quorate.objects.containers.base import Contents
+from quorate.objects.hints import ANY, type_of
+from quorate.objects.instances import Scope
+from quorate.objects.rows import Rows, next_number
+
+NAMES_MAX: Final = 10_000
+"""One call lists so many."""
+_DELETED_MAX: Final = 2 * NAMES_MAX
+"""The places of so many deleted objects are remembered, so that a list can go on after one of them."""
+_DELETIONS: Final = b"\0deletions"
+_CONTENTS: Final = Contents("the names", type_of(str), ANY, Scope())
+
+
+class Names:
+    """The names of the objects of one class."""
+
+    def __init__(self, rows: Rows, class_name: str) -> None:
+        self._rows = rows
+        self._names: Map[str, bool] = Map()
+        self._names.attach(rows, b"\0names\0%b\0" % class_name.encode(), _CONTENTS)
+        self._deleted: Map[str, tuple[int, str | None]] = Map()
+        """When each was deleted, and the name that was before it then."""
+        self._deleted.attach(rows, b"\0deleted\0%b\0" % class_name.encode(), _CONTENTS)
+
+    def add(self, name: str) -> None:
+        """An object was made."""
+        self._names[name] = True
+        self._names.flush()
+
+    def remove(self, name: str) -> bool:
+        """An object is deleted. Returns whether it was there."""
+        if name not in self._names:
+            return False
+        self._deleted.pop(name, None)
+        self._deleted[name] = next_number(self._rows, _DELETIONS), self._names.before(name)
+        if len(self._deleted) > _DELETED_MAX:
+            del self._deleted[next(iter(self._deleted))]
+        self._deleted.flush()
+        del self._names[name]
+        return True
+
+    def after(self, name: str | None, count: int) -> list[str]:
+        """The names that follow one, which may be deleted by now. Raises LookupError if its place is not known."""
+        if name is not None and name not in self._names:
+            if name not in self._deleted:
+                raise LookupError(
+                    f"no object {name!r} is there or was deleted lately: list the names from the beginning"
+                )
+            when, name = self._deleted[name]
+            while name is not None and (later := self._deleted.get(name, (0, None)))[0] > when:
+                when, name = later
+        return self._names.after(name, min(count, NAMES_MAX))

@@ -1,0 +1,116 @@
+"""The rows in which objects and their entries are stored, and how large containers are removed little by little."""
+
+from __future__ import annotations
+
+from typing import Any, Final, Protocol
+
+import msgspec
+
+_CONTAINERS: Final = b"\0containers"
+"""The key under which containers are counted."""
+GARBAGE: Final = b"\0garbage"
+"""The key of the number of containers that are cleared, and whose entries are still there. Each has a row."""
+
+encode: Final = msgspec.msgpack.Encoder().encode
+
+
+class Rows(Protocol):
+    """Where the entries are: in the table of a replica, or in memory."""
+
+    def get(self, key: bytes) -> Any:
+        """The row with this key; None: there is none."""
+
+    def put(self, key: bytes, row: Any) -> None:
+        """Set a row; None removes it."""
+
+
+class MemoryRows:
+    """Rows of an object that lives outside of a cluster, as in a unit test."""
+
+    def __init__(self) -> None:
+        self._rows: dict[bytes, Any] = {}
+
+    def get(self, key: bytes) -> Any:
+        """The row with this key."""
+        return self._rows.get(key)
+
+    def put(self, key: bytes, row: Any) -> None:
+        """Set a row; None removes it."""
+        if row is None:
+            self._rows.pop(key, None)
+        else:
+            self._rows[key] = row
+
+
+class ChangedRows:
+    """The rows of a table as an operation sees them: with its own changes, which are not written yet."""
+
+    __slots__ = ("_table", "changed", "changes")
+
+    def __init__(self, table: Rows) -> None:
+        self._table = table
+        self.changed: Final[dict[bytes, Any]] = {}
+        self.changes = 0
+        """How many there were."""
+
+    def get(self, key: bytes) -> Any:
+        """The row with this key."""
+        return self.changed[key] if key in self.changed else self._table.get(key)
+
+    def put(self, key: bytes, row: Any) -> None:
+        """Set a row; None removes it."""
+        self.changed[key] = row
+        self.changes += 1
+
+
+class Entry(msgspec.Struct, array_like=True):
+    """The row of an entry of a Map or of an item of a Log. State format 2 wrote the first three fields."""
+
+    value: msgspec.Raw
+    before: bytes | None = None
+    after: bytes | None = None
+    stamp: tuple[int, int] | None = None
+    """The number of migrations that the class had, and the shape of the annotation, when the value was written. None:
+    it was written without its types."""
+    key: bytes | None = None
+    """Empty: the place is the key. None: it is, but without its types."""
+
+
+read_entry: Final = msgspec.msgpack.Decoder(Entry).decode
+_read_garbage: Final = msgspec.msgpack.Decoder(tuple[bytes, bytes | int, int]).decode
+
+
+def next_number(rows: Rows, key: bytes) -> int:
+    """1, 2, 3 ..., counted under this key."""
+    number: int = (rows.get(key) or 0) + 1
+    rows.put(key, number)
+    return number
+
+
+def new_prefix(rows: Rows) -> bytes:
+    """A beginning for the keys of entries, which no container had before."""
+    return b"\0entry\0" + encode(next_number(rows, _CONTAINERS))
+
+
+def discard(rows: Rows, prefix: bytes, first: bytes | int, end: int = 0) -> None:
+    """Leave entries to `sweep`: a chain that begins at the place *first*, or the numbers from *first* to *end*."""
+    rows.put(GARBAGE + encode(next_number(rows, GARBAGE)), encode((prefix, first, end)))
+
+
+def sweep(rows: Rows, most: int) -> None:
+    """Remove up to so many entries that were discarded."""
+    while most and (count := rows.get(GARBAGE)):
+        key = GARBAGE + encode(count)
+        place: bytes | int | None
+        prefix, place, end = _read_garbage(rows.get(key))
+        while most and place is not None:
+            if isinstance(place, int):
+                entry, place = prefix + encode(place), place + 1 if place + 1 < end else None
+            else:
+                entry = prefix + place
+                place = read_entry(rows.get(entry)).after
+            rows.put(entry, None)
+            most -= 1
+        rows.put(key, None if place is None else encode((prefix, place, end)))
+        if place is None:
+            rows.put(GARBAGE, count - 1 or None)

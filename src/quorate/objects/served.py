@@ -1,0 +1,93 @@
+"""The classes that a service has while one version is in force."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from quorate.errors import NotReady
+from quorate.objects.classes import Kind
+from quorate.objects.instances import Scope
+from quorate.objects.migrations import Catalogue, Migration, history_of_built_in
+from quorate.objects.stored import StoredClass
+
+
+class Served:
+    """The classes of the version in force. *use* gives those of any version, whose modules are used from then on."""
+
+    def __init__(
+        self, kinds: Mapping[str, Kind], catalogue: Catalogue, use: Callable[[str], Mapping[str, Kind]]
+    ) -> None:
+        self._catalogue: Final = catalogue
+        self._use: Final = use
+        self._version = catalogue.version or ""
+        """The one whose modules are used."""
+        self._earlier: Final[dict[tuple[str, str, int], StoredClass]] = {}
+        self.trouble: NotReady | None = None
+        """This replica lacks the version of a migration. A method must not be able to catch that."""
+        scope, exact = _scope_of(kinds), _scope_of(kinds, is_exact=True)
+        is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
+        self.classes: Final[dict[str, StoredClass]] = {}
+        """By the names under which they are stored."""
+        for kind in kinds.values():
+            name = catalogue.name_of(kind)
+            if kind.is_built_in:  # they hold the values of any program, whose classes may be named as the service's
+                stored = StoredClass(kind, name, history_of_built_in(kind), 0, exact, self._in_version)
+            else:
+                history = catalogue.classes[name]
+                stored = StoredClass(kind, name, history, history.level, scope, self._in_version, is_lenient)
+            self.classes[name] = stored
+        self._by_class: Final = {stored.kind.cls: stored for stored in self.classes.values()}
+        self._by_name: Final[dict[str, list[StoredClass]]] = {}
+        for stored in self.classes.values():
+            self._by_name.setdefault(stored.kind.name, []).append(stored)
+
+    def named(self, called: str) -> StoredClass:
+        """The class that a call names. Its module counts only where several have its name. Raises LookupError."""
+        module, _, name = called.rpartition(":")
+        found = self._by_name.get(name)
+        if found is None:
+            raise LookupError(
+                f"the replicas have no replicated class {name}; they have {', '.join(sorted(self._by_name)) or 'none'}"
+            )
+        for stored in found:
+            if len(found) == 1 or stored.kind.module == module or (not module and stored.name == name):
+                return stored
+        modules = " and ".join(sorted(stored.kind.module for stored in found))
+        raise LookupError(f"the replicas have a class {name} in {modules}: import it from one of these")
+
+    def is_the_only_one(self, stored: StoredClass) -> bool:
+        """Whether no other class has its name."""
+        return len(self._by_name[stored.kind.name]) == 1
+
+    def of_class(self, cls: type) -> StoredClass:
+        """Raises LookupError if the service does not have this class."""
+        if cls not in self._by_class:
+            raise LookupError(f"the service has no replicated class {cls.__name__}: import it in the service's module")
+        return self._by_class[cls]
+
+    def _in_version(self, present: StoredClass, migration: Migration, run: Callable[[StoredClass], Any]) -> Any:
+        version, key = self._version, (present.name, migration.version, migration.level)
+        try:
+            kinds = self._switch(migration.version)
+            if key not in self._earlier:
+                kind = kinds.get(present.kind.full_name) or kinds[present.kind.name]
+                is_lenient = migration.version == self._catalogue.lenient
+                changes = {"kind": kind, "level": migration.level, "scope": _scope_of(kinds), "is_lenient": is_lenient}
+                self._earlier[key] = replace(present, is_migrating=True, **changes)  # type: ignore[arg-type]
+            return run(self._earlier[key])
+        finally:
+            self._switch(version)
+
+    def _switch(self, version: str) -> Mapping[str, Kind]:
+        self._version = version
+        try:
+            return self._use(version)
+        except NotReady as error:
+            self.trouble = error
+            raise
+
+
+def _scope_of(kinds: Mapping[str, Kind], *, is_exact: bool = False) -> Scope:
+    return Scope((cls for kind in kinds.values() for cls in kind.classes), is_exact=is_exact)

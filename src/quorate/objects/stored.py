@@ -1,0 +1,320 @@
+"""The objects of a class in their rows, and how they are migrated.
+
+    Class/name    [number of migrations, [shape of each field], {field: value}]
+
+A container has None for its value. A field that the class has lost stays in the row until a migration has seen it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field, replace
+from functools import cached_property, partial
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from quorate.nesting import call_nested
+from quorate.objects import codec
+from quorate.objects.classes import Kind
+from quorate.objects.containers import Log, Map
+from quorate.objects.containers.base import Container, Contents, plain_value_of
+from quorate.objects.format_2.classes import SHAPE
+from quorate.objects.hints import ANY, Misfit
+from quorate.objects.instances import Scope
+from quorate.objects.migrations import History, Migration
+from quorate.objects.rows import Entry, Rows, encode
+from quorate.objects.surroundings import surround
+
+_ROW: Final = b"\x93"
+"""Begins a row. Those of state format 2 are dictionaries."""
+_read_row: Final = msgspec.msgpack.Decoder(tuple[int, list[int], msgspec.Raw]).decode
+_read_row_of_format_2: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
+
+
+class Fields(NamedTuple):
+    """What a row holds."""
+
+    values: dict[str, Any]
+    """The fields that the class declares, as far as the row has them."""
+    lost: dict[str, tuple[int, Any]]
+    """The others, with their shapes."""
+    misfits: dict[str, Misfit]
+    """Declared fields whose values are of another type."""
+
+
+@dataclass
+class Loaded:
+    """An object that a call uses."""
+
+    stored: StoredClass
+    key: bytes
+    instance: Any
+    attached: dict[str, Container]
+    lost: dict[str, tuple[int, Any]] = field(default_factory=dict)
+
+    def row(self, owners: codec.Owners | None = None, *, is_stored: bool = True) -> bytes:
+        """Its row. Unless that *is_stored*, it has the entries of a container that has replaced the field's own."""
+        stored, own = self.stored, self.instance.__dict__
+        values = {name: own[name] for name in stored.kind.fields if name in own}
+        values |= {name: None for name, one in self.attached.items() if is_stored or own.get(name) is one}
+        return stored.write(values, self.lost, owners)
+
+    def take_replacements(self) -> dict[str, list[Any]]:
+        """The entries of what has replaced a container, as after `self.prices = {}`. They are taken from all objects
+        before any is filled, as two may have been swapped."""
+        own, taken = self.instance.__dict__, {}
+        for name, container in self.attached.items():
+            if (value := own.get(name, ())) is not container:
+                taken[name] = list(dict(value).items() if isinstance(container, Map) else value)
+        return taken
+
+    def fill(self, replacements: dict[str, list[Any]]) -> None:
+        """Put these entries into its containers, in place of theirs."""
+        for name, entries in replacements.items():
+            container: Any = self.attached[name]
+            container.clear()
+            container.update(entries) if isinstance(container, Map) else container.extend(entries)
+            self.instance.__dict__[name] = container
+
+
+@dataclass(frozen=True)
+class StoredClass:
+    """A class as one version of a service has it."""
+
+    kind: Kind
+    name: str
+    """What the keys of its objects begin with."""
+    history: History
+    level: int
+    """How many of its migrations this version has behind it."""
+    scope: Scope
+    in_version: Callable[[StoredClass, Migration, Callable[[StoredClass], Any]], Any]
+    """Calls a function with the class as the version of a migration has it, while that version's modules are used."""
+    is_lenient: bool = False
+    is_migrating: bool = False
+
+    def key_of(self, name: str) -> bytes:
+        """The key of an object's row."""
+        return f"{self.name}/{name}".encode()
+
+    @cached_property
+    def _shapes(self) -> list[int]:
+        return [self.kind.types[name].shape for name in self.kind.fields]
+
+    @cached_property
+    def header(self) -> bytes:
+        """How a row begins that has the fields of this version, and no others."""
+        return _ROW + encode(self.level) + encode(self._shapes)
+
+    @cached_property
+    def _contents(self) -> dict[str, Contents]:
+        return {name: self._contents_of(name) for name in self.kind.containers}
+
+    def _contents_of(self, name: str) -> Contents:
+        key, value = (ANY, ANY, *(self.kind.types[name].parts if name in self.kind.containers else ()))[-2:]
+        has_migrations = any(one.target == name for one in self.history.migrations)
+        migrate = partial(self._migrated_entry, name) if has_migrations else None
+        title, converts = f"{self.kind.cls.__name__}.{name}", self.is_lenient or self.is_migrating
+        return Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts)
+
+    def container(self, rows: Rows, key: bytes, name: str, *, is_plain: bool = False) -> Map[Any, Any] | Log[Any]:
+        """A container of an object. The class may have lost the field."""
+        container: Map[Any, Any] | Log[Any] = Map() if self.history.containers[name][0] else Log()
+        contents = self._contents.get(name) or self._contents_of(name)
+        container.attach(
+            rows, b"%b\0%b\0" % (key, name.encode()), replace(contents, is_plain=True) if is_plain else contents
+        )
+        return container
+
+    def load(self, rows: Rows, key: bytes, row: bytes | None) -> Loaded:
+        """The object of a row that is migrated; None: a new one. Raises TypeError if a field is of another type."""
+        fields = Fields({}, {}, {}) if row is None else self.read(row)
+        for name, misfit in fields.misfits.items():
+            raise TypeError(
+                f"an object was stored by an older version of {self.kind.cls.__name__}: "
+                f"{misfit.at(f'{self.kind.cls.__name__}.{name}')}; give the class a method "
+                "`def upgrade(self, old: dict)` that sets the fields from the old ones"
+            )
+        return self._loaded(rows, key, fields)
+
+    def _loaded(self, rows: Rows, key: bytes, fields: Fields) -> Loaded:
+        kind, values, attached = self.kind, fields.values, {}
+        if len(values) < len(kind.fields):
+            values = values | self._new_fields(name for name in kind.fields if name not in values)
+        for name, cls in kind.containers.items():
+            attached[name] = self.container(rows, key, name)
+            values[name] = cls(values[name]) if values[name] else attached[name]
+        return Loaded(self, key, kind.make(values), dict(attached), fields.lost)
+
+    def _new_fields(self, names: Iterable[str]) -> dict[str, Any]:
+        values, types = self.kind.new_fields(names), self.kind.types
+        return {
+            name: value if types[name].fits(value) and not self.is_lenient else types[name].adapt(value)
+            for name, value in values.items()
+        }
+
+    def read(self, row: bytes) -> Fields:
+        """The fields of a row. One whose annotation has changed is converted, if that is possible."""
+        kind, fields = self.kind, Fields({}, {}, {})
+        if row.startswith(_ROW):
+            _, shapes, written = _read_row(row)
+            found = zip(codec.read(written, self.scope).items(), shapes, strict=True)
+        else:
+            raws = {name: raw for name, raw in _read_row_of_format_2(row).items() if name != SHAPE}
+            values = {name: kind.types.get(name, ANY).read_format_2(raw) for name, raw in raws.items()}
+            values |= dict.fromkeys(self.history.containers_of_format_2)
+            found = zip(values.items(), (kind.types.get(name, ANY).shape for name in values), strict=True)
+        for (name, value), shape in found:
+            declared = kind.types.get(name)
+            if declared is None:
+                fields.lost[name] = shape, value
+                continue
+            try:
+                if value is not None or name not in kind.containers:
+                    value = value if shape == declared.shape else declared.adapt(value)
+                    declared.check(value)
+                fields.values[name] = value
+            except Misfit as misfit:
+                fields.misfits[name] = misfit
+        return fields
+
+    def write(self, values: dict[str, Any], lost: dict[str, tuple[int, Any]], owners: codec.Owners | None) -> bytes:
+        """The row of an object. Raises TypeError if a field cannot be stored, or is not what the class declares."""
+        title, types, header = self.kind.cls.__name__, self.kind.types, self.header
+        try:
+            if self.is_lenient or self.is_migrating:
+                values = codec.read(codec.write(values, self.scope), self.scope)
+                values = {name: types[name].adapt(value) for name, value in values.items()}
+            everything = values | {name: value for name, (_, value) in lost.items()} if lost else values
+            written = codec.write(everything, self.scope, owners, f"the fields of {title}")
+        except TypeError as error:
+            raise TypeError(f"a field of {title} cannot be stored: {error}") from None
+        for name, value in values.items():
+            try:
+                if type(value) not in types[name].exact and name not in self.kind.containers:
+                    types[name].check(value)
+            except Misfit as misfit:
+                raise TypeError(f"a field of {title} cannot be stored: {misfit.at(f'{title}.{name}')}") from None
+        if lost or list(values) != list(self.kind.fields):
+            shapes = [*(types[name].shape for name in values), *(shape for shape, _ in lost.values())]
+            header = _ROW + encode(self.level) + encode(shapes)
+        return header + written
+
+    # Migrations
+
+    def _missed(self, level: int, target: str) -> list[tuple[int, Migration]]:
+        """The migrations that a row of this level has missed, each with the level after it."""
+        migrations = self.history.migrations
+        if any(one.target == target for one in migrations[self.level : level]):
+            raise TypeError(
+                f"an object was migrated by a later version of {self.kind.cls.__name__}: put that into force again, or "
+                "write a new migration back to these fields"
+            )
+        return [
+            (number + 1, migrations[number])
+            for number in range(level, self.level)
+            if migrations[number].target == target
+        ]
+
+    def missed_by(self, row: bytes) -> list[tuple[int, Migration]]:
+        """The migrations that an object has missed."""
+        if not self.history.migrations or row.startswith(self.header):
+            return []
+        return self._missed(_read_row(row)[0] if row.startswith(_ROW) else self._level_in_format_2(row), "")
+
+    def _level_in_format_2(self, row: bytes) -> int:
+        found = _read_row_of_format_2(row)
+        for number, one in enumerate(self.history.migrations):
+            if one.of_format_2 is not None and SHAPE in found:
+                shape, names = one.of_format_2
+                has_the_names = names is not None and {*found, *self.history.containers_of_format_2} == {*names, SHAPE}
+                return number + 1 if has_the_names or bytes(found[SHAPE]) == encode(shape) else 0
+        return 0
+
+    def migrate(self, rows: Rows, key: bytes, row: bytes) -> bytes:
+        """Let an object go through the migrations that it has missed, and store it. Returns its row."""
+        seen: dict[str, Any] = {}
+        kept = set(self.kind.containers)
+        for level, migration in self.missed_by(row):
+            run = partial(
+                StoredClass._upgrade, rows=rows, key=key, row=row, seen=seen, migration=migration, level=level
+            )
+            row, containers = self.in_version(self, migration, run)
+        for name in self.history.containers.keys() - kept - set(containers):
+            self.container(rows, key, name).clear()
+        rows.put(key, row)
+        return row
+
+    def _upgrade(
+        self, rows: Rows, key: bytes, row: bytes, seen: dict[str, Any], migration: Migration, level: int
+    ) -> tuple[bytes, Iterable[str]]:
+        """Run this version's `upgrade`. Fields that it does not set stay, unless they are of another type by now."""
+        kind, fields, old = self.kind, self.read(row), _Old(self._plain_fields(rows, key, row))
+        old.earlier = dict(seen)
+        seen |= old
+        is_of_format_2 = migration.of_format_2 is not None  # then it began with the defaults, and may rely on that
+        kept = {name: one for name, one in fields.values.items() if name in kind.containers or not is_of_format_2}
+        loaded = self._loaded(rows, key, Fields(kept, {}, {}))
+        reset = [name for name in kind.fields if name not in kept and name not in kind.containers]
+        for name in _left_alone_by(
+            partial(call_nested, kind.upgrades[""], loaded.instance, old), loaded.instance, reset
+        ):
+            if name in fields.values:
+                setattr(loaded.instance, name, fields.values[name])
+            elif name in fields.misfits and old[name] and not is_of_format_2:
+                title = f"{kind.cls.__name__}.{name}"
+                raise TypeError(f"`upgrade` has to set {title}: {fields.misfits[name].at(title)}")
+        loaded.fill(loaded.take_replacements())
+        for container in loaded.attached.values():
+            container.flush()
+        _, shapes, written = _read_row(loaded.row())
+        return encode((level, shapes, written)), kind.containers
+
+    def _plain_fields(self, rows: Rows, key: bytes, row: bytes) -> dict[str, Any]:
+        """What `upgrade` gets as `old`."""
+        if row.startswith(_ROW):
+            old: dict[str, Any] = codec.read(_read_row(row)[2], None)
+        else:
+            old = msgspec.msgpack.decode(row) | dict.fromkeys(self.history.containers_of_format_2)
+            old.pop(SHAPE, None)
+        containers = (name for name in self.history.containers if old.get(name, ...) is None)
+        return old | {name: self.container(rows, key, name, is_plain=True) for name in containers}
+
+    def _migrated_entry(self, name: str, entry: Entry) -> Entry:
+        for _, migration in self._missed(0 if entry.stamp is None else entry.stamp[0], name):
+            entry = self.in_version(self, migration, partial(StoredClass._upgrade_entry, name=name, entry=entry))
+        return entry
+
+    def _upgrade_entry(self, name: str, entry: Entry) -> Entry:
+        """Run this version's `upgrade_FIELD`. It runs whenever the entry is read, until that is stored again. So it
+        gets no surroundings: its result must follow from the old value alone."""
+        contents, before = self._contents[name], surround(None)
+        try:
+            value = call_nested(self.kind.upgrades[name], plain_value_of(entry))
+        finally:
+            surround(before)
+        return Entry(msgspec.Raw(contents.write(value)), stamp=(self.level, contents.value.shape))
+
+
+def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str]) -> list[str]:
+    """Those of these fields, which have their defaults, that *run* neither sets nor changes."""
+    own = instance.__dict__
+    mutable = {name: own[name] for name in names if own[name] is not getattr(type(instance), name)}
+    written = {name: codec.write(value) for name, value in mutable.items()}
+    # The class has the others. Without them here, one that is set to its default is noticed too.
+    immutable = {name: own.pop(name) for name in names if name not in mutable}
+    run()
+    alone = [name for name in immutable if name not in own]
+    own |= {name: immutable[name] for name in alone}
+    return alone + [name for name, one in mutable.items() if own.get(name) is one and codec.write(one) == written[name]]
+
+
+class _Old(dict[str, Any]):
+    """The fields of an object before a migration. `old[name]` also finds those that the migrations just before it have
+    dropped."""
+
+    earlier: dict[str, Any]
+
+    def __missing__(self, name: str) -> Any:
+        return self.earlier[name]

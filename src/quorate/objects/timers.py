@@ -1,0 +1,96 @@
+"""The timers of a service, in its rows: a binary heap by their time, and a row for each with its call."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from quorate.objects.rows import Rows, encode, next_number
+
+TIMERS_MAX: Final = 10_000_000
+_NUMBERS: Final = b"\0timer numbers"
+_HEAP: Final = b"\0timers"
+"""The key of their count. With an index, it is that of a place in the heap."""
+_INDEX: Final = b"\0timer index\0"
+_CALL: Final = b"\0timer call\0"
+_FIRST: Final = _HEAP + encode(0)
+
+_Place = tuple[int, int]
+"""When a timer is due, and its number. So timers of one time run in the order in which they were set."""
+
+
+class Timer(msgspec.Struct, array_like=True):
+    """A call that is made later."""
+
+    kind: str
+    """The name under which the class is stored."""
+    name: str
+    method: str
+    arguments: bytes
+    client: bytes
+    """Whose call has set it."""
+    life: int
+    """Tells its object from one that is deleted and made again."""
+
+
+_read_timer: Final = msgspec.msgpack.Decoder(Timer).decode
+
+
+def next_due(rows: Rows) -> int | None:
+    """The agreed time of the first timer."""
+    first = rows.get(_FIRST)
+    return None if first is None else int(first[0])
+
+
+def add(rows: Rows, due: int, timer: Timer) -> int:
+    """Set a timer. Returns its number."""
+    count = next_number(rows, _HEAP)
+    if count > TIMERS_MAX:
+        rows.put(_HEAP, count - 1)
+        raise OverflowError(f"{TIMERS_MAX:,} timers are set already: cancel some, or let one timer do more")
+    number = next_number(rows, _NUMBERS)
+    rows.put(_CALL + encode(number), encode(timer))
+    _settle(rows, count - 1, (due, number), count)
+    return number
+
+
+def remove(rows: Rows, number: int) -> Timer | None:
+    """Take a timer out. None: there is none with this number."""
+    index = rows.get(_INDEX + encode(number)) if 0 < number < 2**64 else None
+    if index is None:
+        return None
+    timer = _read_timer(rows.get(_CALL + encode(number)))
+    count = rows.get(_HEAP) - 1
+    last = rows.get(_HEAP + encode(count))
+    for key in (_CALL + encode(number), _INDEX + encode(number), _HEAP + encode(count)):
+        rows.put(key, None)
+    rows.put(_HEAP, count or None)
+    if index < count:
+        _settle(rows, index, last, count)
+    return timer
+
+
+def take_due(rows: Rows, time: int) -> Timer | None:
+    """Take out the first timer, if it is due."""
+    first = rows.get(_FIRST)
+    return None if first is None or first[0] > time else remove(rows, first[1])
+
+
+def _settle(rows: Rows, index: int, place: _Place, count: int) -> None:
+    """Put a timer into the heap, moving up or down from a free *index*."""
+    while index and place < (parent := rows.get(_HEAP + encode((index - 1) // 2))):
+        _put(rows, index, parent)
+        index = (index - 1) // 2
+    while children := [(rows.get(_HEAP + encode(one)), one) for one in (2 * index + 1, 2 * index + 2) if one < count]:
+        child, child_index = min(children)
+        if place < child:
+            break
+        _put(rows, index, child)
+        index = child_index
+    _put(rows, index, place)
+
+
+def _put(rows: Rows, index: int, place: _Place) -> None:
+    rows.put(_HEAP + encode(index), place)
+    rows.put(_INDEX + encode(place[1]), index)
