@@ -9,6 +9,8 @@ from typing import Any
 
 import pytest
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 pytestmark = pytest.mark.processes
 
@@ -71,3 +73,21 @@ def test_the_gateway_follows_the_longest_string_of_the_cluster(shared_cluster: A
     client.config_set("proto-max-bulk-len", "64mb")
     helpers.eventually(is_taken, "a longer string is taken")
     client.delete("long")
+
+
+@pytest.mark.parametrize(
+    ("count", "size"), [(2, 600_000), (5000, 1), pytest.param(1, 17 << 20, marks=pytest.mark.long)]
+)
+def test_a_burst_reaches_its_subscriber_and_disturbs_no_other(shared_cluster: Any, count: int, size: int) -> None:
+    """The last message is larger than a reply of the replicas."""
+    client = redis.Redis(port=shared_cluster.redis_port, socket_timeout=120, retry=Retry(NoBackoff(), 0))
+    with client, client.pubsub() as busy, client.pubsub() as quiet, client.pipeline() as transaction:
+        for subscriber, channel in ((busy, "busy"), (quiet, "quiet")):
+            subscriber.subscribe(channel)
+            assert subscriber.get_message(timeout=120)
+        texts = [b"%d" % number + bytes(size) for number in range(count)]
+        for text in texts:
+            transaction.publish("busy", text)
+        transaction.publish("quiet", "hello").execute()
+        assert [busy.get_message(timeout=120)["data"] for _ in texts] == texts
+        assert quiet.get_message(timeout=120)["data"] == b"hello"

@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from typing import Any
 
-from quorate.redis.engine.operation import Heard, Message, encode_heard
+import pytest
+import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
+
+from quorate.errors import PermissionDenied
+from quorate.redis.engine.operation import Forgotten, Heard, Message, encode_heard
 from quorate.redis.gateway.feed import Feed
-from quorate.redis.gateway.listening import CHANNEL, Audience, Topic
+from quorate.redis.gateway.listening import CHANNEL, PATTERN, SHARDED, Audience, Topic
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.users import DEFAULT, User, Users
@@ -57,8 +64,46 @@ def test_messages_from_before_the_subscription_are_left_out_and_who_missed_some_
         feed = Feed(cluster, audience, None, lambda number, output: sent.append((number, output)), lost.append)
         feed.start()
         await asyncio.sleep(0.01)
-        assert [output[-4:-2] for _, output in sent] == [b"\n7", b"\n8"]
+        assert re.findall(rb"\$1\r\n(.)", b"".join(output for _, output in sent)) == [b"7", b"8"]
         assert lost == [session.number]
         feed.stop()
 
     asyncio.run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("topic", "since", "is_closed"),
+    [
+        (Topic(CHANNEL, b"busy"), 1, True),
+        (Topic(CHANNEL, b"busy"), 50, False),
+        (Topic(CHANNEL, b"busy too"), 1, False),
+        (Topic(CHANNEL, b"shop:1"), 1, True),
+        (Topic(CHANNEL, b"sho"), 1, False),
+        (Topic(SHARDED, b"busy"), 1, True),
+        (Topic(PATTERN, b"*y"), 1, True),
+        (Topic(PATTERN, b"s?op:*"), 1, True),
+        (Topic(PATTERN, b"shop:1*"), 1, True),
+        (Topic(PATTERN, b"quiet*"), 1, False),
+    ],
+)
+def test_only_who_missed_a_message_of_its_own_is_closed(topic: Topic, since: int, is_closed: bool) -> None:
+    async def scenario() -> None:
+        forgotten = [Forgotten(b"busy", True, 50), Forgotten(b"shop:", False, 60)]
+        audience, session, lost = Audience(), listener(), []
+        audience.add(topic, session, since)
+        feed = Feed(Cluster(Heard(60, True, [], forgotten)), audience, None, lambda *_: None, lost.append)
+        feed.start()
+        await asyncio.sleep(0.01)
+        assert lost == [session.number] * is_closed
+        feed.stop()
+
+    asyncio.run(scenario())
+
+
+def test_the_subscribers_of_a_revoked_client_are_closed(start_gateway: Any) -> None:
+    with start_gateway() as gateway, redis.Redis(port=gateway.port, retry=Retry(NoBackoff(), 0)).pubsub() as subscriber:
+        subscriber.subscribe("news")
+        assert subscriber.get_message(timeout=30)
+        gateway.invoker.refusal = PermissionDenied("revoked")
+        with pytest.raises(redis.ConnectionError):
+            subscriber.get_message(timeout=30)

@@ -156,7 +156,8 @@ def test_a_client_with_prefixes_hears_of_its_keys(subject: Subject) -> None:
     assert [message.text for message in heard.messages] == [b"set", b"cart:1"]
 
 
-def test_very_many_events_at_once_leave_the_newest(subject: Subject) -> None:
+def test_in_format_2_very_many_events_at_once_leave_the_newest(subject: Subject) -> None:
+    subject.state_format = 2
     """Whoever asks for older ones is told that some are missing."""
     subject.ask("CONFIG", "SET", "notify-keyspace-events", "K$")
     subject.ask("SET", "first", "")

@@ -325,7 +325,8 @@ class Keyspace:
         """What concerns all databases."""
         self._removals = Removals(self.whole)
         self.scripts = ScriptCache(self.whole)
-        self.publications = Publications(self.whole)
+        self._messages: Table[Any] = Table(PlainCodec(), prefix=(DATABASES + 2,))
+        self.publications = Publications(self.whole, self._messages, self.clock)
         self.changes = Changes(self.whole)
         self.lines = Lines(self.whole)
         self.libraries = Libraries(self.whole)
@@ -342,7 +343,8 @@ class Keyspace:
         self.memory = Memory(self._tables, self.deadlines)
         self._large: Table[Any] = Table(PlainCodec(), prefix=(DATABASES + 1,))
         self.pieces = Pieces(self._large)
-        self._forest = Forest([*(database.table for database in self._tables), self.whole, self._large], later=1)
+        tables = [*(database.table for database in self._tables), self.whole, self._large, self._messages]
+        self._forest = Forest(tables, later=2)
         self.digest = self._forest.digest
         self.release = self._forest.release
         self.fetch = self._forest.fetch
@@ -391,6 +393,7 @@ class Keyspace:
             database.revert()
         self.whole.revert()
         self._large.revert()
+        self._messages.revert()
         self._learn_whole()
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:

@@ -45,6 +45,12 @@ class NewestRows:
         """The number of the newest row."""
         return self._kept().last
 
+    @property
+    def numbers(self) -> range:
+        """The numbers of the rows that are kept."""
+        kept = self._kept()
+        return range(kept.first, kept.last + 1)
+
     def add(self, row: bytes) -> None:
         """Keep the next row, and forget old ones that have no room any more."""
         self.add_all([row])

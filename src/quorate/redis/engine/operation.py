@@ -81,6 +81,16 @@ class Message(msgspec.Struct, array_like=True, frozen=True, gc=False):
     text: bytes
 
 
+class Forgotten(msgspec.Struct, array_like=True, frozen=True, gc=False):
+    """A channel that had messages which the replicas no longer have."""
+
+    name: bytes
+    is_whole: bool
+    """Whether this is the channel. If not, it stands for all channels that begin with it."""
+    number: int
+    """The newest of these messages."""
+
+
 class Heard(msgspec.Struct, array_like=True, frozen=True):
     """The result of a `Messages` operation."""
 
@@ -89,6 +99,8 @@ class Heard(msgspec.Struct, array_like=True, frozen=True):
     are_missing: bool
     """Whether the replicas have already forgotten some of the messages that were asked for."""
     messages: list[Message]
+    forgotten: list[Forgotten] | None = None
+    """The channels of those that are missing. None: they may have been on any."""
 
 
 class Track(msgspec.Struct, tag="K", array_like=True, forbid_unknown_fields=True, frozen=True):
@@ -242,6 +254,8 @@ def decode_versions(result: bytes) -> list[int]:
 
 def encode_heard(heard: Heard) -> bytes:
     """The result of a `Messages` operation."""
+    if heard.forgotten is None:  # as in format 2
+        return _encode((heard.position, heard.are_missing, heard.messages))
     return _encode(heard)
 
 

@@ -3,6 +3,9 @@
 A replica has no connection to subscribers, so it keeps the newest messages in the replicated state. The gateways ask
 for those that they have not seen yet (`Messages`), and pass them on. An answer counts only if enough replicas agree on
 it, so no single replica can invent a message, change it or leave it out.
+
+Format 2 of the state keeps few of them, as rows of the table for all databases. The first message in format 3 moves
+these to the `message_log`.
 """
 
 from __future__ import annotations
@@ -11,34 +14,48 @@ from typing import Any, Final
 
 import msgspec
 
+from quorate.redis.engine.clock import Clock
+from quorate.redis.engine.message_log import MessageLog, size_of
 from quorate.redis.engine.newest_rows import NewestRows
-from quorate.redis.engine.operation import Heard, Message
+from quorate.redis.engine.operation import Forgotten, Heard, Message
 from quorate.state import Table
 
 MESSAGES_MAX: Final = 4096
 BYTES_MAX: Final = 1 << 20
-"""How many messages are kept, and how many bytes they may have together. The newest one is always kept."""
+"""How many messages format 2 keeps, and how many bytes they may have together. The newest one is always kept."""
 ANSWER_BYTES: Final = 256 * 1024
 """How large an answer gets before it is ended. The next question continues behind it."""
+_SEARCHED_BYTES: Final = 1 << 20
+"""An answer ends also when so much was passed over that the client may not hear."""
+_KEYSPACE: Final = b"__keyspace@"
+_KEYEVENT: Final = b"__keyevent@"
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 _decode: Final = msgspec.msgpack.Decoder(Message).decode
 
 
 class Publications:
-    """The newest messages, in a table of the checkpointed state."""
+    """The newest messages, in the checkpointed state. PUBLISH changes both tables."""
 
-    __slots__ = ("_rows",)
+    __slots__ = ("_clock", "_log", "_rows")
 
-    def __init__(self, table: Table[Any]) -> None:
-        self._rows = NewestRows(table, b"message", b"messages", MESSAGES_MAX, BYTES_MAX)
+    def __init__(self, whole: Table[Any], own: Table[Any], clock: Clock) -> None:
+        self._rows = NewestRows(whole, b"message", b"messages", MESSAGES_MAX, BYTES_MAX)
+        self._log = MessageLog(own)
+        self._clock = clock
 
     def add(self, is_sharded: bool, channel: bytes, text: bytes) -> None:
         """Keep a message, and forget old ones that have no room any more."""
-        self._rows.add(_encode(Message(self._rows.last + 1, is_sharded, channel, text)))
+        if self._clock.state_format >= 3:
+            self._add_to_log([(is_sharded, channel, text)])
+        else:
+            self._rows.add(_encode(Message(self._rows.last + 1, is_sharded, channel, text)))
 
     def add_all(self, messages: list[tuple[bytes, bytes]]) -> None:
         """Keep several messages: their channels and texts. Of very many only the newest ones have room."""
+        if self._clock.state_format >= 3:
+            self._add_to_log([(False, channel, text) for channel, text in messages])
+            return
         first = self._rows.last + 1
         skipped = max(len(messages) - MESSAGES_MAX, 0)
         rows = [
@@ -47,9 +64,41 @@ class Publications:
         ]
         self._rows.add_all(rows, skipped)
 
+    def _add_to_log(self, messages: list[tuple[bool, bytes, bytes]]) -> None:
+        if not self._log.has_begun:
+            numbers = self._rows.numbers
+            older = [_decode(self._rows.row(number)) for number in numbers]
+            messages = [(each.is_sharded, each.channel, each.text) for each in older] + messages
+            self._log.begin(numbers.start - 1)
+            self._rows.interrupt()
+        self._log.add(messages, self._clock.milliseconds)
+
     def after(self, number: int | None, prefixes: tuple[bytes, ...]) -> Heard:
         """The messages after the one with this number, on channels that begin with one of the prefixes, and about keys
         that do. Without prefixes, all of them. None: no messages, only the number of the newest one."""
+        if not self._log.has_begun:
+            return self._in_rows(number, prefixes)
+        gone, last = self._log.span
+        if number is None or number > last:
+            return Heard(last, number is not None, [])
+        forgotten = None
+        if number < gone:
+            forgotten = [each for each in self._log.forgotten(number) if not prefixes or _may_concern(each, prefixes)]
+            number = gone
+        messages: list[Message] = []
+        size = searched = 0
+        for message in self._log.after(number):
+            own = size_of(message.channel, message.text)
+            if searched >= _SEARCHED_BYTES or (size and size + own > ANSWER_BYTES):
+                break
+            number = message.number
+            searched += own
+            if not prefixes or _concerns(message, prefixes):
+                messages.append(message)
+                size += own
+        return Heard(number, forgotten is not None, messages, forgotten)
+
+    def _in_rows(self, number: int | None, prefixes: tuple[bytes, ...]) -> Heard:
         last = self._rows.last
         if number is None or self._rows.are_missing(number):
             return Heard(last, number is not None, [])
@@ -71,8 +120,18 @@ def _concerns(message: Message, prefixes: tuple[bytes, ...]) -> bool:
     """Whether a client that may use only keys with these prefixes may hear a message. A keyspace notification has the
     key in its channel or in its text."""
     channel = message.channel
-    if channel.startswith(b"__keyspace@"):
+    if channel.startswith(_KEYSPACE):
         channel = channel.partition(b"__:")[2]
-    elif channel.startswith(b"__keyevent@"):
+    elif channel.startswith(_KEYEVENT):
         channel = message.text
     return channel.startswith(prefixes)
+
+
+def _may_concern(forgotten: Forgotten, prefixes: tuple[bytes, ...]) -> bool:
+    """The same for messages of which only the channel is known, or its beginning."""
+    name, is_whole = forgotten.name, forgotten.is_whole
+    if name.startswith(_KEYEVENT) or (not is_whole and (_KEYEVENT.startswith(name) or _KEYSPACE.startswith(name))):
+        return True
+    if name.startswith(_KEYSPACE):
+        name = name.partition(b"__:")[2]
+    return name.startswith(prefixes) or (not is_whole and any(prefix.startswith(name) for prefix in prefixes))

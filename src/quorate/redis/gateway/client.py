@@ -26,7 +26,7 @@ from quorate.redis.gateway.waiting_room import WaitingRoom
 BUFFERED_BYTES_MAX: Final = 512 * 1024
 """How much a client may send while an operation of it is in progress. After that, nothing more is read until the
 operation is answered."""
-PUSHED_BYTES_MAX: Final = 8 << 20
+PUSHED_BYTES_MAX: Final = 32 << 20
 """How many bytes of messages may wait for a subscriber that does not read. After that it is closed, as redis-server
 does."""
 _KEEPALIVE: Final = (

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable
 from typing import Final
 
-from quorate.errors import MalformedMessage, RequestFailed
+from quorate.errors import MalformedMessage, OperationFailed, PermissionDenied, RequestFailed
 from quorate.gateways.ports import Invoker, until_changed
-from quorate.redis.engine.operation import Heard, decode_heard
+from quorate.redis.engine.operation import Forgotten, Heard, decode_heard
 from quorate.redis.gateway.listening import Audience
 from quorate.redis.gateway.operations import encode_question_for_messages
 
 _PAUSE: Final = 1.0
-"""How long to wait after a question that failed: the cluster does not answer, or this user may not ask."""
+"""How long to wait after a question that failed: the cluster does not answer."""
+_GATHERED_BYTES: Final = 4 << 20
 
 
 class Feed:
@@ -26,6 +28,7 @@ class Feed:
         answer_seconds: float | None,
         send: Callable[[int, bytes], None],
         lose: Callable[[int], None],
+        carrier: Callable[[bytes], Invoker] | None = None,
     ) -> None:
         self._invoker = invoker
         self._audience = audience
@@ -34,6 +37,8 @@ class Feed:
         """Sends bytes to the client with this number."""
         self._lose = lose
         """Closes the connection of the client with this number, because it has missed messages."""
+        self._carrier = carrier
+        """Gives what asks a question whose answer is too large for one reply."""
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
@@ -52,21 +57,47 @@ class Feed:
             position = self._audience.position() if position is None else position
             question = encode_question_for_messages(position)
             try:
-                answer = await self._invoker.submit(question, self._answer_seconds, only_reads=True)
+                answer = await self._ask(question)
                 heard = decode_heard(answer)
-            except (RequestFailed, MalformedMessage):
+            except (RequestFailed, MalformedMessage) as failure:
+                if isinstance(failure, PermissionDenied):  # the client was revoked, and hears nothing any more
+                    for number in self._audience.sessions():
+                        self._lose(number)
                 await asyncio.sleep(_PAUSE)
                 continue
+            for number in self._who_missed(heard, position):
+                self._lose(number)  # it connects again, and knows. redis-server closes slow subscribers too
             self._pass_on(heard)
             if heard.position == position:
                 await until_changed(self._invoker, question, answer)
             position = heard.position
 
+    async def _ask(self, question: bytes) -> bytes:
+        try:
+            return await self._invoker.submit(question, self._answer_seconds, only_reads=True)
+        except OperationFailed:
+            if self._carrier is None:
+                raise
+            return await self._carrier(question).submit(question, self._answer_seconds)
+
+    def _who_missed(self, heard: Heard, position: int) -> set[int]:
+        if not heard.are_missing:
+            return set()
+        if heard.position < position:  # the cluster went back to a backup, and the numbers mean something else
+            return set(self._audience.sessions())
+        anything = [Forgotten(b"", False, heard.position)]
+        return self._audience.who_missed(anything if heard.forgotten is None else heard.forgotten)
+
     def _pass_on(self, heard: Heard) -> None:
-        if heard.are_missing:
-            # They connect again, and know that they missed some. redis-server closes slow subscribers too.
-            for number in self._audience.sessions():
-                self._lose(number)
+        """Each client gets its messages in few writes."""
+        outputs: defaultdict[int, list[bytes]] = defaultdict(list)
+        size = 0
         for message in heard.messages:
-            for number, output in list(self._audience.deliveries(message)):
-                self._send(number, output)
+            for number, output in self._audience.deliveries(message):
+                outputs[number].append(output)
+                size += len(output)
+            if size >= _GATHERED_BYTES or message is heard.messages[-1]:
+                for number, parts in outputs.items():
+                    self._send(number, b"".join(parts))
+                outputs.clear()
+                size = 0

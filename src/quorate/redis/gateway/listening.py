@@ -6,12 +6,13 @@ gateway.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, NamedTuple, Protocol
 
 from quorate.redis.engine.errors import unknown_subcommand, wrong_arity
 from quorate.redis.engine.glob import matcher
-from quorate.redis.engine.operation import Message
+from quorate.redis.engine.operation import Forgotten, Message
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.scanner import name_of_command, split_commands
 
@@ -23,6 +24,7 @@ SUBSCRIBING: Final = {b"subscribe": CHANNEL, b"psubscribe": PATTERN, b"ssubscrib
 UNSUBSCRIBING: Final = {b"unsubscribe": CHANNEL, b"punsubscribe": PATTERN, b"sunsubscribe": SHARDED}
 WHILE_LISTENING: Final = frozenset({*SUBSCRIBING, *UNSUBSCRIBING, b"ping", b"quit", b"reset"})
 """All commands that a subscriber may send in RESP2, where it could not tell other replies from messages."""
+_wildcard: Final = re.compile(rb"[*?\[\\]")
 _HELP: Final = (
     b"PUBSUB <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     b"CHANNELS [<pattern>]",
@@ -51,6 +53,11 @@ class Topic(NamedTuple):
     def command(self) -> list[bytes]:
         """The command that subscribes to it."""
         return [self.kind + b"subscribe", self.name]
+
+    def may_begin_with(self, start: bytes) -> bool:
+        """Whether one of its channels may begin like this."""
+        literal, *rest = _wildcard.split(self.name, 1) if self.kind == PATTERN else [self.name]
+        return literal.startswith(start) or (bool(rest) and start.startswith(literal))
 
 
 class Subscriber(Protocol):
@@ -104,6 +111,18 @@ class Audience:
     def sessions(self) -> dict[int, Subscriber]:
         """All subscribers by number."""
         return {number: session for each in self._listeners.values() for number, (session, _) in each.items()}
+
+    def who_missed(self, forgotten: Iterable[Forgotten]) -> set[int]:
+        """The numbers of the sessions that should have got one of these messages."""
+        found: set[int] = set()
+        for each in forgotten:
+            if each.is_whole:
+                topics = self._topics_of(False, each.name) + self._topics_of(True, each.name)
+            else:
+                topics = [topic for topic in self._listeners if topic.may_begin_with(each.name)]
+            for topic in topics:
+                found.update(number for number, (_, since) in self._listeners[topic].items() if since < each.number)
+        return found
 
     def count(self, topic: Topic) -> int:
         """How many have subscribed to a topic."""

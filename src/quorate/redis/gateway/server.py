@@ -7,6 +7,7 @@ import errno
 import resource
 import ssl
 from collections.abc import Iterable
+from functools import partial
 from typing import Final
 
 from quorate.errors import ConfigurationError
@@ -216,7 +217,8 @@ class RespServer:
         feed = self._feeds.get(user.name)
         if feed is None:
             audience = self.roster.audience_of(user)
-            feed = Feed(user.invoker, audience, self.limits.answer_seconds, self._send, self._lose)
+            carrier = partial(self.carrier_of, user.invoker, is_generous=True)
+            feed = Feed(user.invoker, audience, self.limits.answer_seconds, self._send, self._lose, carrier)
             self._feeds[user.name] = feed
             tracker = self.roster.tracker_of(user)
             self._tracking_feeds[user.name] = TrackingFeed(user.invoker, tracker, self._announce)
@@ -233,7 +235,7 @@ class RespServer:
 
     def _lose(self, number: int) -> None:
         if number in self._clients:
-            self.refusals.count("messages came faster than they could be fetched", self._clients[number].address)
+            self.refusals.count("subscriber that has missed a message", self._clients[number].address)
             self._clients[number].abort()
 
     def dismiss(self, session: Session) -> None:
