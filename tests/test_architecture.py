@@ -59,7 +59,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "lab.run_file": {"core", "errors", "lab.sim", "messages"},
     "lab.page": {
         *("config", "core", "errors", "generals", "lab.adversary", "lab.attack", "lab.run_file", "lab.sim"),
-        "local",
+        *("client", "local", "messages"),
     },
     "lab.small_worlds": {"config", "core", "errors", "lab.sim", "messages"},
     "lab.twins": {"auth", "config", "core", "errors", "lab.sim", "messages"},

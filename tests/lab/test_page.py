@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from http.client import HTTPConnection, HTTPResponse
 from pathlib import Path
@@ -117,10 +118,13 @@ def test_whoever_is_dead_cut_off_or_stands_still_comes_back() -> None:
 
 def test_every_lie_has_a_sentence_that_anybody_understands() -> None:
     lies = describe_lies()
+    evidence = "".join(file.read_text() for file in STATIC.glob("evidence-*.js"))
     assert {lie["name"] for lie in lies} == {*REPLICA_STRATEGIES, *CLIENT_STRATEGIES}
     for lie in lies:
         assert lie["does"].endswith(".")
         assert lie["known"].endswith(".")
+        assert bool(lie["signs"]) == bool(lie["scene"]), "what can be shown has signs"
+        assert all(re.search(rf"export (function|const) {sign}\b", evidence) for sign in lie["signs"]), lie["name"]
         jargon = ("PREPARE", "VIEW", "digest", "certificate", "watermark", "Byzantine", "MAC")
         assert not [word for word in jargon if word in lie["does"] + lie["known"]], lie["name"]
 
@@ -141,3 +145,10 @@ def test_the_command_says_what_it_can_show(tmp_path: Path, content: str | None, 
         file.write_text(content)
     result = CliRunner().invoke(cli, ["lab", str(file)])
     assert (result.exit_code, reason in result.output) == (2, True), result.output
+
+
+def test_an_export_overwrites_nothing_but_an_earlier_one(tmp_path: Path) -> None:
+    (tmp_path / "index.html").write_text("a teacher's own page")
+    result = CliRunner().invoke(cli, ["lab", "--export", str(tmp_path)])
+    assert (result.exit_code, "holds other files" in result.output) == (2, True), result.output
+    assert (tmp_path / "index.html").read_text() == "a teacher's own page"

@@ -4,35 +4,19 @@ from __future__ import annotations
 
 import json
 import re
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
-from threading import Thread
 from typing import Any
 
 import pytest
+from click.testing import CliRunner
 
+from browsing import NARROW, WIDE, Page, browsing, expect, open_at, serving, text_of
+from quorate.cli.main import cli
 from quorate.lab.page.routes import recording, routes_of
-from quorate.lab.page.server import PageServer
 
-CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser")
-if CHROMIUM is None:
-    pytest.skip("Chromium is not installed: apt-get install chromium", allow_module_level=True)
-
-from playwright.sync_api import Browser, Page, expect, sync_playwright  # noqa: E402 - only where there is a browser
-
-FLAGS = ["--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"]
-STOPS = 9
-expect.set_options(timeout=60_000)  # a busy machine is slow, not wrong
+STEPS = 17
 IMAGE = "<img src=x onerror=alert(1)>"
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
-        yield browser
-        browser.close()
 
 
 @pytest.fixture(scope="module")
@@ -40,31 +24,25 @@ def link(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """A page that also has a recording, in which somebody has written HTML."""
     file = tmp_path_factory.mktemp("lab") / "run.jsonl"
     write_run(file)
-    server = PageServer(0, routes_of({"kind": "file", "name": file.name}, {"/recording": recording(file)}))
-    Thread(target=server.serve_forever, daemon=True).start()
-    yield server.link
-    server.shutdown()
-    server.server_close()
+    with serving(routes_of({"kind": "file", "name": file.name}, {"/recording": recording(file)})) as link:
+        yield link
 
 
 @pytest.fixture(scope="module")
-def tab(browser: Browser) -> Iterator[tuple[Page, list[str]]]:
-    """One page for all tests, and what its console says. Nothing moves in it, so that no test waits."""
-    context = browser.new_context(reduced_motion="reduce", viewport={"width": 1280, "height": 720})
-    page = context.new_page()
-    complaints: list[str] = []
-    page.on("console", lambda message: complaints.append(message.text))
-    page.on("pageerror", lambda error: complaints.append(str(error)))
-    yield page, complaints
-    context.close()
+def tab() -> Iterator[tuple[Page, list[str]]]:
+    """One page for all tests, and what its console says."""
+    with browsing() as tab:
+        yield tab
 
 
 @pytest.fixture
 def page(tab: tuple[Page, list[str]]) -> Iterator[Page]:
     """The page. Its console has to stay empty."""
     page, complaints = tab
+    page.set_viewport_size(WIDE)
     yield page
-    assert complaints == []
+    said, complaints[:] = complaints[:], []
+    assert said == []
 
 
 def write_run(file: Path) -> None:
@@ -79,31 +57,40 @@ def parse_lines(text: str) -> list[dict[str, Any]]:
     return [json.loads(line) for line in text.splitlines()]
 
 
-def open_at(page: Page, link: str, place: str) -> None:
-    page.goto(link + place)
-    page.wait_for_selector(f'body[data-ready="#{place}"]')
+def test_the_exported_tour_opens_from_disk_and_is_walked_by_keyboard(page: Page, tmp_path: Path) -> None:
+    result = CliRunner().invoke(cli, ["lab", "--export", str(tmp_path)])
+    assert result.exit_code == 0, result.output
+    open_at(page, (tmp_path / "index.html").as_uri() + "#", "/tour/1")
+    page.locator("#next").focus()
+    read = text_of(page, "main")
+    for _ in range(STEPS - 1):
+        place = page.locator("#next").get_attribute("href")
+        page.keyboard.press("Enter")
+        page.wait_for_selector(f'body[data-ready="{place}"]')
+        read += text_of(page, "main")
+    words = ("PBFT", "primary", "backup", "A view", "sequence number", "A quorum", "3f + 1", "v mod n", "9 of 9")
+    assert [word for word in words if word not in read] == []
+    page.get_by_role("button", name="3 generals").click()
+    expect(page.locator("#board .verdict")).to_contain_text("too many traitors")
+    expect(page.locator("#notice")).to_be_hidden()
+    page.goto((tmp_path / "protocol.html").as_uri() + "#PREP-1")
+    expect(page.locator("tr.meant")).to_contain_text("prepared(m, v, n, i)")
 
 
-def test_the_tour_leads_through_nine_stops(page: Page, link: str) -> None:
-    open_at(page, link, "/tour/1")
-    for stop in range(1, STOPS + 1):
-        expect(page.locator("#stop")).to_contain_text(f"{stop} of {STOPS}")
-        text = page.locator("#caption").inner_text()
-        assert 8 <= len(text.split()) <= 26, text
-        if stop < STOPS:
-            expect(page.locator(".flight").first).to_be_attached()
-            page.get_by_role("link", name="Next").click()
-    page.get_by_role("button", name="General 2").click()
-    expect(page.locator("#generals .verdict")).to_contain_text("too many traitors")
-    page.go_back()
-    expect(page.locator("#stop")).to_contain_text("8 of 9")
+def test_the_overlap_holds_an_honest_replica_from_3f_plus_1_on(page: Page, link: str) -> None:
+    open_at(page, link, "/tour/6")
+    verdict = page.locator("#board .verdict")
+    for button, is_safe in (("More liars", False), *(("More replicas", n == 7) for n in (5, 6, 7))):
+        page.get_by_role("button", name=button).press("Enter")
+        expect(verdict).to_contain_text("Safe:" if is_safe else "Not safe:")
+        expect(page.get_by_role("button", name=button)).to_be_focused()
 
 
-def test_the_eighth_stop_breaks_the_promise(page: Page, link: str) -> None:
-    open_at(page, link, "/tour/8")
-    page.get_by_role("button", name="Let replica 3 lie, too").click()
-    expect(page.locator("#caption")).to_contain_text("A promise is broken. Under number 5")
-    expect(page.locator("#meter")).to_contain_text("nothing is promised")
+def test_a_phone_shows_both_stories_and_what_was_executed(page: Page, link: str) -> None:
+    page.set_viewport_size(NARROW)
+    open_at(page, link, "/tour/5/2")
+    for chip in ("#position .story-0", "#position .story-1", ".log:last-child .chip:last-child"):
+        expect(page.locator(chip)).to_be_in_viewport()
 
 
 def test_a_lie_is_chosen_by_its_sentence_and_the_page_says_how_the_others_know(page: Page, link: str) -> None:
@@ -113,9 +100,10 @@ def test_a_lie_is_chosen_by_its_sentence_and_the_page_says_how_the_others_know(p
     page.get_by_role("searchbox").fill("one thing")
     page.get_by_role("button", name="It tells some replicas one thing and the others another.").click()
     expect(page.locator("#findings")).to_contain_text("Replica 0 lies.")
-    names = what_flies_when_the_leader_lies(page)
+    expect(page.get_by_role("button", name="Break replica 0")).to_be_focused()
+    names = what_flies_when_the_primary_lies(page)
     page.get_by_role("button", name="Show me when").click()
-    expect(page.locator("#findings")).to_contain_text("They repeat to each other what they heard")
+    expect(page.locator("#findings")).to_contain_text("when their PREPAREs do not match")
     with page.expect_download() as download:
         page.get_by_role("button", name="Save").click()
     header, *events = parse_lines(download.value.path().read_text())
@@ -123,46 +111,26 @@ def test_a_lie_is_chosen_by_its_sentence_and_the_page_says_how_the_others_know(p
     place = page.url.partition("#")[2]
     open_at(page, link, "/tour/9")
     open_at(page, link, place)
-    assert what_flies_when_the_leader_lies(page) == names, "a copied link shows the same run"
+    assert what_flies_when_the_primary_lies(page) == names, "a copied link shows the same run"
 
 
-def what_flies_when_the_leader_lies(page: Page) -> list[str]:
-    """Go on to the next unusual moment, until the leader contradicts itself. Returns the messages in view."""
+def what_flies_when_the_primary_lies(page: Page) -> list[str]:
+    """Go on to the next unusual moment, until the primary contradicts itself. Returns the messages in view."""
     for _ in range(9):
-        if "The leader lies." in page.locator("#caption").inner_text():
+        if "The primary lies." in page.locator("#caption").inner_text():
             break
         page.keyboard.press(".")
-    expect(page.locator("#caption")).to_contain_text("The leader lies.")
+    expect(page.locator("#caption")).to_contain_text("The primary lies.")
     return page.locator(".flight title").all_text_contents()
-
-
-SOME_LIES = (
-    "0,60000,slow-primary",
-    "0,60000,omit-f-backups",
-    "1,60000,lying-checkpoint",
-    "3,60000,mute",
-    "5,60000,garbage",
-)
-
-
-def test_the_screen_alone_says_who_lied_and_how_the_others_know(page: Page, link: str) -> None:
-    for lie in SOME_LIES:
-        node = int(lie[0])
-        open_at(page, link, f"/break/4-1-2/lie,{lie}")
-        page.locator("#time").fill("999")
-        expect(page.locator("#findings .liar")).to_have_text("Client B lies." if node > 3 else f"Replica {node} lies.")
-        finding = page.locator("#findings li").first.inner_text()
-        assert len(finding.split()) > 8, finding
-        assert not re.search("Nobody has noticed|Nothing of it shows", finding), lie
 
 
 @pytest.mark.parametrize(
     ("lie", "finding"),
     [
-        ("0,63000,duplicate-requests", "has the same request twice"),
+        ("0,63000,duplicate-requests", "a second time"),
         ("0,63000,forge-requests", "has a request that no client sent"),
-        ("0,63000,wrong-numbers", "claims a change of leader that never happened"),
-        ("1,63000,wrong-replies", "a different answer from the others"),
+        ("1,63000,view-change-flood", "for a view that no honest replica wants"),
+        ("1,63000,wrong-replies", "differs from the 2 equal ones"),
     ],
 )
 def test_the_finding_is_the_lie_that_was_chosen(page: Page, link: str, lie: str, finding: str) -> None:
@@ -174,10 +142,10 @@ def test_the_finding_is_the_lie_that_was_chosen(page: Page, link: str, lie: str,
 def test_a_lie_without_an_occasion_leads_to_a_run_that_has_one(page: Page, link: str) -> None:
     open_at(page, link, "/break/4-1-2/lie,0,60000,omit-prepared")
     page.locator("#time").fill("999")
-    expect(page.locator("#findings")).to_contain_text("This lie shows only when the leader changes.")
+    expect(page.locator("#findings")).to_contain_text("It shows only when a view change makes the liar the primary.")
     page.get_by_role("button", name="Show me such a run").click()
     page.get_by_role("button", name="Show me when").click()
-    expect(page.locator("#findings")).to_contain_text("refused its beginning as the leader")
+    expect(page.locator("#findings")).to_contain_text("refused its NEW-VIEW")
 
 
 def test_anything_can_be_clicked_and_leads_to_its_rule(page: Page, link: str) -> None:
@@ -193,6 +161,7 @@ def test_anything_can_be_clicked_and_leads_to_its_rule(page: Page, link: str) ->
     expect(page.locator("#card")).to_be_hidden()
     page.goto(re.sub("/#.*", f"/{target}", link))
     expect(page.locator("tr.meant")).to_contain_text(target.partition("#")[2])
+    assert page.locator("tr.meant td").nth(1).bounding_box()["width"] > 600, "the rule has the width"
     open_at(page, link, "/tour/9")
 
 
@@ -204,8 +173,8 @@ def test_what_users_wrote_stays_text(page: Page, link: str) -> None:
     assert page.locator("img").count() == 0
 
 
-def test_who_has_no_key_is_told_what_to_do(browser: Browser, link: str) -> None:
-    page = browser.new_page()
+def test_who_has_no_key_is_told_what_to_do(page: Page, link: str) -> None:
+    page = page.context.browser.new_page()
     page.goto(link.partition("#")[0])
-    expect(page.locator("#caption")).to_contain_text("open the link that `quorate lab` has printed")
+    expect(page.locator("#notice")).to_contain_text("Open the link that `quorate lab` has printed")
     page.close()

@@ -13,6 +13,7 @@ import click
 
 from quorate.cli.output import say
 from quorate.errors import ConfigurationError
+from quorate.lab.page.export import export_tour
 from quorate.lab.page.live import LiveCluster
 from quorate.lab.page.live_recorder import LiveRecorder
 from quorate.lab.page.routes import recording, routes_of
@@ -28,7 +29,15 @@ PORT: Final = 4747
 @click.option("--record", type=click.Path(dir_okay=False), help="Of a running cluster, also write a run file.")
 @click.option("--port", type=click.IntRange(1, 65535), help=f"Where the page is.  [default: {PORT}, or a free one]")
 @click.option("--no-browser", is_flag=True, help="Only print the link.")
-def lab(source: str | None, values: bool, record: str | None, port: int | None, no_browser: bool) -> None:
+@click.option(
+    "--export",
+    type=click.Path(file_okay=False, path_type=Path),
+    metavar="FOLDER",
+    help="Write the tour as static files into FOLDER, and end. They open from disk or from any web server.",
+)
+def lab(
+    source: str | None, values: bool, record: str | None, port: int | None, no_browser: bool, export: Path | None
+) -> None:
     """Watch the protocol run in a page of your browser, and break it.
 
     Without SOURCE it shows a tour and a simulated cluster. SOURCE is the folder of a laboratory that runs (`quorate up
@@ -39,9 +48,17 @@ def lab(source: str | None, values: bool, record: str | None, port: int | None, 
     Example:  quorate lab
               quorate lab quorate-lab
               quorate lab run.jsonl
+              quorate lab --export pbft-tour
 
-    Exit codes: 0 stopped by Ctrl-C; 2 SOURCE is nothing that can be shown, or the port is taken.
+    Exit codes: 0 stopped by Ctrl-C, or exported; 2 SOURCE is nothing that can be shown, the port is taken, or FOLDER
+    cannot be written.
     """
+    if export is not None:
+        if source or values or record or port:
+            raise ConfigurationError("--export writes the tour alone: leave out SOURCE, --values, --record and --port")
+        say(f"the tour: {export_tour(export)}")
+        say("Open it in a browser, or copy the folder to a web server.")
+        return
     cluster = _cluster(source, values)
     if cluster is None and (values or record):
         raise ConfigurationError("--values and --record are about a running cluster: name its folder")

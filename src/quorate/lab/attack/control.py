@@ -107,6 +107,10 @@ class Told(Struct, frozen=True):
     """How many lines there were in all."""
     operations: int = 0
     """How many operations clients have asked it for since somebody watches."""
+    view: int | None = None
+    """The view that it works in. None: it waits for a new one."""
+    executed: int = 0
+    """The last sequence number that it has executed."""
 
 
 class Refused(Struct, frozen=True):

@@ -14,6 +14,7 @@ import click
 import uvloop
 
 from quorate.core.replica import Replica
+from quorate.core.state import Mode
 from quorate.errors import ConfigurationError
 from quorate.folder import ReplicaFolder, load_replica
 from quorate.lab.adversary.traitor import Conspiracy, Process, Tools
@@ -103,8 +104,11 @@ class LabFittings(Fittings):
     def _told(self, command: Command) -> Told:
         turncoat = self.turncoat
         until, seen = 0, tuple[bytes, ...]()
+        view, executed = None, 0
         if isinstance(command, Watch):
             until, seen = turncoat.witness.tell(command.after, command.stride, command.has_values)
+            report = turncoat.report()
+            view, executed = report.view if report.status == Mode.NORMAL.value else None, report.last_executed
         return Told(
             replica_id=self._folder.replica_id,
             pid=os.getpid(),
@@ -118,6 +122,8 @@ class LabFittings(Fittings):
             seen=seen,
             seen_until=until,
             operations=turncoat.witness.operations,
+            view=view,
+            executed=executed,
         )
 
 

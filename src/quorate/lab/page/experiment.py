@@ -11,6 +11,7 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
@@ -66,6 +67,8 @@ class Experiment(Struct, frozen=True, forbid_unknown_fields=True):
     clients: Annotated[int, Meta(ge=1, le=2)] = 2
     end: Annotated[int, Meta(ge=1, le=END_MAX)] = 400_000
     deeds: Annotated[tuple[Deed, ...], Meta(max_length=32)] = ()
+    variant: Literal["", "signed", "reads"] = ""
+    """Other settings, which some lies need: replicas sign all messages, or clients also read without ordering."""
 
 
 def decode_experiment(data: bytes) -> Experiment:
@@ -91,14 +94,16 @@ def _check(deed: Deed, experiment: Experiment) -> None:
 
 def plan_of(experiment: Experiment) -> Plan:
     """The plan of the simulated world."""
-    count = experiment.replicas
+    count, reads = experiment.replicas, experiment.variant == "reads"
+    authentication = "signature" if experiment.variant == "signed" else "mac"
+    client = ClientPlan(requests=10**6, keys=1, verb="" if reads else "append", queries=reads, beat=BEAT)
     return Plan(
         seed=experiment.seed,
         profile="lab",
         replicas=count,
-        settings=SETTINGS,
+        settings=replace(SETTINGS, replica_authentication=authentication, read_only_path=reads),
         network=NetworkPlan(delay=MILLISECOND, spread=300),
-        clients=(ClientPlan(requests=10**6, keys=1, verb="append", beat=BEAT),) * experiment.clients,
+        clients=(client,) * experiment.clients,
         turns=(400,) * count,
         faults=tuple(_fault(deed, count) for deed in experiment.deeds),
         safety=NEVER,
@@ -141,10 +146,14 @@ class Stage(World):
 
 def run_experiment(experiment: Experiment, write: Callable[[bytes], object]) -> None:
     """Run an experiment, and write its run file line by line. An error of *write* ends it."""
-    world = Stage(plan_of(experiment))
+    record(Stage(plan_of(experiment)), experiment.end, write)
+
+
+def record(world: Stage, end: int, write: Callable[[bytes], object]) -> None:
+    """Run a world until *end*, and write its run file line by line."""
     recorder = Recorder(world, write)
     world.begin()
-    for until in range(0, experiment.end, STEP):
-        world.advance(min(until + STEP, experiment.end))
+    for until in range(0, end, STEP):
+        world.advance(min(until + STEP, end))
         recorder.judge()
     recorder.end()

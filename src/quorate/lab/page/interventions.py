@@ -14,6 +14,7 @@ from msgspec import Meta, Struct
 from quorate.core.quorum import Quorums
 from quorate.errors import ConfigurationError
 from quorate.lab.attack.catalogue import Attack, find_attack
+from quorate.lab.attack.control import Behave, NotRunning, ask
 from quorate.lab.attack.faults import Hands, LabCutter
 
 PAUSE_SECONDS: Final = 5.0
@@ -45,7 +46,8 @@ class Interventions:
         """The replicas that stand still."""
         self._quorums = quorums
         self._hands = Hands(folder, quorums.replica_count, LabCutter(folder, quorums.replica_count))
-        self._begun: dict[int, Attack] = {}
+        self._folder = folder
+        self._begun: dict[int, list[Attack]] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def do(self, deed: LiveDeed, faulty: set[int]) -> None:
@@ -59,29 +61,31 @@ class Interventions:
             already = ", ".join(map(str, sorted(faulty - {deed.who})))
             raise ConfigurationError(
                 f"replica {already} is faulty already, and this cluster survives {self._quorums.faults}. "
+                "A replica that has lied stays faulty until it is restarted. "
                 "Break more of them in the simulated cluster, under “Break it”"
             )
         attack = find_attack(deed.how if deed.what == "lie" else deed.what)
-        self._begun[deed.who] = attack
+        await self._hands.begin(attack, [deed.who], secrets.randbelow(2**31))
+        self._begun[deed.who] = [*(each for each in self._begun.get(deed.who, ()) if each != attack), attack]
         if deed.what == "pause":
             self.paused.add(deed.who)
             task = asyncio.create_task(self._resume_later(deed.who))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
-        await self._hands.begin(attack, [deed.who], secrets.randbelow(2**31))
 
     async def _resume_later(self, replica: int) -> None:
         await asyncio.sleep(PAUSE_SECONDS)
-        await self._end(replica)
+        await self._hands.resume(replica)
+        self.paused.discard(replica)
 
     async def _end(self, replica: int) -> None:
-        attack = self._begun.pop(replica, None)
-        if attack is None:
-            raise ConfigurationError(f"nobody has done anything to replica {replica} on this page that could end")
-        if attack.name == "kill":
-            self._begun[replica] = attack
+        """End all that was done to a replica. A lie is ended whoever began it."""
+        for attack in reversed(self._begun.pop(replica, [])):
+            await self._hands.end(attack, [replica])
+        self.paused.discard(replica)
+        try:
+            await ask(self._folder(replica), Behave())
+        except NotRunning:
             raise ConfigurationError(
                 f"replica {replica} is dead, and comes back when `quorate up` starts all of them again"
-            )
-        await self._hands.end(attack, [replica])
-        self.paused.discard(replica)
+            ) from None

@@ -1,4 +1,4 @@
-"""All lies in plain words, for people who have never heard of PBFT: what the liar does, and why it does no harm.
+"""All lies in plain words: what the liar does, why it does no harm, and what gives it away.
 
 Each sentence goes on after the liar's name. The exact description is in docs/internals/adversary.md.
 """
@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from quorate.lab.attack.catalogue import ATTACKS, Kind, Nudge, Role
+import msgspec
+
+from quorate.lab.page.occasions import occasion_of
 
 
 class Lie(NamedTuple):
@@ -16,221 +18,283 @@ class Lie(NamedTuple):
     does: str
     """What the liar does."""
     known: str
-    """How the others notice it, or why they need not."""
-    quiet: str = "Nothing of it shows here."
-    """What to say when nothing comes of it."""
+    """How the others notice it, or why they need not, as long as no more than f replicas lie."""
+    signs: str
+    """What gives it away in a run, the most telling first: names of functions in `static/evidence-*.js`."""
 
 
 LEADS: Final[dict[str, Lie]] = {
     "equivocate": Lie(
         "tells some replicas one thing and the others another.",
-        "Replicas repeat to each other what they heard. At most one story finds enough votes.",
+        "Backups tell each other what they were proposed. At most one proposal gets a quorum.",
+        "twoProposals",
     ),
-    "silent-primary": Lie("stops giving orders.", "The others wait for a while. Then they choose the next leader."),
+    "silent-primary": Lie(
+        "stops proposing.",
+        "The backups' timers expire, and a view change gives the next replica its turn.",
+        "ignoredRequest",
+    ),
     "starve-client": Lie(
         "never serves one of the clients.",
-        "That client asks all replicas. They see that it waits, and choose the next leader.",
+        "That client asks all replicas. They see that it waits, and change the view.",
+        "ignoredRequest",
     ),
     "forge-requests": Lie(
         "orders things that no client has asked for.",
-        "Each request carries its client's signature, and the others check it.",
+        "Each request is authenticated by its client, and the backups check that.",
+        "inventedRequest",
     ),
     "duplicate-requests": Lie(
         "orders the same request twice.",
         "Each replica remembers what it did last for each client. It does nothing twice.",
+        "sameRequestTwice",
     ),
     "wrong-time": Lie(
-        "puts a wrong time into its proposals.", "The others compare it with their own clocks, and do not vote."
+        "puts a wrong time into its proposals.",
+        "The backups compare it with their own clocks, and do not vote for a time that lies ahead.",
+        "wrongTime",
     ),
     "slow-primary": Lie(
         "is as slow as it can be without being blamed.",
-        "The others know how fast they can agree. If the leader is much slower, they choose the next one.",
+        "The backups know how fast they can agree. If the primary is much slower, they change the view.",
+        "slowProposal",
     ),
     "wrong-numbers": Lie(
-        "gives out numbers that are not next, or not its own to give.",
+        "gives out sequence numbers that are not next, or not its own to give.",
         "Each replica knows which numbers may come, and refuses all others.",
+        "wrongView refusedNumber",
     ),
     "bad-batches": Lie(
-        "sends orders that are torn, missing or far too large.", "Nobody votes for what cannot be read."
+        "sends proposals that are torn, empty or far too large.",
+        "Nobody votes for what cannot be read.",
+        "refusedProposal",
     ),
-    "omit-f-backups": Lie("never talks to one of the others.", "Whoever is left out asks the rest, and catches up."),
+    "omit-f-backups": Lie(
+        "never talks to one of the others.", "Whoever is left out asks the rest, and catches up.", "leavesOut"
+    ),
     "collude": Lie(
         "tells two stories, votes for both, and plots with all other liars.",
-        "One liar cannot make a quorum for both stories. Two liars out of four can.",
+        "Two quorums share an honest replica, so at most one story gets a quorum.",
+        "twoProposals twoVotes lentKey",
     ),
     "twins": Lie(
         "runs twice, and each copy talks to another part of the group.",
         "Both copies have one name, and a name has one vote.",
-        "Each copy behaves well, and both together have one vote.",
+        "twoProposals twoVotes twoViews",
     ),
     "withhold-nulls": Lie(
         "does nothing while no client asks, even if a replica that recovers needs it.",
-        "The others see that something waits, and choose the next leader.",
-        "Here nobody recovers, so nothing is missing.",
+        "The backups see that something waits, and change the view.",
+        "",
     ),
 }
 FOLLOWS: Final[dict[str, Lie]] = {
-    "mute": Lie("hears everything and says nothing.", "Nobody waits for it: the others are enough."),
+    "mute": Lie(
+        "hears everything and says nothing.", "Nobody waits for it: the others are enough.", "silence ignoredRequest"
+    ),
     "wrong-replies": Lie(
         "gives clients wrong answers.",
         "A client believes only what several replicas say alike. One liar is not enough.",
+        "wrongReply",
     ),
     "double-vote": Lie(
         "votes for everything, also for things that contradict each other.",
         "A replica has one vote. A second one for something else is refused.",
+        "twoVotes hastyCommit",
     ),
     "phantom-vote": Lie(
-        "votes for things that nobody has proposed.", "Its vote stands alone. It takes a quorum to decide."
+        "votes for things that nobody has proposed.",
+        "Its vote stands alone. It takes a quorum to decide.",
+        "unproposedVote refusedVote",
     ),
     "lying-decided": Lie(
         "claims that things were decided that were not.",
         "Nobody believes one replica alone. It takes f + 1 that say the same.",
+        "falseDecision",
     ),
     "steal-sessions": Lie(
         "votes in the names of others, with keys that were stolen from them.",
         "Keys are changed now and then, and nobody believes the old ones.",
-        "Here nobody has lost any keys.",
+        "",
     ),
     "lying-checkpoint": Lie(
-        "claims to have a state that nobody has.", "The others compare their states. Its own stands alone."
+        "claims to have a state that nobody has.",
+        "The others compare their states. Its own stands alone.",
+        "wrongState",
     ),
     "two-faced-checkpoints": Lie(
         "tells one replica of another state than the rest.",
         "What the honest replicas say about their states is enough.",
+        "unevenState",
     ),
-    "withhold-checkpoints": Lie("never says what state it has.", "The others are enough to know which state is right."),
+    "withhold-checkpoints": Lie(
+        "never says what state it has.", "The others are enough to know which state is right.", "noState"
+    ),
     "withhold-replies": Lie(
-        "works with the others, but gives clients no answers, or broken ones.", "The other answers are enough."
+        "works with the others, but gives clients no answers, or broken ones.",
+        "The other answers are enough.",
+        "noReply wrongReply",
     ),
     "stale-answers": Lie(
         "answers questions with old news.",
         "A client compares the answers of several replicas, and how new they are.",
-        "Here every question is put in order like any other request, so nobody asks it alone.",
+        "staleRead",
     ),
     "wrong-bodies": Lie(
         "gives garbage to whoever has missed something and asks.",
         "Whatever is fetched has to match a fingerprint that is known already.",
-        "Nobody has asked it for anything.",
+        "refusedDelivery",
     ),
     "amnesia": Lie(
-        "forgets again and again what it has said.",
-        "Whatever it says next, it has only one vote.",
-        "The others remember what it said.",
+        "forgets again and again what it has said.", "Whatever it says next, it has only one vote.", "forgets"
     ),
-    "view-change-flood": Lie("asks for a new leader all the time.", "One replica alone cannot depose a leader."),
+    "view-change-flood": Lie(
+        "asks for a view change all the time.", "One replica alone cannot depose a primary.", "lonelyViewChanges"
+    ),
     "inflate-timeouts": Lie(
-        "supports every change of leader, so that all wait longer and longer.",
+        "supports every view change, so that all wait longer and longer.",
         "Patience grows with each failure, and shrinks when work gets done.",
+        "eagerViewChange slowProposal",
     ),
-    "heavy-flood": Lie("floods the others with huge messages.", "What one replica may send is limited."),
+    "heavy-flood": Lie("floods the others with huge messages.", "What one replica may send is limited.", "hugeMessage"),
     "lying-status": Lie(
         "says all the time that it has everything, or that it has nothing.",
         "It gets answers now and then, and no more than its share.",
+        "manyStatuses",
     ),
     "partial-macs": Lie(
-        "seals its messages so that only some of the others can trust them.",
+        "authenticates its messages so that only some of the others can trust them.",
         "Whoever cannot trust them asks the rest.",
+        "notAuthentic",
     ),
     "improvise": Lie(
         "makes up its lies as it goes: other versions for other replicas, extreme numbers, parts of old messages.",
         "Each message is checked, and nothing counts that only one replica says.",
+        "refusedAnything unproposedVote twoVotes wrongState",
     ),
-    "mutate": Lie("changes one little thing in each of its messages.", "Each message is checked, field by field."),
-    "replay": Lie("repeats old messages, its own and those of others.", "What is old is known, and changes nothing."),
+    "mutate": Lie(
+        "changes one little thing in each of its messages.",
+        "Each message is checked, field by field.",
+        "refusedAnything twoProposals twoVotes wrongReply",
+    ),
+    "replay": Lie(
+        "repeats old messages, its own and those of others.", "What is old is known, and changes nothing.", "replayed"
+    ),
     "replay-signed": Lie(
-        "repeats old signed messages of replicas that have recovered since.",
-        "A signature names the life in which it was made. Earlier lives do not count.",
+        "repeats old signed messages, and signs false checkpoints for later use.",
+        "What is old changes nothing, and signatures from before a recovery do not count.",
+        "wrongState",
     ),
-    "own-requests": Lie("makes requests as if it were a client.", "A replica's key is no client's key."),
+    "own-requests": Lie(
+        "makes requests as if it were a client.",
+        "A replica's key is no client's key.",
+        "refusedOwnRequest inventedRequest",
+    ),
     "recover-often": Lie(
-        "says again and again that it has to recover.", "It may do so now and then. More often it is ignored."
+        "says again and again that it has to recover.",
+        "It may do so now and then. More often it is ignored.",
+        "manyRecoveries",
     ),
     "forge-prepared": Lie(
-        "invents a past when a new leader is chosen, and hides the true one.",
+        "invents a past in a view change, and hides the true one.",
         "What one replica claims alone is not chosen.",
+        "falseClaim hiddenClaim",
     ),
     "forge-certificates": Lie(
-        "shows false proofs when a new leader is chosen.",
+        "shows false proofs in a view change.",
         "A proof consists of signatures, and the others check them.",
-        "Here nobody needs such proofs.",
+        "refusedViewChange falseClaim",
     ),
     "impossible-view-change": Lie(
-        "says things that cannot be true when a new leader is chosen.",
+        "says things in a view change that cannot be true.",
         "The others refuse what no honest replica could say.",
-        "This time it claimed nothing that the others had to refuse. Its word alone decides nothing.",
+        "refusedViewChange",
     ),
 }
 TAKES_OVER: Final[dict[str, Lie]] = {
     "omit-prepared": Lie(
-        "begins as if some decisions had never been made.",
-        "The others work out from the same votes how it has to begin, and refuse anything else.",
+        "leaves prepared requests out of its new view.",
+        "The backups work out from the same view changes what it has to propose, and refuse anything else.",
+        "refusedNewView",
     ),
     "null-for-prepared": Lie(
-        "replaces a decision by nothing.",
-        "The others work out from the same votes how it has to begin, and refuse anything else.",
+        "replaces a prepared request by nothing.",
+        "The backups work out from the same view changes what it has to propose, and refuse anything else.",
+        "refusedNewView",
     ),
     "too-few-senders": Lie(
-        "begins without enough votes.", "A new leader has to show the votes. The others count them."
+        "begins its view without a quorum.",
+        "It has to show who asked for the view. The backups count them.",
+        "refusedNewView",
     ),
     "duplicate-senders": Lie(
-        "counts one vote several times.", "A new leader has to show the votes. The others count each name once."
+        "counts one vote several times.",
+        "It has to show who asked for the view. The backups count each name once.",
+        "refusedNewView",
     ),
     "stale-new-view": Lie(
-        "shows votes of earlier elections.", "Each vote names its election, and the others check that."
+        "shows votes for earlier views, or spoilt ones.",
+        "Each vote names its view and is signed. The backups check all of them.",
+        "refusedNewView",
     ),
     "past-view-changes": Lie(
-        "shows votes that other liars gave it long ago.",
-        "A vote from before a recovery does not count any more.",
-        "Here no other liar has given it any.",
+        "shows votes that other liars gave it long ago.", "A vote from before a recovery does not count any more.", ""
     ),
-    "wrong-checkpoint": Lie("begins with a wrong state.", "The others compute where it has to begin, and refuse it."),
+    "wrong-checkpoint": Lie(
+        "begins its view at a wrong checkpoint.",
+        "The others compute where it has to begin, and refuse it.",
+        "refusedNewView",
+    ),
     "withhold-new-view": Lie(
-        "tells only some of the others that it leads.", "Whoever hears nothing goes on to the leader after it."
+        "tells only some of the backups, or none, that its view begins.",
+        "Whoever hears nothing goes on to the next view.",
+        "withheldNewView",
     ),
 }
 CLIENTS: Final[dict[str, Lie]] = {
     "two-faced": Lie(
-        "asks each replica for something else under the same name.", "The replicas agree on one of its requests."
+        "asks each replica for something else under the same name.",
+        "The replicas agree on one of its requests.",
+        "twoFaces",
     ),
     "backups-only": Lie(
-        "lets only some replicas know what it wants.", "Whoever knows of the request tells the leader."
+        "lets only some replicas know what it wants.",
+        "Whoever knows of the request tells the primary.",
+        "avoidsPrimary",
     ),
     "big-mac": Lie(
-        "seals its requests so that some replicas trust them and others do not.",
+        "authenticates its requests so that some replicas trust them and others do not.",
         "It has to sign its requests. All replicas judge a signature alike.",
+        "notAuthentic",
     ),
-    "replay-requests": Lie("repeats old requests.", "Each request is done once."),
-    "flood": Lie("asks for far more than its share.", "The leader serves each client in turn."),
-    "read-flood": Lie("asks questions all the time.", "It gets its share, and no more."),
-    "crowd": Lie("fills all places where requests wait.", "Each client has only so many places."),
-    "far-timestamp": Lie("numbers its requests wildly.", "It harms only itself."),
-    "garbage": Lie("sends bytes that mean nothing.", "They are thrown away and counted."),
-    "pose-as-replica": Lie("pretends to be a replica.", "It does not have a replica's key."),
+    "replay-requests": Lie("repeats old requests.", "Each request is done once.", "oldRequest"),
+    "flood": Lie("asks for far more than its share.", "The primary serves each client in turn.", "manyRequests"),
+    "read-flood": Lie("asks questions all the time.", "It gets its share, and no more.", "manyReads"),
+    "crowd": Lie("fills all places where requests wait.", "Each client has only so many places.", "manyRequests"),
+    "far-timestamp": Lie("numbers its requests wildly.", "It harms only itself.", "wildTimestamps"),
+    "garbage": Lie("sends bytes that mean nothing.", "They are thrown away and counted.", "unreadable"),
+    "pose-as-replica": Lie("pretends to be a replica.", "It does not have a replica's key.", "inOthersNames"),
     "senseless-operations": Lie(
-        "asks for things that make no sense.", "The answer is an error. What a client writes is its own affair."
+        "asks for things that make no sense.",
+        "The answer is an error. What a client writes is its own affair.",
+        "senseless",
     ),
-    "wrong-session": Lie("uses sessions that are not its own.", "Such requests are refused."),
+    "wrong-session": Lie("uses sessions that are not its own.", "Such requests are refused.", "refusedRequest"),
     "false-reads": Lie(
         "says that it only wants to read, and changes something.",
         "The replicas look at what it asks, not at what it says.",
+        "refusedRead",
     ),
 }
 GROUPS: Final = {"leads": LEADS, "follows": FOLLOWS, "takes over": TAKES_OVER, "client": CLIENTS}
-NEEDS: Final = {
-    Role.PRIMARY: "leader",
-    Role.NEXT_PRIMARY: "next",
-    Role.BACKUP: "any",
-}
 
 
-def describe_lies() -> list[dict[str, str]]:
-    """All lies, for the page: `needs` says which replica it suits, and `nudge` who else has to be paused so that it
-    shows: the leader, another replica, or nobody."""
-    found = []
+def describe_lies() -> list[dict[str, object]]:
+    """All lies, for the page. `occasion` says when one shows, and `scene` is an experiment in which it does."""
+    found: list[dict[str, object]] = []
     for group, lies in GROUPS.items():
         for name, lie in lies.items():
-            attack = ATTACKS[name]
-            nudge = {Nudge.VIEW_CHANGE: "leader", Nudge.LAG: "other"}.get(attack.nudge, "")
-            needs = "client" if attack.kind is Kind.CLIENT else NEEDS[attack.role]
-            found.append({"name": name, "group": group, **lie._asdict(), "needs": needs, "nudge": nudge})
+            occasion, scene = occasion_of(name, is_of_primary=group == "leads")
+            more = {"signs": lie.signs.split(), "occasion": occasion, "scene": msgspec.to_builtins(scene)}
+            found.append({"name": name, "group": group, **lie._asdict(), **more})
     return found

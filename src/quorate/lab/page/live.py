@@ -1,7 +1,7 @@
 """A running laboratory on the lab page.
 
 Its replicas say what they have seen of a few sequence numbers, and this puts it together. An *episode* is the life of
-one number, or a change of the leader. The page shows an episode in slow motion, and then asks for the newest one. So it
+one number, or a view change. The page shows an episode in slow motion, and then asks for the newest one. So it
 stays smooth however busy the cluster is.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from threading import Lock, Thread
@@ -25,6 +25,7 @@ from quorate.lab.attack.members import load_laboratory
 from quorate.lab.page.interventions import Interventions, decode_deed
 from quorate.lab.page.routes import LINES
 from quorate.lab.page.server import Answer, Route, as_json
+from quorate.lab.page.visitor import Visitor
 from quorate.lab.run_file.lines import Line, encode_line, header
 
 PULL_SECONDS: Final = 0.5
@@ -35,6 +36,7 @@ EVENTS_MAX: Final = 10_000
 EPISODE_LINES_MAX: Final = 1_500
 MARGIN: Final = 50_000
 """So much time around a change of the leader belongs to it, in microseconds."""
+VIEWS_MAX: Final = 100
 PATIENCE: Final = 5_000_000
 """When the page has not asked for so long, in microseconds, nobody asks the replicas."""
 SETTLED: Final = 300_000
@@ -77,6 +79,9 @@ class LiveCluster:
         """When the speed was measured last, and the highest number and the operations at that time."""
         self._rate = 0
         self._interventions = Interventions(laboratory.cluster.replica, self._quorums)
+        self._visitor = Visitor(laboratory)
+        self._views: deque[tuple[int, int]] = deque(maxlen=VIEWS_MAX)
+        """Views that honest replicas were in, and since when at the latest."""
         self._wanted_at = -PATIENCE
         self._loop = asyncio.new_event_loop()
 
@@ -86,12 +91,17 @@ class LiveCluster:
 
     def routes(self) -> dict[str, Route]:
         """What the page can ask for."""
-        return {"/live": self._on_live, "/do": self._on_do}
+        return {"/live": self._on_live, "/do": self._on_do, "/request": self._on_request}
+
+    def _on_request(self, body: bytes) -> Answer:
+        """Send the cluster a request, and wait for its answer."""
+        asyncio.run_coroutine_threadsafe(self._visitor.ask(), self._loop).result()
+        return as_json("done")
 
     def _on_do(self, body: bytes) -> Answer:
         """Do something to a replica."""
-        deed = decode_deed(body)
-        asyncio.run_coroutine_threadsafe(self._interventions.do(deed, self._faulty()), self._loop).result()
+        doing = self._interventions.do(decode_deed(body), self._faulty())
+        asyncio.run_coroutine_threadsafe(doing, self._loop).result()
         return as_json("done")
 
     def _faulty(self) -> set[int]:
@@ -113,6 +123,7 @@ class LiveCluster:
             if now() > self._wanted_at + PATIENCE:  # nobody looks at the page
                 await asyncio.sleep(PULL_SECONDS)
                 continue
+            asked_at = now()
             try:
                 told = await ask(place.folder, Watch(place.after, self._stride, self._has_values), ANSWER_SECONDS)
             except QuorateError:
@@ -121,6 +132,7 @@ class LiveCluster:
                 continue
             with self._lock:
                 self._take(place, told)
+                self._note_view(place, asked_at, told.view)
                 self._measure()
             await asyncio.sleep(PULL_SECONDS)
 
@@ -138,8 +150,20 @@ class LiveCluster:
             if not self._has_values:
                 event.pop("text", None)  # another page may have asked for it
             self._events.append(event)
-            self._highest = max(self._highest, event.get("n", 0))
+            if event.get("e") == "entered-view":
+                self._note_view(place, event["t"], event["view"])
         del self._events[:-EVENTS_MAX]
+        if not told.lies:
+            self._highest = max(self._highest, told.executed)
+
+    def _note_view(self, place: Place, since: int, view: int | None) -> None:
+        is_honest = place.told is not None and not place.told.lies
+        if is_honest and view is not None and view > self._view_at(since):
+            self._views.append((since, view))
+
+    def _view_at(self, moment: int) -> int:
+        """The newest view that an honest replica had entered by then."""
+        return max((view for since, view in self._views if since <= moment), default=0)
 
     @staticmethod
     def _note_trouble(place: Place, what: str) -> None:
@@ -177,12 +201,14 @@ class LiveCluster:
         head, troubles, events = self._find(after)
         start = events[0]["t"] if events else now()
         until = events[-1]["t"] if events else after
-        shown = [{**trouble, "t": max(start, trouble["t"])} for trouble in troubles] + events
+        present = {"view": self._view_at(now()), "troubles": [{**trouble, "t": 0} for trouble in troubles]}
+        earlier = [trouble for trouble in troubles if trouble["t"] <= until]
+        shown = [{**trouble, "t": max(start, trouble["t"])} for trouble in earlier] + events
         for event in shown:
             event["t"] -= start
             if event.get("at"):
                 event["at"] = [arrival - start for arrival in event["at"]]
-        return [{**head, "until": until}, *shown, {"k": "end", "t": until - start}]
+        return [{**head, "until": until, "present": present}, *shown, {"k": "end", "t": until - start}]
 
     def newest(self, after: int) -> tuple[Line, list[Line], list[Line]]:
         """The header, what is wrong with replicas, and the newest episode after a moment."""
@@ -195,6 +221,7 @@ class LiveCluster:
         events.sort(key=lambda event: event["t"])
         sizes = ("live", len(self._places), self._interval, self._has_values)
         more: dict[str, Any] = {"answers": self._answers, "rate": self._rate, "number": self._highest}
+        more["view"] = self._view_at(events[0]["t"] - 1 if events else now())
         return header(*sizes, **more), list(self._troubles()), events
 
     def _troubles(self) -> Iterator[Line]:

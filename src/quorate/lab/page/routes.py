@@ -1,4 +1,4 @@
-"""What the lab page asks for: experiments, the list of lies, the generals, and recordings."""
+"""What the lab page asks for: experiments, the scenes of the tour, the list of lies, the generals, and recordings."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from quorate.generals.traitors import ORAL_STRATEGIES
 from quorate.lab.page.experiment import Experiment, decode_experiment, run_experiment
 from quorate.lab.page.lies import describe_lies
 from quorate.lab.page.server import Answer, Route, as_json
+from quorate.lab.page.tour import run_scene
 
 LINES: Final = "application/x-ndjson"
 PART_BYTES: Final = 1 << 16
@@ -45,11 +46,20 @@ def experiment(body: bytes) -> Answer:
 
 @lru_cache(maxsize=REMEMBERED)
 def _run(wanted: Experiment) -> bytes:
-    """The run file of an experiment. Equal ones have equal files, and the stops of the tour are asked for often."""
+    """The run file of an experiment. Equal ones have equal files, and links are opened again."""
     lines: list[bytes] = []
     with _places:
         run_experiment(wanted, lines.append)
     return b"".join(lines)
+
+
+def tour(body: bytes) -> Answer:
+    """The run file of a scene of the tour."""
+    try:
+        name = msgspec.json.decode(body, type=str)
+    except msgspec.DecodeError as error:
+        raise ConfigurationError(f"this is no name of a scene: {error}") from None
+    return Answer(LINES, iter([run_scene(name)]))
 
 
 def generals(body: bytes) -> Answer:
@@ -67,7 +77,8 @@ def generals(body: bytes) -> Answer:
 def routes_of(source: dict[str, str], more: dict[str, Route]) -> dict[str, Route]:
     """What the page can ask for. *source* says what it shows beside experiments, and *more* answers for that."""
     about = {"lies": describe_lies(), "ordinary": sorted(ORDINARY), "source": source}
-    return {"/about": lambda body: as_json(about), "/experiment": experiment, "/generals": generals, **more}
+    own = {"/experiment": experiment, "/tour": tour, "/generals": generals}
+    return {"/about": lambda body: as_json(about), **own, **more}
 
 
 def recording(path: Path) -> Route:

@@ -77,7 +77,7 @@ class PageServer(ThreadingHTTPServer):
         super().__init__((LOOPBACK, port), _Handler)
         self.token = secrets.token_urlsafe(TOKEN_BYTES)
         self.routes = routes
-        self.files = dict(_static_files())
+        self.files = dict(static_files())
         self._places = BoundedSemaphore(CONNECTIONS_MAX)
 
     @property
@@ -103,7 +103,7 @@ class PageServer(ThreadingHTTPServer):
         """A browser that goes away is no error."""
 
 
-def _static_files() -> Iterator[tuple[str, bytes]]:
+def static_files() -> Iterator[tuple[str, bytes]]:
     """The files of the page, by their paths. Nothing else is ever read for a request."""
     rules = Path(__file__).parents[4] / "docs/internals/protocol.md"
     if rules.is_file():  # in a copy of the repository; a wheel has it beside the page

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from hashlib import sha256
 from typing import Any, Final
 
 import msgspec
@@ -13,13 +14,14 @@ from quorate.lab.sim.trace import PAPER_NAMES
 from quorate.messages.codec import decode, decode_batch, decode_envelope
 from quorate.messages.digests import DIGEST_BYTES, NULL_DIGEST, reply_digest
 from quorate.messages.protocol import Decided, Message, NewView, PrePrepare, Reply, Request, ViewChange
+from quorate.messages.reads import ReadReply
 
 VERSION: Final = 1
 TEXT_MAX: Final = 200
 """So many characters of an operation or a result are kept."""
 LISTED: Final = 8
 """So many requests of a batch are named. Of the others only the number is kept."""
-LARGE: Final = 100_000
+LARGE: Final = 10_000
 """Of messages with more bytes the size is kept."""
 SHORT: Final = 8
 """So many hexadecimal digits of a digest are kept."""
@@ -120,10 +122,7 @@ def describe_message(message: Message, attachments: Sequence[bytes], names: Name
             elif has_values:
                 line["text"] = [readable(operation) for operation in operations[:LISTED]]
         case PrePrepare():
-            requests = _requests_in(attachments, names)
-            line["r"] = requests and requests[:LISTED]
-            if requests and len(requests) > LISTED:
-                line["more"] = len(requests) - LISTED
+            line |= _describe_batch(attachments, names)
         case Reply(client=client, session=session, timestamp=timestamp, results=results):
             line["r"] = [names.request(client, session, timestamp)]
             is_digest = isinstance(results, bytes)
@@ -132,6 +131,9 @@ def describe_message(message: Message, attachments: Sequence[bytes], names: Name
                 line["tentative"] = True
             if has_values and not is_digest and session:
                 line["text"] = [readable(result) for result in results[:LISTED] if not isinstance(result, int)]
+        case ReadReply(nonce=nonce, answers=answers):
+            said = _encode.encode([answer and answer.result for answer in answers])
+            line |= {"nonce": str(nonce), "d": short(sha256(said).digest())}
         case ViewChange():
             line["prepared"] = [[claim.sequence_number, short(claim.digest)] for claim in message.prepared]
         case Decided():
@@ -141,13 +143,15 @@ def describe_message(message: Message, attachments: Sequence[bytes], names: Name
     return line
 
 
-def _requests_in(attachments: Sequence[bytes], names: Names) -> list[str] | None:
-    """The requests of the batch beside a PRE-PREPARE, in their order. None: there is no readable batch."""
+def _describe_batch(attachments: Sequence[bytes], names: Names) -> Line:
+    """The requests of the batch beside a PRE-PREPARE, in their order, and its time. None: it cannot be read."""
     try:
         batch = decode_batch(attachments[0])
-        return [_request_in(frame, names) for frame in batch.requests]
+        requests = [_request_in(frame, names) for frame in batch.requests]
     except (IndexError, MalformedMessage):
-        return None
+        return {"r": None}
+    more = {"more": len(requests) - LISTED} if len(requests) > LISTED else {}
+    return {"r": requests[:LISTED], **more, "time": batch.time}
 
 
 def _request_in(frame: bytes, names: Names) -> str:

@@ -49,7 +49,9 @@ class Recorder:
         plan = world.plan
         clients = [client.name for client in world.clients]
         sizes = ("sim", plan.replicas, plan.settings.checkpoint_interval, True)
-        self._put(header(*sizes, clients=clients, plan=msgspec.to_builtins(plan)))
+        quorum = world.quorums.quorum
+        answers = quorum if plan.settings.read_only_path else world.quorums.weak
+        self._put(header(*sizes, quorum=quorum, answers=answers, clients=clients, plan=msgspec.to_builtins(plan)))
 
     def _put(self, line: Line) -> None:
         self._write(encode_line(line))

@@ -1,9 +1,12 @@
 // Asks the server. Its key came with the link, and stays in this browser for the next link.
+// A tour that was written as static files has no server: it brings the answers with it.
 
 const KEY = "quorate-lab-key";
+const recorded = JSON.parse(document.getElementById("recorded")?.textContent ?? "null");
 let key = "";
 
 export function takeKey() {
+  if (recorded) return;
   const [, given] = location.hash.match(/[#&]key=([\w-]+)/) ?? [];
   if (given) {
     localStorage.setItem(KEY, given);
@@ -13,10 +16,18 @@ export function takeKey() {
 }
 
 export async function ask(path, question = null) {
-  const request = { method: "POST", headers: { Authorization: `Bearer ${key}` }, body: JSON.stringify(question) };
-  const answer = await fetch(path, request).catch(() => {
+  const body = JSON.stringify(question);
+  if (recorded) return new Response(recorded[`${path} ${body}`]);
+  const answer = await fetch(path, { method: "POST", headers: { Authorization: `Bearer ${key}` }, body }).catch(() => {
     throw new Error("the lab does not answer any more. Start `quorate lab` again, and open its link.");
   });
   if (!answer.ok) throw new Error(await answer.text());
   return answer;
+}
+
+// The text of the protocol's rules. Null: it is not installed.
+export async function readRules() {
+  if (recorded) return recorded["/protocol.md"] ?? null;
+  const answer = await fetch("protocol.md");
+  return answer.ok ? answer.text() : null;
 }

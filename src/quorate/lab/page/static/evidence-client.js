@@ -1,118 +1,118 @@
-// What gives a lying client away.
+// Signs of a lying client.
 
-import { MANY, repeated } from "./repeated.js";
-import { capital, replicas } from "./words.js";
+import { duration, replicas } from "./words.js";
 
-export function aboutClient(run, deed, mine, told) {
-  const asks = mine.filter((event) => event.m === "REQUEST" && !event.opens);
-  const others = told.filter((event) => event.from >= run.n && event.from !== deed.who && event.t >= deed.t);
-  return [
-    twoFaces(run, asks),
-    unreadable(run, mine),
-    inOthersNames(run, mine),
-    repeated(run, deed, mine, told, ["REQUEST"]),
-    behindTheLeader(run, asks),
-    senseless(run, deed),
-    farAhead(run, asks),
-    greedy(run, mine, others),
-  ];
+const FLOOD = 60,
+  TIMES = 4;
+const OLD = 10000; // microseconds
+
+const requestsOf = ({ mine }) =>
+  mine.filter(({ m, opens, isForged, arrival }) => m === "REQUEST" && !opens && !isForged && arrival !== null);
+
+function cut(text = []) {
+  const plain = text
+    .join("; ")
+    .replace(/[^\x20-\x7e]/g, "·")
+    .trim();
+  return `“${plain.length > 26 ? `${plain.slice(0, 24)}…` : plain}”`;
 }
 
-function twoFaces(run, asks) {
-  const said = new Map();
-  for (const {
-    t,
-    r: [request],
-    text,
-  } of asks) {
-    const words = cut(text?.join("; ") ?? "");
-    if (said.has(request) && said.get(request) !== words) {
+export function twoFaces(suspect) {
+  const asks = requestsOf(suspect);
+  for (const ask of asks) {
+    const first = asks.find(({ r }) => r[0] === ask.r[0]);
+    if (cut(first.text) !== cut(ask.text))
+      return {
+        t: ask.arrival,
+        text: `It asked replica ${first.to} for ${cut(first.text)} and replica ${ask.to} for ${cut(ask.text)}, as the same request. At most one of them is executed.`,
+      };
+  }
+  return null;
+}
+
+export function unreadable({ mine }) {
+  const garbage = mine.find(({ m, arrival }) => m === "GARBAGE" && arrival !== null);
+  return (
+    garbage && {
+      t: garbage.arrival,
+      text: `It sent replica ${garbage.to} bytes that are no message. They were thrown away.`,
+    }
+  );
+}
+
+export function inOthersNames({ mine }) {
+  const said = mine.find(({ as, isForged }) => as !== undefined && isForged);
+  return (
+    said && {
+      t: said.arrival,
+      text: `It sent a ${said.m} in the name of replica ${said.as}. Replica ${said.to} refused it: it lacks that replica's key.`,
+    }
+  );
+}
+
+export function avoidsPrimary(suspect) {
+  const { run } = suspect;
+  const asks = requestsOf(suspect);
+  for (const { m, t, from, to, r } of run.messages) {
+    if (m !== "REQUEST" || from >= run.n || to !== run.views.primaryAt(t)) continue;
+    const hearers = asks.filter((ask) => ask.r[0] === r[0] && ask.t < t).map((ask) => ask.to);
+    if (hearers.length && !hearers.includes(to))
       return {
         t,
-        text: `It asks one replica for “${said.get(request)}” and another one for “${words}”, as the same request. They agree on one of them.`,
+        text: `It sent ${run.names.get(r[0])} to ${replicas(hearers)}, but not to the primary. Replica ${from} passed it on.`,
       };
+  }
+  return null;
+}
+
+export function oldRequest(suspect) {
+  const { run } = suspect;
+  const executedAt = (request) =>
+    run.steps.find(({ e, r, isHonest }) => e === "executed" && isHonest && r.includes(request))?.t;
+  const old = requestsOf(suspect).find(({ t, r }) => t > executedAt(r[0]) + OLD);
+  return (
+    old && {
+      t: old.arrival,
+      text: `It sent ${run.names.get(old.r[0])} again, ${duration(old.t - executedAt(old.r[0]))} after it was executed. Replicas know it by its timestamp, and do not execute it again.`,
     }
-    said.set(request, words);
-  }
-  return null;
-}
-
-function cut(text) {
-  const plain = text.replace(/[^\x20-\x7e]/g, "·").trim();
-  return plain.length > 26 ? `${plain.slice(0, 24)}…` : plain;
-}
-
-function unreadable(run, mine) {
-  const garbage = mine.filter((event) => event.m === "GARBAGE");
-  return garbage.length
-    ? { t: garbage[0].at?.[0] ?? garbage[0].t, text: "It sends bytes that nobody can read. They are thrown away." }
-    : null;
-}
-
-function inOthersNames(run, mine) {
-  const said = mine.find((event) => event.as !== undefined && event.as !== event.from);
-  return said
-    ? {
-        t: said.at?.[0] ?? said.t,
-        text: `It speaks in the name of replica ${said.as}. It does not have that replica's key, so nobody listens.`,
-      }
-    : null;
-}
-
-function behindTheLeader(run, asks) {
-  const hearers = new Map();
-  for (const {
-    r: [request],
-    to,
-    t,
-  } of asks)
-    hearers.set(request, { t, to: [...(hearers.get(request)?.to ?? []), to] });
-  for (const [request, { t, to }] of hearers) {
-    const leader = run.leaderAt(t);
-    const slot = run.rounds.find((each) => each.requests.includes(request));
-    if (!to.includes(leader) && slot)
-      return {
-        t: slot.times.propose,
-        text: `It did not tell the leader of ${run.names.get(request)}. ${capital(replicas(to))} did.`,
-      };
-  }
-  return null;
-}
-
-function senseless(run, deed) {
-  const answer = run.events.find(
-    (event) =>
-      event.m === "REPLY" &&
-      event.to === deed.who &&
-      event.t > deed.t &&
-      event.text?.some((text) => text.startsWith("?")),
   );
-  return answer
-    ? {
-        t: answer.at?.[0] ?? answer.t,
-        text: "It asked for something that makes no sense. All replicas answered with the same error.",
-      }
-    : null;
 }
 
-function farAhead(run, asks) {
-  const numbers = asks.map((event) => ({ t: event.t, number: Number(event.r[0].split(".")[2]) }));
-  const place = numbers.findIndex(({ number }, at) => at && Math.abs(number - numbers[at - 1].number) > 100);
+export function senseless({ run, who, since }) {
+  const answer = run.messages.find(
+    ({ m, to, t, text, isHonest }) =>
+      m === "REPLY" && to === who && t > since && isHonest && text?.some((each) => each.startsWith("?")),
+  );
+  return (
+    answer && {
+      t: answer.t,
+      text: `Its request ${run.names.get(answer.r[0])} makes no sense. Replica ${answer.from} answered with an error.`,
+    }
+  );
+}
+
+export function wildTimestamps(suspect) {
+  const stamps = requestsOf(suspect).map(({ arrival, r }) => ({ t: arrival, stamp: r[0].split(".")[2] }));
+  const place = stamps.findIndex(({ stamp }, at) => at && Math.abs(stamp - stamps[at - 1].stamp) > 100);
   if (place < 0) return null;
   return {
-    t: numbers[place].t,
-    text: `It calls its requests number ${numbers[place - 1].number}, then number ${numbers[place].number}. That harms only itself.`,
+    t: stamps[place].t,
+    text: `The timestamps of its requests jump from ${stamps[place - 1].stamp} to ${stamps[place].stamp}. They order only its own requests.`,
   };
 }
 
-function greedy(run, mine, others) {
-  const place = mine.findIndex(
-    (event, at) => at > 60 && at > MANY * others.filter((other) => other.t <= event.t).length,
+function flood({ run, who, since, mine }, kind) {
+  const sent = mine.filter(({ m }) => m === kind);
+  const others = run.messages.filter(({ from, t }) => from >= run.n && from !== who && t >= since);
+  const place = sent.findIndex(
+    ({ t }, at) => at >= FLOOD && at > TIMES * others.filter((other) => other.t <= t).length,
   );
-  return place < 0
-    ? null
-    : {
-        t: mine[place].t,
-        text: `It has sent ${place} messages in a short time. Each client gets its share, so the others are served as before.`,
-      };
+  if (place < 0) return null;
+  return {
+    t: sent[place].t,
+    text: `It has sent ${place + 1} ${kind}s in ${duration(Math.max(1, sent[place].t - since))}. Replicas serve clients in turn.`,
+  };
 }
+
+export const manyRequests = (suspect) => flood(suspect, "REQUEST");
+export const manyReads = (suspect) => flood(suspect, "READ");

@@ -1,8 +1,8 @@
 // The Byzantine generals as a tree: under each general stands whom he tells. A click changes a general's side.
 
 import { ask } from "./api.js";
-import { make } from "./figure.js";
-import { listed } from "./words.js";
+import { refill, shape } from "./dom.js";
+import { counted, listed } from "./words.js";
 
 const SIZES = [
   [3, 1],
@@ -19,7 +19,7 @@ export class Generals {
   }
 
   async show() {
-    const question = { n: this.n, m: this.m, traitors: [...this.traitors] };
+    const question = { n: this.n, m: this.m, traitors: [...this.traitors].sort() };
     this.run = await (await ask("/generals", question)).json();
     this.draw();
   }
@@ -35,7 +35,7 @@ export class Generals {
       button.textContent = `${n} generals`;
       button.setAttribute("aria-pressed", String(n === this.n));
       button.addEventListener("click", () => {
-        this.traitors = new Set([...this.traitors].filter((general) => general < n));
+        this.keepTraitors(n);
         [this.n, this.m] = [n, m];
         this.show();
       });
@@ -55,7 +55,14 @@ export class Generals {
     verdict.className = bad ? "verdict bad" : "verdict";
     verdict.setAttribute("role", "status");
     verdict.textContent = text;
-    this.section.replaceChildren(sizes, sides, verdict, this.tree(), key);
+    refill(this.section, sizes, sides, verdict, this.tree(), key);
+  }
+
+  // With fewer generals there are as many traitors as before: the last loyal ones take the place of those who leave.
+  keepTraitors(n) {
+    const count = Math.min(n, this.traitors.size);
+    this.traitors = new Set([...this.traitors].filter((general) => general < n));
+    for (let general = n - 1; this.traitors.size < count; general--) this.traitors.add(general);
   }
 
   sideOf(general) {
@@ -72,7 +79,7 @@ export class Generals {
     button.title = isTraitor ? "Make him loyal" : "Make him a traitor";
     button.addEventListener("click", () => {
       if (!this.traitors.delete(general)) this.traitors.add(general);
-      this.show().then(() => this.section.querySelectorAll(".sides button")[general]?.focus());
+      this.show();
     });
     return button;
   }
@@ -100,20 +107,25 @@ export class Generals {
     const radius = (node) => (node.round === rounds ? Math.min(17, (width / leaves) * 0.42) : 17);
     const x = (node) => ((node.column + 0.5) * width) / leaves,
       y = (node) => 24 + (node.round * (height - 48)) / rounds;
-    const svg = make("svg", { viewBox: `0 0 ${width} ${height}`, role: "img", "aria-label": "Who tells whom what" });
+    const svg = shape("svg", {
+      viewBox: `0 0 ${width} ${height}`,
+      class: "tree",
+      role: "img",
+      "aria-label": "Who tells whom what",
+    });
     const draw = (node) => {
       for (const child of node.children) {
         svg.append(
-          make("line", { x1: x(node), y1: y(node), x2: x(child), y2: y(child), class: child.order ?? "nothing" }),
+          shape("line", { x1: x(node), y1: y(node), x2: x(child), y2: y(child), class: child.order ?? "nothing" }),
         );
         draw(child);
       }
       const size = radius(node),
-        group = make("g", {
+        group = shape("g", {
           class: `${node.round ? (node.order ?? "nothing") : "commander"}${this.traitors.has(node.receiver) ? " traitor" : ""}`,
         });
-      group.append(make("circle", { cx: x(node), cy: y(node), r: size }));
-      if (size > 8) group.append(make("text", { x: x(node), y: y(node) + 5, "text-anchor": "middle" }, node.receiver));
+      group.append(shape("circle", { cx: x(node), cy: y(node), r: size }));
+      if (size > 8) group.append(shape("text", { x: x(node), y: y(node) + 5, "text-anchor": "middle" }, node.receiver));
       svg.append(group);
     };
     draw(top);
@@ -123,7 +135,7 @@ export class Generals {
   verdict() {
     const loyal = Object.entries(this.run.decisions).filter(([general]) => !this.traitors.has(Number(general)));
     const does = new Set(loyal.map(([, order]) => order));
-    const limit = `${this.n} generals survive ${Math.floor((this.n - 1) / 3)} of them`;
+    const limit = `${this.n} generals tolerate ${counted(Math.floor((this.n - 1) / 3), "traitor")}`;
     if (does.size > 1) {
       const sides = [...does].map(
         (order) =>
@@ -141,8 +153,10 @@ export class Generals {
         text: `All loyal generals ${order}, but their loyal commander said otherwise. That is too many traitors: ${limit}.`,
         bad: true,
       };
+    if (3 * this.traitors.size >= this.n)
+      return { text: `All loyal generals ${order}, but only by luck: ${limit}.`, bad: false };
     return {
-      text: `All loyal generals ${order}. Each believes what most others say that they heard, as your four replicas do.`,
+      text: `All loyal generals ${order}. They tell each other what they heard, as backups do in the prepare phase.`,
       bad: false,
     };
   }

@@ -1,69 +1,114 @@
-// A running cluster: the newest episode in slow motion, then the next one. What happens in between is a number.
+// The screen "Live": the newest episode of a running cluster in slow motion, then the next one.
 
 import { ask } from "./api.js";
-import { parseLines } from "./run.js";
+import { chooseDeed } from "./breaking.js";
+import { say, title } from "./display.js";
+import { $, button, refill } from "./dom.js";
+import { findEvidence } from "./evidence.js";
+import { showFindings } from "./findings.js";
+import { notify } from "./notice.js";
+import { inPhases } from "./phases.js";
+import { isCalm } from "./player.js";
+import { parseLines, Run } from "./run.js";
 
-const WAIT = 600;
+// In milliseconds: how often the cluster is asked, and how long the end of an episode stays before the next one.
+const WAIT = 600,
+  LINGER = 2500;
 
 export class Live {
-  constructor({ player, take, say, title }) {
-    Object.assign(this, { player, take, say, title });
-    this.turn = 0;
-    this.after = 0;
+  constructor(display, known) {
+    Object.assign(this, { display, known, turn: 0, after: 0 });
   }
 
-  async start() {
-    const turn = ++this.turn;
-    this.player.whenAtEnd = () => this.show(turn);
-    this.title("A running cluster, in slow motion.");
-    this.say("Looking at the cluster …");
-    await this.show(turn);
+  async enter() {
+    title("A running cluster, in slow motion.");
+    say("Looking at the cluster …");
+    refill(
+      $("hint"),
+      button("Send a request", () => this.order("/request"), { className: "main" }),
+    );
+    this.shown = null;
+    this.isWanted = true;
+    this.follow(++this.turn);
   }
 
-  stop() {
+  leave() {
     this.turn++;
-    this.player.whenAtEnd = () => {};
   }
 
-  async show(turn) {
+  async follow(turn) {
     while (turn === this.turn) {
-      const lines = parseLines(await (await ask("/live", this.after)).text());
-      if (turn !== this.turn) return;
-      const [header] = lines;
-      this.title(
-        `A running cluster, in slow motion. It is at number ${header.number.toLocaleString("en")} and does ${header.rate.toLocaleString("en")} operations a second.`,
-      );
-      if (lines.some((line) => line.k === "msg")) {
-        this.after = header.until;
-        this.take(lines);
-        this.player.play();
-        return;
-      }
-      const dead = lines.filter((line) => line.k === "do" && line.what === "kill").length;
-      this.say(
-        dead === header.n
-          ? "No replica of this cluster runs. Start it with “quorate up --lab”."
-          : "Nobody asks this cluster for anything just now. As soon as somebody does, you see it here.",
-      );
+      await this.look(turn);
       await new Promise((resolve) => {
         setTimeout(resolve, WAIT);
       });
     }
   }
 
-  async act({ what, who, how }) {
-    try {
-      await ask("/do", { what, who, ...(how ? { how } : {}) });
-    } catch (error) {
-      this.say(`${error.message}.`, true);
-      return;
-    }
-    this.say("It begins. This shows what comes of it.");
-    const turn = ++this.turn;
-    this.player.whenAtEnd = () => this.show(turn);
-    await new Promise((resolve) => {
-      setTimeout(resolve, 4 * WAIT);
-    });
-    await this.show(turn);
+  // Whether the visitor has seen the present picture, or has done something whose effect is more interesting.
+  get isFree() {
+    const { player, run } = this.display;
+    if (player.place < player.end) this.endedAt = performance.now();
+    const isSeen = !run?.flights.length || performance.now() > this.endedAt + LINGER;
+    return (this.isWanted || isSeen) && $("card").hidden && !$("choice").open;
   }
+
+  async look(turn) {
+    const { isFree } = this;
+    const lines = parseLines(await (await ask("/live", isFree ? this.after : Number.MAX_SAFE_INTEGER)).text());
+    if (turn !== this.turn) return;
+    const [{ number, rate, until, present }] = lines;
+    title(
+      `A running cluster, in slow motion. It has reached sequence number ${number.toLocaleString("en")}, and does ${rate.toLocaleString("en")} operations a second.`,
+    );
+    const idle = [{ ...lines[0], view: present.view }, ...present.troubles, { k: "end", t: 0 }];
+    this.present = new Run(idle);
+    if (!isFree) return;
+    this.after = until;
+    const state = JSON.stringify(present);
+    if (lines.some(({ k }) => k === "msg")) this.take(lines, state);
+    else if (state !== this.shown) this.take(idle, state);
+  }
+
+  take(original, state) {
+    const { display, known } = this;
+    const { player } = display;
+    let evidence;
+    const tell = (now) => {
+      const { run } = display;
+      evidence ??= findEvidence(run, known);
+      if (run.flights.length) display.narrate("Messages are on their way.");
+      else say(describeIdle(run));
+      showFindings(run, evidence, now, { goTo: (time) => display.goTo(time) });
+    };
+    const part = (run) => run.rounds.length <= 1 && [run.start, run.end];
+    display.take(inPhases(original), { tell, open: (node) => this.open(node), part, original });
+    this.shown = state;
+    this.endedAt = performance.now();
+    if (!display.run.flights.length) return;
+    this.isWanted = false;
+    if (isCalm()) player.seek(player.end);
+    else player.play();
+  }
+
+  // The dialog is about the cluster as it is now, which may be ahead of the picture.
+  async open(node) {
+    const deed = await chooseDeed(this.present, node, 0, this.known.lies);
+    if (deed) await this.order("/do", { what: deed.what, who: deed.who, how: deed.how });
+  }
+
+  async order(path, question = null) {
+    try {
+      await ask(path, question);
+      this.isWanted = true;
+    } catch (error) {
+      notify(error.message);
+    }
+  }
+}
+
+function describeIdle(run) {
+  if (run.deeds.filter(({ what }) => what === "kill").length === run.n)
+    return "No replica of this cluster runs. Start it with “quorate up --lab”.";
+  return "The cluster is idle. Send a request, and see what the replicas do with it.";
 }

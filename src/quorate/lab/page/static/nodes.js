@@ -1,85 +1,62 @@
-// The two ends of each lane: whose it is and how it is, and what it has done.
+// The two ends of each lane: whose it is and how it is, and what it has executed.
 
-import { capital, clientsOf, nameOf } from "./words.js";
+import { $, button, element, put, refresh } from "./dom.js";
+import { capital, nameOf, roleOf, TROUBLES } from "./words.js";
 
-const TROUBLES = { lie: "lies", kill: "is dead", cut: "is cut off", pause: "stands still" };
 const SHOWN = 2;
 
-export function showNodes(run, nodes, now) {
-  const leader = run.leaderAt(now);
-  for (const node of nodes) {
-    const element = document.querySelector(`.node[data-node="${node}"]`);
-    const trouble =
-      node < run.n ? run.troubleOf(node, now) : run.clients.map((client) => run.troubleOf(client, now)).find(Boolean);
-    const role = node >= run.n ? (run.clients.length > 1 ? "ask" : "asks") : node === leader ? "leads" : "follows";
-    element.className = `node ${role} ${trouble?.what ?? ""}`;
-    const who = trouble && node >= run.n ? `${nameOf(run, trouble.who).slice(-1)} ` : "";
-    put(element.querySelector("small"), trouble ? who + (TROUBLES[trouble.what] ?? "has trouble") : role);
-    if (node < run.n) showLog(node, run.logOf(node, now));
-  }
-}
-
-function showLog(node, entries) {
-  const log = document.querySelector(`.log[data-node="${node}"]`);
-  const last = entries.slice(-SHOWN),
-    key = JSON.stringify(last);
-  if (log.dataset.key === key) return;
-  log.dataset.key = key;
-  log.setAttribute(
-    "aria-label",
-    `Replica ${node} has done at last ${entries.map((entry) => entry.label).join(", ") || "nothing yet"}`,
-  );
-  const tokens = last.map((entry) => {
-    const token = document.createElement("span");
-    token.className = `story-${Math.min(2, entry.story)}`;
-    token.textContent = entry.label;
-    return token;
-  });
-  const more = document.createElement("em");
-  more.textContent = entries.length > last.length ? "…" : "";
-  log.replaceChildren(more, ...tokens);
-}
-
-function put(element, text) {
-  if (element.textContent !== text) element.textContent = text;
-}
-
 // `choose` is called when somebody clicks on a name, and `open`, if there is one, when somebody wants to break the node.
-export function buildNodes(run, nodes, choose, open) {
-  const stage = document.getElementById("stage");
-  stage.style.setProperty("--rows", nodes.length);
-  stage.classList.toggle("many", nodes.length > 6);
-  document.getElementById("nodes").replaceChildren(...nodes.map((node) => nameplate(run, node, choose, open)));
-  document.getElementById("logs").replaceChildren(
-    ...nodes.map((node) => {
-      const log = document.createElement("div");
-      log.className = "log";
-      log.dataset.node = node;
-      return log;
-    }),
+// They stay as they are for another run of the same cluster, and so does the focus.
+export function buildNodes(run, choose, open) {
+  const nodes = [run.n, ...Array(run.n).keys()];
+  $("stage").style.setProperty("--rows", nodes.length);
+  $("stage").classList.toggle("many", nodes.length > 6);
+  const isSimulated = run.header.source === "sim";
+  const cluster = [run.n, isSimulated && run.clients, Boolean(open)];
+  refresh($("nodes"), cluster, () =>
+    nodes.map((node) => nameplate(run, node, choose, (node < run.n || isSimulated) && open)),
   );
+  refresh($("logs"), cluster, () => nodes.map(() => element("div", { className: "log" })));
 }
 
 function nameplate(run, node, choose, open) {
-  const row = document.createElement("div"),
-    who = document.createElement("button"),
-    name = document.createElement("b");
-  row.className = "node";
+  const name =
+    node < run.n ? `Replica ${node}` : run.header.source === "sim" && run.clients.length < 2 ? "Client" : "Clients";
+  const who = button(element("b", {}, name), () => choose({ node }), { className: "who" });
+  who.append(
+    element("small", {}, element("span", { className: "role" }), " ", element("span", { className: "fault" })),
+  );
+  const row = element("div", { className: "node" }, who);
   row.dataset.node = node;
-  who.className = "who";
-  name.textContent = capital(node < run.n ? nameOf(run, node) : clientsOf(run));
-  who.append(name, document.createElement("small"));
-  who.addEventListener("click", () => choose({ node }));
-  row.append(who);
-  if (open && (node < run.n || run.header.source === "sim")) {
-    // the clients of a running cluster are not ours
-    const button = document.createElement("button"),
-      victim = node < run.n ? node : run.clients[run.clients.length - 1];
-    button.className = "break";
-    button.textContent = "Break";
-    button.setAttribute("aria-label", `Break ${nameOf(run, victim)}`);
-    button.addEventListener("click", () => open(victim));
-    row.append(button);
+  if (open) {
+    const victim = node < run.n ? node : run.clients.at(-1);
+    row.append(button("Break", () => open(victim), { className: "break", ariaLabel: `Break ${nameOf(run, victim)}` }));
   }
   return row;
+}
+
+export function showNodes(run, now) {
+  for (const [place, row] of [...$("nodes").children].entries()) {
+    const node = Number(row.dataset.node);
+    if (node >= run.n) {
+      const liar = run.clients.find((client) => !run.isHonest(client, now));
+      put(row.querySelector(".fault"), liar === undefined ? "" : `${nameOf(run, liar).slice(-1)} lies`);
+      continue;
+    }
+    row.classList.toggle("primary", node === run.views.primaryAt(now));
+    put(row.querySelector(".role"), roleOf(run, node, now));
+    put(row.querySelector(".fault"), TROUBLES[run.troubleOf(node, now)?.what] ?? "");
+    showLog($("logs").children[place], run, node, now);
+  }
+}
+
+function showLog(log, run, node, now) {
+  const entries = run.isHonest(node, now) ? run.logOf(node, now, SHOWN) : null;
+  refresh(log, entries, () =>
+    entries
+      ? entries.map(({ number, label, story }) =>
+          element("span", { className: `chip story-${story}` }, `${number}: ${label}`),
+        )
+      : [element("em", { title: `${capital(nameOf(run, node))} lies: nobody knows` }, "unknown")],
+  );
 }

@@ -12,19 +12,18 @@ export class Player {
     this.window = null;
     this.before = null;
     this.whenNearEnd = () => {};
-    this.whenAtEnd = () => {};
   }
 
   load(pace, told, place = 0) {
     this.pace = pace;
     this.told = told;
-    this.place = Math.min(place, pace.length);
+    this.place = Math.min(place, this.end);
     this.until = null;
     this.show();
   }
 
   get now() {
-    return this.pace.time(this.place);
+    return Math.round(this.pace.time(this.place) * 1000) / 1000; // so that a time and its place lead to each other
   }
 
   // The last thing that was told. Something unusual is not drowned by what happens at the same moment.
@@ -61,7 +60,7 @@ export class Player {
   }
 
   get end() {
-    return this.window?.[1] ?? this.pace.length;
+    return this.window?.[1] ?? this.pace?.length ?? 0;
   }
 
   tick(time) {
@@ -73,7 +72,6 @@ export class Player {
     if (this.place >= end) {
       this.place = end;
       this.pause();
-      if (end === this.end) this.whenAtEnd();
       return;
     }
     if (this.pace.length - this.place < 4) this.whenNearEnd();
@@ -82,7 +80,7 @@ export class Player {
   }
 
   seek(place) {
-    this.place = Math.max(0, Math.min(this.pace.length, place));
+    this.place = Math.max(this.begin, Math.min(this.end, place));
     this.pause();
   }
 
@@ -92,7 +90,7 @@ export class Player {
     const end = Math.min(this.end, later[1] ? this.pace.place(later[1].t) - 0.03 : this.pace.length);
     if (!later.length || CALM.matches) this.seek(Math.max(this.place, end));
     else {
-      this.place = this.pace.place(later[0].t);
+      this.place = Math.min(this.end, this.pace.place(later[0].t));
       this.play(Math.max(end, this.place));
     }
   }

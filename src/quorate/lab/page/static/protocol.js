@@ -1,5 +1,7 @@
 // Shows the protocol's page, whose text is Markdown: headings, paragraphs and tables. A rule's id is its address.
 
+import { readRules } from "./api.js";
+
 const article = document.querySelector("article");
 
 function add(parent, name, text) {
@@ -32,7 +34,8 @@ function show(text) {
       table ??= add(add(article, "div"), "table");
       const row = add(table, "tr");
       for (const cell of cells) add(row, isHead ? "th" : "td", cell);
-      if (/^[A-Z]+-\d+$/.test(cells[0])) row.id = cells[0];
+      if (/^[A-Z]+-\w+$/.test(cells[0])) row.id = cells[0];
+      if (isHead && cells[0] === "id") table.className = "rules";
       continue;
     }
     table = null;
@@ -42,8 +45,8 @@ function show(text) {
   }
 }
 
-const answer = await fetch("protocol.md");
-if (answer.ok) show(await answer.text());
+const rules = await readRules();
+if (rules) show(rules);
 else add(article, "p", "The page with the rules is not installed. It is docs/internals/protocol.md in the repository.");
 document.getElementById(location.hash.slice(1))?.scrollIntoView({ block: "center" });
 document.getElementById(location.hash.slice(1))?.classList.add("meant");

@@ -1,0 +1,48 @@
+"""When each lie shows, and an experiment that gives it that occasion."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.lab.attack.catalogue import ATTACKS, Kind, Nudge, Role
+from quorate.lab.page.experiment import Deed, Experiment
+
+BEGIN: Final = 63_000
+"""When the lie begins: after three ordinary requests, and just before the fourth."""
+PRIMARY, NEXT_PRIMARY, BACKUP, SECOND_CLIENT = 0, 1, 2, 5
+PRIMARY_STANDS_STILL: Final = Deed(BEGIN, "pause", PRIMARY, until=BEGIN + 170_000)
+BACKUP_FALLS_BEHIND: Final = Deed(BEGIN, "cut", BACKUP, until=BEGIN + 37_000)
+
+NEED_RECOVERIES: Final = {
+    "withhold-nulls": "It shows only while a replica recovers, and this small cluster has no recoveries.",
+    "steal-sessions": "It needs the old keys of a recovered replica, and this small cluster has no recoveries.",
+    "past-view-changes": "It needs an earlier liar that has recovered, and this small cluster has no recoveries.",
+}
+
+
+def occasion_of(name: str, is_of_primary: bool) -> tuple[str, Experiment | None]:
+    """A sentence that says when the lie shows, and an experiment for it. None: no experiment can show it."""
+    attack = ATTACKS[name]
+
+    def lie(who: int) -> Deed:
+        return Deed(BEGIN, "lie", who, how=name)
+
+    if name in NEED_RECOVERIES:
+        return NEED_RECOVERIES[name], None
+    if name == "stale-answers":
+        return "It shows only when clients read without ordering.", Experiment(deeds=(lie(BACKUP),), variant="reads")
+    if name == "forge-certificates":
+        early = Deed(BEGIN // 2, "lie", BACKUP, how=name)  # it collects the votes that it will misuse
+        signed = Experiment(deeds=(early, PRIMARY_STANDS_STILL), variant="signed")
+        return "It shows only in a view change, in a cluster that signs all messages.", signed
+    if attack.nudge is Nudge.VIEW_CHANGE and attack.role is Role.NEXT_PRIMARY:
+        deeds = (lie(NEXT_PRIMARY), PRIMARY_STANDS_STILL)
+        return "It shows only when a view change makes the liar the primary.", Experiment(deeds=deeds)
+    if attack.nudge is Nudge.VIEW_CHANGE:
+        return "It shows only in a view change.", Experiment(deeds=(lie(BACKUP), PRIMARY_STANDS_STILL))
+    if attack.nudge is Nudge.LAG:
+        return "It shows when a replica has fallen behind.", Experiment(deeds=(lie(NEXT_PRIMARY), BACKUP_FALLS_BEHIND))
+    if is_of_primary:
+        return "It shows only while the liar is the primary.", Experiment(deeds=(lie(PRIMARY),))
+    who = SECOND_CLIENT if attack.kind is Kind.CLIENT else BACKUP
+    return "The liar chooses by chance when and how it lies.", Experiment(deeds=(lie(who),))

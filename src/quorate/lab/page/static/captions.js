@@ -1,0 +1,182 @@
+// One caption for each moment of a run. Each says what a named node has done, as the run records it. What PBFT guarantees
+// is added only if no more than f replicas lie. `mark` says that the moment is unusual.
+
+import { capital, counted, deedOf, listed, nameOf, quoted, reasonOf, versionsOf } from "./words.js";
+
+const DEEDS = { kill: "dies", cut: "loses its connections to the others", pause: "stands still for a while" };
+const VERDICTS = {
+  agreement: "Two honest replicas have decided different things under the same sequence number.",
+  "equal executions": "Two honest replicas have executed different things in the same place.",
+  linearizability: "Clients got answers that cannot all be true.",
+  "exactly once": "A request was executed twice.",
+  "equal checkpoints": "Two honest replicas have different states.",
+};
+
+export function narrate(run, lies) {
+  const verdict = verdictOf(run);
+  const told = [
+    ...run.rounds.flatMap((round) => [...ordering(run, round), ...agreeing(run, round), ...replying(run, round)]),
+    ...checkpoints(run),
+    ...viewChanges(run),
+    ...run.deeds.map((deed) => ({
+      t: Math.max(deed.t, run.start),
+      text: describeDeed(run, deed, lies),
+      mark: deed.what,
+    })),
+    ...(verdict ? [{ t: verdict.t, text: `Safety is broken. ${verdict.text}`, mark: "verdict" }] : []),
+  ];
+  return told.filter(({ t }) => t >= run.start).sort((a, b) => a.t - b.t);
+}
+
+// The first broken guarantee: when, and what happened.
+export function verdictOf(run) {
+  const [judged] = run.verdicts;
+  if (!run.split) return judged ? { t: judged.t, text: VERDICTS[judged.rule] ?? capital(judged.text) } : null;
+  const parts = run.split.steps.map(({ by, digest }) => `replica ${by} executed ${quoted(run, digest)}`);
+  return { t: run.split.t, text: `Under sequence number ${run.split.number}, ${listed(parts)}.` };
+}
+
+function describeDeed(run, deed, lies) {
+  const victim = run.victimOf(deed);
+  if (deed.what === "trouble" || victim === undefined) return `${capital(deed.text ?? "something goes wrong")}.`;
+  const name = capital(nameOf(run, victim));
+  const isPast = deed.t <= run.start && run.header.source === "live";
+  if (deed.what !== "lie") return `${name} ${isPast ? "is out of service" : DEEDS[deed.what]}.`;
+  const lie = lies.get(deed.how[0]);
+  return `${name} ${isPast ? "lies" : "lies from now on"}: ${lie ? deedOf(lie) : `${deed.how.join(", ")}.`}`;
+}
+
+// -------------------------------------------------------------------------------------------------------- a round
+
+function* ordering(run, { view, number, times, proposals, requests, isCarried }) {
+  const primary = run.views.primaryOf(view);
+  const asked = [...requests].filter((request) => run.names.has(request) && run.asked.get(request) <= times.request);
+  if (asked.length) {
+    const names = listed(asked.slice(0, 3).map((request) => run.names.get(request)));
+    yield {
+      t: times.request,
+      text: `Request: ${names} ${asked.length > 1 ? "are" : "is"} sent. A request needs a sequence number from the primary.`,
+    };
+  }
+  if (isCarried) return;
+  const [first] = proposals;
+  const rival = proposals.find(({ digest }) => digest !== first.digest);
+  if (rival?.t !== first.t)
+    yield {
+      t: first.t,
+      text: `Pre-prepare: replica ${primary}, the primary of view ${view}, proposes ${quoted(run, first.digest)} for sequence number ${number}.`,
+    };
+  if (rival)
+    yield {
+      t: rival.t,
+      text: `The primary lies. For sequence number ${number} it tells ${versionsOf(
+        run,
+        proposals.filter(({ t }) => t <= rival.t),
+      )}.`,
+      mark: "story",
+    };
+}
+
+function* agreeing(run, round) {
+  const { view, number, times } = round;
+  const vote = run.flights.find(
+    ({ m, t, v, n, as, isHonest }) =>
+      t === times.prepare && m === "PREPARE" && v === view && n === number && isHonest && as === undefined,
+  );
+  if (vote)
+    yield {
+      t: vote.t,
+      text: `Prepare: replica ${vote.from}, a backup, accepts ${quoted(run, vote.d)} for sequence number ${number}, and tells all others.`,
+    };
+  const prepared = firstDone(run, round, "prepare"),
+    committed = firstDone(run, round, "commit");
+  if (prepared) {
+    const { by, step } = prepared;
+    const meaning = run.isSafe ? ` No other proposal for it can be prepared in view ${view}.` : "";
+    yield {
+      t: step.t,
+      text: `Replica ${by} is prepared: it has a quorum of ${run.quorum} votes for ${quoted(run, step.digest)} at sequence number ${number}.${meaning}`,
+    };
+  }
+  if (committed) {
+    const { by, step } = committed;
+    const meaning = run.isSafe
+      ? "No later view can change that."
+      : `With ${counted(run.liars.size, "liar")} among ${run.n}, that guarantees nothing.`;
+    yield {
+      t: step.t,
+      text: `Replica ${by} has committed ${quoted(run, step.digest)} at sequence number ${number}: it has a quorum of ${run.quorum} COMMITs. ${meaning}`,
+    };
+  }
+}
+
+// The ballot of the first honest node that had enough votes.
+function firstDone(run, { ballots }, kind) {
+  const done = ballots.filter((each) => each.kind === kind && each.step && each.at(each.step.t).isDone);
+  return done.filter(({ by, step }) => run.isHonest(by, step.t)).sort((a, b) => a.step.t - b.step.t)[0];
+}
+
+function* replying(run, round) {
+  const tentative = [...round.replies.values()].flat().find((reply) => reply.tentative && reply.isHonest);
+  if (tentative)
+    yield {
+      t: tentative.t,
+      text: `Tentative execution: replica ${tentative.from} executes ${run.names.get(tentative.r[0])} and replies once it is prepared, without waiting for the commit.`,
+    };
+  const accepted = firstDone(run, round, "reply");
+  if (!accepted) return;
+  const { by, step, needed, request } = accepted;
+  yield {
+    t: step.t,
+    text: `${capital(nameOf(run, by))} accepts the result of ${run.names.get(request)}: it has ${counted(needed, "equal reply", "equal replies")}. ${whyEnough(run, accepted)}`,
+  };
+}
+
+export function whyEnough(run, { needed, isTentative }) {
+  if (!run.isSafe) return `With ${counted(run.liars.size, "liar")} among ${run.n}, that guarantees nothing.`;
+  if (isTentative)
+    return "Tentative execution needs 2f + 1: then so many are prepared that the request survives a view change.";
+  if (needed > run.weak) return "It waits for 2f + 1, since this cluster also answers reads without ordering them.";
+  return "That is f + 1, so at least one comes from an honest replica.";
+}
+
+// ------------------------------------------------------------------------------------------ views and checkpoints
+
+function* viewChanges(run) {
+  const begun = new Set();
+  for (const step of run.steps.filter(({ isHonest }) => isHonest)) {
+    const { t, e, by, view } = step;
+    const primary = run.views.primaryOf(view);
+    if (e === "view-change") {
+      yield {
+        t,
+        mark: "view",
+        text: `Replica ${by} sends VIEW-CHANGE for view ${view}, whose primary is replica ${primary}: ${reasonOf(step)}.`,
+      };
+    } else if (e === "entered-view" && !begun.has(view)) {
+      begun.add(view);
+      const text =
+        by === primary
+          ? `Replica ${by} has a quorum of VIEW-CHANGEs, and sends NEW-VIEW. View ${view} begins, and it is the primary.`
+          : `Replica ${by} accepts the NEW-VIEW, and enters view ${view}. Its primary is replica ${primary}.`;
+      yield { t, mark: "view", text };
+    } else if (e === "refused" && step.type === "NewView" && step.reason.includes("VIEW-CHANGE")) {
+      yield {
+        t: t + 1,
+        mark: "story",
+        text: `Replica ${by} checks the NEW-VIEW of replica ${step.sender}, and refuses it.`,
+      };
+    }
+  }
+}
+
+function* checkpoints(run) {
+  for (const checkpoint of run.checkpoints.values()) {
+    const stable = firstDone(run, checkpoint, "checkpoint");
+    if (stable)
+      yield {
+        t: stable.step.t,
+        text: `Checkpoint ${checkpoint.number} is stable at replica ${stable.by}: ${run.quorum} replicas report the same state. It discards the messages up to there.`,
+      };
+  }
+}

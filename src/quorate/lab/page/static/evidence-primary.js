@@ -1,0 +1,142 @@
+// Signs of a lying primary: what it proposes, and what it does not.
+
+import { duration, quoted, replicas, versionsOf } from "./words.js";
+
+const SECOND = 1e6;
+const LATE = 5; // times as long as usual
+
+const proposalsOf = ({ mine }) =>
+  mine.filter(({ m, as, arrival }) => m === "PRE-PREPARE" && as === undefined && arrival !== null);
+const roundsOf = ({ run, who }) => run.rounds.filter(({ view }) => run.views.primaryOf(view) === who);
+
+// What the backups made of a proposal.
+function fateOf(run, { v, n, d }) {
+  const isVoted = run.messages.some(
+    (vote) => vote.m === "PREPARE" && vote.isHonest && vote.v === v && vote.n === n && vote.d === d,
+  );
+  return isVoted ? "" : " No honest backup votes for it.";
+}
+
+export function twoProposals(suspect) {
+  for (const { number, proposals, times, end } of roundsOf(suspect)) {
+    const rival = proposals.find(({ digest }) => digest !== proposals[0].digest);
+    if (!rival || rival.t < suspect.since) continue;
+    const told = proposals.filter(({ t }) => t <= rival.t);
+    const isOpen = told.some(({ to, digest }) => to === rival.to && digest !== rival.digest);
+    const how = isOpen
+      ? "A backup keeps the one that came first."
+      : "The backups see it when their PREPAREs do not match.";
+    const t = Math.max(rival.t, Math.min(end, (times.prepare ?? rival.t) + 1800));
+    return { t, text: `For sequence number ${number} it told ${versionsOf(suspect.run, told)}. ${how}` };
+  }
+  return null;
+}
+
+export function sameRequestTwice(suspect) {
+  const { run } = suspect;
+  const executed = (request, until) =>
+    run.steps.some(({ e, t, r, isHonest }) => e === "executed" && isHonest && t < until && r.includes(request));
+  for (const { t, arrival, n, r } of proposalsOf(suspect)) {
+    const again = r?.find(
+      (request, place) => run.names.has(request) && (r.indexOf(request) < place || executed(request, t)),
+    );
+    if (again && !(run.decided.get(n)?.t < t))
+      return {
+        t: arrival,
+        text: `Its proposal for number ${n} orders ${run.names.get(again)} a second time. Replicas see that by the request's timestamp, and execute it once.`,
+      };
+  }
+  return null;
+}
+
+// Of a live cluster too few messages are known to say that nobody sent a request.
+export function inventedRequest(suspect) {
+  const { run } = suspect;
+  const isInvented = (request, t) => run.names.has(request) && request.includes(".") && !(run.asked.get(request) <= t);
+  const found =
+    run.header.source === "sim" &&
+    proposalsOf(suspect).find(({ r, t }) => r?.some((request) => isInvented(request, t)));
+  return (
+    found && {
+      t: found.arrival,
+      text: `Its proposal for number ${found.n} has a request that no client sent.${fateOf(run, found)}`,
+    }
+  );
+}
+
+export function wrongView(suspect) {
+  const { run } = suspect;
+  const found = proposalsOf(suspect).find(({ v }) => !run.views.begun.has(v) && !run.viewChanges.has(v));
+  return (
+    found && {
+      t: found.arrival,
+      text: `Its proposal for number ${found.n} is for view ${found.v}, which no honest replica has entered.${fateOf(run, found)}`,
+    }
+  );
+}
+
+// The first proposal of the run tells how the time of day relates to the time of the run.
+export function wrongTime(suspect) {
+  const { run } = suspect;
+  const first = run.messages.find(({ time, isHonest }) => time !== undefined && isHonest);
+  const lead = ({ time, t }) => time - t - (first.time - first.t);
+  const found = first && proposalsOf(suspect).find((proposal) => lead(proposal) > SECOND);
+  if (!found) return null;
+  const ahead = lead(found) > 86400 * 366 * SECOND ? "years" : `${Math.round(lead(found) / SECOND)} s`;
+  return {
+    t: found.arrival,
+    text: `The time of day in its proposal for number ${found.n} is ${ahead} ahead of the backups' clocks.${fateOf(run, found)}`,
+  };
+}
+
+// A request that reached it, and that it had still not proposed when the backups gave up.
+export function ignoredRequest(suspect) {
+  const { run, who, since } = suspect;
+  const gaveUp = run.steps.find(
+    ({ e, t, view, isHonest }) => e === "view-change" && isHonest && t > since && run.views.primaryOf(view - 1) === who,
+  );
+  const wasAway = run.deeds.some((deed) => deed.what !== "lie" && run.victimOf(deed) === who && deed.t <= gaveUp?.t);
+  if (!gaveUp || wasAway) return null;
+  const proposals = run.messages.filter(({ m, t }) => m === "PRE-PREPARE" && t <= gaveUp.t);
+  const isProposed = (request) => proposals.some(({ r }) => r?.includes(request));
+  const ignored = run.flights.find(
+    ({ m, to, arrival, r, isHonest }) =>
+      m === "REQUEST" && to === who && isHonest && arrival && arrival < gaveUp.t && !isProposed(r[0]),
+  );
+  if (!ignored) return null;
+  const others = new Set(proposals.filter(({ t, from }) => from === who && t > ignored.arrival).map(({ n }) => n)).size;
+  const meanwhile = others > 1 ? `, although it made ${others} other proposals` : "";
+  return {
+    t: gaveUp.t,
+    text: `It left ${run.names.get(ignored.r[0])} without a sequence number for ${duration(gaveUp.t - ignored.arrival)}${meanwhile}. Replica ${gaveUp.by} gave up waiting.`,
+  };
+}
+
+export function slowProposal(suspect) {
+  const { run, who, since } = suspect;
+  const wait = ({ times }) => times.propose - times.request;
+  const before = run.rounds.filter(({ times }) => times.request !== undefined && times.propose < since).map(wait);
+  const usual = before.sort((a, b) => a - b)[before.length >> 1];
+  const late = roundsOf(suspect).find(
+    (round) =>
+      round.times.request > since && run.views.primaryAt(round.times.request) === who && wait(round) > LATE * usual,
+  );
+  return (
+    late && {
+      t: late.times.propose,
+      text: `A request waited ${duration(wait(late))} for sequence number ${late.number}. Before the lie that took ${duration(usual)}.`,
+    }
+  );
+}
+
+// Its votes and proposals go to some replicas, and never to others.
+export function leavesOut({ run, who, mine }) {
+  const votes = mine.filter(({ m }) => ["PRE-PREPARE", "PREPARE", "COMMIT"].includes(m));
+  const [first] = votes;
+  const left = [...Array(run.n).keys()].filter((replica) => replica !== who && !votes.some(({ to }) => to === replica));
+  if (!first || !left.length) return null;
+  return {
+    t: (first.arrival ?? first.t) + 2000,
+    text: `It sent ${replicas(left)} nothing about number ${first.n}, for which the others got ${quoted(run, first.d)}. Whoever is left out sees their votes, and asks them.`,
+  };
+}

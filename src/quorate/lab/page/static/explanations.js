@@ -1,0 +1,113 @@
+// An explanation of everything that can be clicked, and the rule that it follows.
+
+import { whyEnough } from "./captions.js";
+import { capital, duration, nameOf, quoted, roleOf, TROUBLES } from "./words.js";
+
+const MESSAGES = {
+  REQUEST: ["“Please execute this.” The client authenticates it, so nobody can change it on the way.", "REQ-1"],
+  "PRE-PREPARE": [
+    "“This comes next.” The primary gives the request a sequence number. Nobody believes it alone.",
+    "PP-1",
+  ],
+  PREPARE: [
+    "“This is what the primary proposed to me.” With at most f liars, only one proposal gets a quorum.",
+    "PREP-1",
+  ],
+  COMMIT: ["“I am prepared.” With a quorum of these, the request keeps its number in every later view.", "COM-1"],
+  REPLY: ["“This is the result.” The client believes only what enough replicas say alike.", "TENT-4"],
+  CHECKPOINT: ["“This is the digest of my state.” When a quorum has the same, older messages are discarded.", "CP-1"],
+  "VIEW-CHANGE": ["“I want the next view, and this is what I have prepared.” It takes a quorum of these.", "VC-1"],
+  "NEW-VIEW": ["“It is my turn, and here are the VIEW-CHANGEs.” The backups check that nothing was left out.", "NV-4"],
+  GARBAGE: ["Bytes that mean nothing. They are thrown away.", "FRAME-1"],
+};
+
+export const KEYS = {
+  title: "Keys",
+  why: "The page can be used without a mouse.",
+  rule: null,
+  facts: [
+    ["space", "play or pause"],
+    ["left, right", "one step back or forward"],
+    [".", "the next unusual moment"],
+    ["0 to 9", "what this replica has executed"],
+    ["tab, enter", "who has heard whom"],
+    ["escape", "close this"],
+  ],
+};
+
+export function explanationOf(run, { flight, ballot, node }, now) {
+  if (flight) return explainFlight(run, flight);
+  if (ballot) return explainBallot(run, ballot, now);
+  return node < run.n ? explainReplica(run, node, now) : explainClients(run);
+}
+
+function explainFlight(run, flight) {
+  const { m, from, to, as, v, n, d, r, text } = flight;
+  const [why, rule] = MESSAGES[m];
+  const claims = flight.prepared ?? flight.chosen;
+  const facts = [
+    ["from", capital(nameOf(run, from))],
+    ["in the name of", as === undefined ? undefined : `Replica ${as}`],
+    ["to", capital(nameOf(run, to))],
+    ["view", v === undefined ? undefined : `${v}, whose primary is replica ${run.views.primaryOf(v)}`],
+    ["sequence number", n],
+    ["about", run.labels.get(d) ?? (r ? run.labelOf(r) : undefined)],
+    [
+      m === "NEW-VIEW" ? "keeps" : "prepared",
+      claims?.map(([number, digest]) => `${number}: ${run.labelOfDigest(digest)}`).join(", "),
+    ],
+    [m === "REPLY" ? "result" : "operation", text?.join("; ")],
+    ["tentative", flight.tentative && "yes: it was sent before the commit"],
+    ["digest", d],
+    ["refused", flight.isForged ? "it is not authentic" : undefined],
+    ["on its way", timeOf(flight)],
+  ];
+  return { title: m, why, rule, facts: facts.filter(([, value]) => value !== undefined && value !== "") };
+}
+
+function timeOf({ isGuessed, took, arrival, t }) {
+  if (arrival === null) return "for ever: it is lost";
+  return isGuessed || took === null ? "nobody has measured it" : duration(took ?? arrival - t);
+}
+
+function explainReplica(run, node, now) {
+  const trouble = run.troubleOf(node, now);
+  const log = run.logOf(node, now).map(({ number, label }) => `${number}: ${label}`);
+  const facts = [
+    ["role", roleOf(run, node, now)],
+    ["executed last", run.isHonest(node, now) ? log.join(", ") || "nothing yet" : "nobody knows"],
+    ...(trouble ? [["fault", `it ${TROUBLES[trouble.what]}`]] : []),
+  ];
+  const why = "One of the copies. Honest ones execute the same requests in the same order, unless more than f lie.";
+  return { title: `Replica ${node}`, why, rule: "EXEC-1", facts };
+}
+
+function explainClients(run) {
+  const why = "A client wants something executed. It believes no single replica, only enough equal replies.";
+  return { title: "Clients", why, rule: "TENT-4", facts: [["requests in this run", run.asked.size]] };
+}
+
+function explainBallot(run, ballot, now) {
+  const { kind, by, number, view, needed } = ballot;
+  const { votes, isDone } = ballot.at(now);
+  const [why, rule] = {
+    prepare: [
+      `Prepared takes ${needed} votes for the proposal that it holds for number ${number}: the primary's PRE-PREPARE, and PREPAREs of backups.`,
+      "PREP-1",
+    ],
+    commit: [
+      `To commit number ${number}, it has to be prepared itself, and needs ${needed} COMMITs for that same proposal.`,
+      "COM-1",
+    ],
+    reply: [`It needs ${needed} equal replies. ${whyEnough(run, ballot)}`, "TENT-4"],
+    checkpoint: [`Checkpoint ${number} is stable when ${needed} replicas report the same state.`, "CP-1"],
+    "view-change": [`It is the primary of view ${view}, and needs ${needed} VIEW-CHANGEs to begin.`, "NV-3"],
+  }[kind];
+  const said = ({ digest, story }) => {
+    if (kind === "prepare" || kind === "commit") return quoted(run, digest);
+    return kind === "view-change" ? `wants view ${view}` : story ? "something else" : "the same";
+  };
+  const enough = kind === "reply" ? ["Enough replies", "Too few replies"] : ["A quorum", "No quorum"];
+  const facts = votes.map((vote) => [vote.from === by ? "itself" : `replica ${vote.from}`, said(vote)]);
+  return { title: `${enough[isDone ? 0 : 1]} at ${nameOf(run, by)}`, why, rule, facts };
+}

@@ -1,0 +1,71 @@
+// Draws the two rows of words above the lanes: the phases, and notes on views, checkpoints and long waits.
+
+import { set, shape } from "./dom.js";
+import { widthOf } from "./room.js";
+import { duration } from "./words.js";
+
+const ROW = 18;
+const TOGETHER_MAX = 3;
+
+// When each phase begins, in the order of time.
+export function headingsOf(run) {
+  const headings = [];
+  const add = (t, kind, text) => t >= run.start && headings.push({ t, kind, text });
+  for (const { times, isCarried, ballots } of run.rounds) {
+    add(times.request, "REQUEST", "Request");
+    if (!isCarried) add(times.propose, "PRE-PREPARE", "Pre-prepare");
+    add(times.prepare, "PREPARE", "Prepare");
+    add(times.commit, "COMMIT", "Commit");
+    add(times.reply, "REPLY", ballots.some(({ isTentative }) => isTentative) ? "Tentative reply" : "Reply");
+  }
+  for (const { t } of run.checkpoints.values()) add(t, "CHECKPOINT", "Checkpoint");
+  for (const { t, newView } of run.viewChanges.values()) {
+    add(t, "VIEW-CHANGE", "View-change");
+    add(newView?.t, "NEW-VIEW", "New-view");
+  }
+  return headings.sort((a, b) => a.t - b.t);
+}
+
+export function drawHeadings(figure) {
+  const size = figure.unit < 95 ? 12 : 14;
+  for (const { t, x, words } of columns(figure, size))
+    write(figure, `phase ${t}`, "phase", words.join(", "), size, x, 0);
+  for (const [view, t] of figure.run.views.begun) {
+    if (t < figure.since || t > figure.now || !figure.shows("NEW-VIEW")) continue;
+    const line = figure.keep(`view ${view}`, "back", () =>
+      shape("line", { class: "begins", y1: 2 * ROW, y2: figure.height }),
+    );
+    set(line, { x1: figure.x(t), x2: figure.x(t) });
+    write(figure, `begins ${view}`, "begins", `view ${view} begins`, 12, figure.x(t) + 4, ROW);
+  }
+  for (const [from, until] of figure.pace.pauses) {
+    if (from < figure.since || until > figure.now) continue;
+    const text = `${duration(until - from)} pass`;
+    write(figure, `pause ${from}`, "pause", text, 12, (figure.x(from) + figure.x(until) - widthOf(text, 12)) / 2, ROW);
+  }
+}
+
+// Phases that begin at nearly the same moment share one heading.
+function columns(figure, size) {
+  const found = [];
+  for (const { t, text } of figure.headings) {
+    if (t > figure.now) break;
+    const x = figure.x(t) + 4,
+      last = found.at(-1);
+    if (t < figure.since || x < -figure.unit / 6) continue;
+    const free = last ? Math.max(1, last.x) + widthOf(last.words.join(", "), size) + 8 : -Infinity;
+    if (x >= free - figure.unit / 3) found.push({ t, x: Math.max(x, free), words: [text] });
+    else if (!last.words.includes(text) && last.words.length < TOGETHER_MAX) last.words.push(text);
+  }
+  return found;
+}
+
+function write(figure, key, name, text, size, x, top) {
+  const width = widthOf(text, size);
+  const box = figure.room.take(width, ROW, [[x, top]], x < 0 ? figure.unit / 2 : width);
+  if (!box) return;
+  const word = figure.keep(`${key} ${text}`, "labels", () =>
+    shape("text", { class: `label ${name}`, y: top + 14, "font-size": size }, text),
+  );
+  set(word, { x: box.x });
+}

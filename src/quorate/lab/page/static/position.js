@@ -1,0 +1,43 @@
+// The line above the figure: the view, its primary, the sequence number, and what is proposed for it.
+
+import { $, element, put, refresh } from "./dom.js";
+
+export function showPosition(run, now) {
+  const view = run.views.at(now),
+    round = run.roundAt(now);
+  const number = round?.number ?? numberBefore(run, now);
+  const proposed = [...new Set(round?.proposals.filter(({ t }) => t <= now).map(({ digest }) => digest))].slice(0, 3);
+  const chips = proposed.map((digest) => [run.storyOf(number, digest), run.labelOfDigest(digest)]);
+  const fact = (name, value, ...more) => element("span", {}, `${name} `, element("b", {}, String(value)), ...more);
+  const chip = ([story, label], place) => [
+    place ? " or " : " ",
+    element("span", { className: `chip story-${story}` }, label),
+  ];
+  refresh($("position"), [view, run.n, number, chips], () => [
+    fact("view", view),
+    element("span", { className: "role" }, "primary ", element("b", {}, `replica ${run.views.primaryOf(view)}`)),
+    fact("sequence number", number, ...chips.flatMap(chip)),
+  ]);
+}
+
+function numberBefore(run, now) {
+  const executed = [...run.decided].filter(([, { t }]) => t <= now).map(([number]) => number);
+  if (executed.length) return Math.max(...executed);
+  return run.rounds.length ? run.rounds[0].number - 1 : (run.header.number ?? 0);
+}
+
+// Liars can break safety when they are more than f. Who is merely away can only make the others wait.
+export function showMeter(run, now) {
+  const all = [...Array(run.n).keys()].filter((node) => run.troubleOf(node, now)).length;
+  const liars = [...run.liars].filter((node) => !run.isHonest(node, now)).length;
+  const boxes = "■".repeat(all) + "□".repeat(Math.max(0, run.f - all));
+  const limit = `${run.n} replicas tolerate f = ${run.f}`;
+  const [name, text] =
+    liars > run.f
+      ? ["over", `${liars} ${liars > 1 ? "lie" : "lies"}, but ${limit}: nothing is guaranteed`]
+      : all > run.f
+        ? ["over", `${all} faulty, but ${limit}: they may stall`]
+        : [all ? "full" : "", `${all} faulty. ${limit}.`];
+  $("meter").className = name;
+  put($("meter"), `${boxes} ${text}`);
+}

@@ -1,0 +1,43 @@
+// Who is in which view, and when. Only honest replicas are believed: a liar may name any view.
+
+export class Views {
+  constructor(run) {
+    this.n = run.n;
+    this.first = run.header.view ?? 0;
+    this.moves = []; // a replica enters a view, or leaves its own for one that it wants
+    this.begun = new Map([[this.first, -Infinity]]); // when the first honest replica entered each view
+    const entered = Array(run.n).fill(this.first);
+    for (const event of run.events) {
+      const move = moveOf(event);
+      if (!move || move.by >= run.n || move.view <= entered[move.by] || !run.isHonest(move.by, move.t)) continue;
+      this.moves.push(move);
+      if (!move.isEntered) continue;
+      entered[move.by] = move.view;
+      if (!this.begun.has(move.view)) this.begun.set(move.view, move.t);
+    }
+  }
+
+  // The newest view that an honest replica has entered.
+  at(now) {
+    return Math.max(...[...this.begun].filter(([, t]) => t <= now).map(([view]) => view));
+  }
+
+  primaryOf(view) {
+    return view % this.n;
+  }
+
+  primaryAt(now) {
+    return this.primaryOf(this.at(now));
+  }
+
+  // The view that one replica is in, or the one that it waits for.
+  of(replica, now) {
+    return this.moves.findLast(({ by, t }) => by === replica && t <= now) ?? { view: this.first, isEntered: true };
+  }
+}
+
+// Whoever votes in a view has entered it. That matters in recordings that have gaps.
+function moveOf({ t, e, by, view, m, from, as, v }) {
+  if (e === "view-change" || e === "entered-view") return { t, by, view, isEntered: e === "entered-view" };
+  return m === "PREPARE" && as === undefined ? { t, by: from, view: v, isEntered: true } : null;
+}

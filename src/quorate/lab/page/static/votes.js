@@ -1,0 +1,91 @@
+// Fills the ballots of a run: which vote reached whom and when, and which steps the replicas took.
+
+import { Ballot, commonest } from "./ballot.js";
+
+const KINDS = { PREPARE: "prepare", COMMIT: "commit", CHECKPOINT: "checkpoint", "VIEW-CHANGE": "view-change" };
+const STEPS = { prepared: "prepare", committed: "commit", stable: "checkpoint", "entered-view": "view-change" };
+
+export function countVotes(run) {
+  for (const message of run.messages) {
+    const voter = message.as ?? message.from;
+    for (const { kind, number, digest, isProposal } of votesIn(run, message, voter)) {
+      const story = kind === "checkpoint" ? checkpointStory(run, number, digest) : run.storyOf(number, digest);
+      const hear = (by, t) =>
+        ballotOf(run, kind, by, message.v, number)?.hear({ t, from: voter, digest, story, isProposal });
+      if (voter === message.from) hear(voter, message.t);
+      const t = receivedAt(run, message);
+      if (t !== null) hear(message.to, t);
+    }
+  }
+  for (const { e, by, t, view, sequence_number: number, digest = "" } of run.steps) {
+    const ballot = e in STEPS && ballotOf(run, STEPS[e], by, view, number);
+    if (ballot) ballot.step ??= { t, digest };
+  }
+  for (const round of run.rounds) countReplies(run, round);
+}
+
+// The primary votes by its proposal, in a PRE-PREPARE or a NEW-VIEW, and never by a PREPARE.
+function votesIn(run, { m, v, n, d, chosen }, voter) {
+  const isPrimary = voter === run.views.primaryOf(v);
+  const proposal = (number, digest) => ({ kind: "prepare", number, digest, isProposal: true });
+  if (voter >= run.n) return [];
+  if (m === "PRE-PREPARE") return isPrimary ? [proposal(n, d)] : [];
+  if (m === "NEW-VIEW") return isPrimary ? chosen.map(([number, digest]) => proposal(number, digest)) : [];
+  if (!(m in KINDS) || (m === "PREPARE" && isPrimary)) return [];
+  return [{ kind: KINDS[m], number: n, digest: d ?? "" }];
+}
+
+// When the receiver took a message in. Null: it was lost or forged, or its receiver was dead or had left its view.
+function receivedAt(run, { m, v, to, arrival, isForged }) {
+  if (arrival === null || isForged || to >= run.n || run.deedAt(to, "kill", arrival)) return null;
+  const pause = run.deedAt(to, "pause", arrival);
+  const t = pause?.until ?? arrival;
+  return m !== "CHECKPOINT" && run.views.of(to, t - 1).view > v ? null : t;
+}
+
+function ballotOf(run, kind, by, view, number) {
+  const holder =
+    kind === "checkpoint"
+      ? run.checkpoints.get(number)
+      : kind === "view-change"
+        ? by === run.views.primaryOf(view) && run.viewChanges.get(view)
+        : run.slots.get(`${view}:${number}`);
+  if (!holder) return null;
+  let ballot = holder.ballots.find((each) => each.kind === kind && each.by === by);
+  if (!ballot) {
+    const prepare = kind === "commit" ? ballotOf(run, "prepare", by, view, number) : null;
+    ballot = new Ballot(kind, by, run.quorum, { view, number, prepare });
+    holder.ballots.push(ballot);
+  }
+  return ballot;
+}
+
+function checkpointStory(run, number, digest) {
+  return run.checkpoints.get(number)?.digest === digest ? 0 : 1;
+}
+
+// A client needs a quorum of replies if they are tentative. Replies that differ from most others are a rival story.
+function countReplies(run, round) {
+  for (const [request, replies] of round.replies) {
+    const client = replies[0].to;
+    const own = replies.filter(({ as, to }) => as === undefined && to === client);
+    const honestFirst = [...own.filter((reply) => reply.isHonest), ...own];
+    const digest = commonest(honestFirst.map(({ from, d }) => ({ from, digest: d })));
+    const isTentative = own.some((reply) => reply.tentative && reply.isHonest);
+    const ballot = new Ballot("reply", client, isTentative ? run.quorum : run.answers, { request, isTentative });
+    for (const reply of replies) reply.story = reply.d === digest ? 0 : 1;
+    for (const { arrival, from, d, story } of own)
+      if (arrival !== null) ballot.hear({ t: arrival, from, digest: d, story });
+    ballot.step = acceptance(run, ballot, round);
+    if (run.isHonest(client, replies[0].t)) round.ballots.push(ballot);
+  }
+}
+
+// A simulated client says when it accepts a result. A live one is taken to do so as soon as it may.
+function acceptance(run, ballot, round) {
+  const asked = run.asked.get(ballot.request) ?? round.times.propose;
+  const said = run.says.find(({ t, who, text }) => who === ballot.by && t > asked && text.startsWith("gets"));
+  const times = run.header.source === "sim" ? [said?.t ?? -1] : ballot.votes.map(({ t }) => t);
+  const t = times.find((time) => ballot.at(time).count >= ballot.needed);
+  return t === undefined ? null : { t, digest: ballot.at(t).digest };
+}

@@ -1,0 +1,78 @@
+"""The scenes of the tour: runs of the real rules. `static/tour.js` says what each of them teaches."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import cache
+from typing import Final
+
+from msgspec.structs import replace
+
+from quorate.core.effects import Trace
+from quorate.core.replica import Replica
+from quorate.errors import ConfigurationError
+from quorate.lab.page.experiment import NEVER, Deed, Experiment, Stage, plan_of, record
+from quorate.lab.sim.nodes import Behaviour, ReplicaNode
+from quorate.lab.sim.plan import Loss, Plan
+from quorate.messages.records import Record
+
+BEGIN: Final = 60_000
+"""When faults begin: after a few ordinary requests, and just before the next one."""
+SHORT: Final = 79_000
+"""Enough for that request."""
+
+
+class Unanimous(Stage):
+    """Replicas whose quorum is all of them. No real cluster can be set up so."""
+
+    def __init__(self, plan: Plan) -> None:
+        super().__init__(plan)
+        self.quorums = self.quorums._replace(quorum=plan.replicas)
+
+    def _behave(self, node: ReplicaNode, records: Iterable[Record], lost_votes: bool) -> Behaviour:
+        behaviour = super()._behave(node, records, lost_votes)
+        if isinstance(behaviour, Replica):
+            behaviour.core.quorums = behaviour.core.log.quorums = self.quorums  # type: ignore[misc]
+        return behaviour
+
+
+class LostCommits(Stage):
+    """A world that loses all COMMITs until a new view begins. So a request is prepared, and commits only there."""
+
+    def __init__(self, plan: Plan) -> None:
+        replicas = range(plan.replicas)
+        links = tuple((sender, receiver) for sender in replicas for receiver in replicas if sender != receiver)
+        super().__init__(replace(plan, faults=(Loss(BEGIN, NEVER, ("COMMIT",), links), *plan.faults)))
+
+    def tell_event(self, node: int, event: Trace) -> None:
+        """Notice that a view begins."""
+        super().tell_event(node, event)
+        if event.event == "entered-view":
+            self._losses.faults.clear()
+
+
+def _lies(how: str, *liars: int) -> tuple[Deed, ...]:
+    return tuple(Deed(BEGIN, "lie", liar, how=how) for liar in liars)
+
+
+SCENES: Final[dict[str, tuple[Callable[[Plan], Stage], Experiment]]] = {
+    "wrong reply": (Stage, Experiment(seed=8, clients=1, end=SHORT, deeds=_lies("wrong-replies", 3))),
+    "honest": (Stage, Experiment(clients=1, end=140_000)),
+    "two stories": (Stage, Experiment(end=SHORT, deeds=_lies("equivocate", 0))),
+    "three stall": (Unanimous, Experiment(replicas=3, clients=1, end=160_000, deeds=_lies("mute", 2))),
+    "three split": (Stage, Experiment(replicas=3, end=SHORT, deeds=_lies("collude", 0))),
+    "four hold": (Stage, Experiment(end=SHORT, deeds=_lies("collude", 0))),
+    "four split": (Stage, Experiment(end=SHORT, deeds=_lies("collude", 0, 3))),
+    "view change": (LostCommits, Experiment(clients=1, end=300_000, deeds=(Deed(69_500, "kill", 0),))),
+}
+
+
+@cache
+def run_scene(name: str) -> bytes:
+    """The run file of a scene."""
+    if name not in SCENES:
+        raise ConfigurationError(f"the tour has no scene {name!r}")
+    stage, experiment = SCENES[name]
+    lines: list[bytes] = []
+    record(stage(plan_of(experiment)), experiment.end, lines.append)
+    return b"".join(lines)

@@ -1,0 +1,30 @@
+"""The client with which a visitor of the lab page sends a running laboratory a request."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.client.aio import AsyncClient
+from quorate.lab.attack.dialects import dialect_of
+from quorate.lab.attack.members import Laboratory
+
+OPERATION: Final = b"write lab-page hello"
+"""It changes one key of its own. A read would not be ordered, so there would be nothing to see."""
+PATIENCE_SECONDS: Final = 30.0
+"""Enough for a view change."""
+
+
+class Visitor:
+    """Connects when it is first needed, and keeps its session."""
+
+    def __init__(self, laboratory: Laboratory) -> None:
+        self._laboratory = laboratory
+        self._client: AsyncClient | None = None
+
+    async def ask(self) -> None:
+        """Have one request executed. Raises QuorateError if the service has no such request, or nobody answers."""
+        configuration = self._laboratory.configuration
+        operation = dialect_of(configuration.service).encode(OPERATION)
+        if self._client is None:
+            self._client = AsyncClient(self._laboratory.callers[1], configuration)
+        await self._client.invoke(operation, PATIENCE_SECONDS)

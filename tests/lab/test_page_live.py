@@ -1,0 +1,61 @@
+"""The screen Live in a browser, on real processes."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from browsing import browsing, expect, open_at
+
+pytestmark = pytest.mark.processes
+
+
+def do(page, replica, deed):
+    page.get_by_role("button", name=f"Break replica {replica}").click()
+    page.get_by_role("button", name=deed).click()
+
+
+def send_until(page, words):
+    """Send a request, and wait for a picture whose captions have these words."""
+    page.get_by_role("button", name="Send a request").click()
+    wait = """async (words) => {
+      for (let tries = 0; tries < 1200; tries++) {
+        if (lab.player.told.some(({ text }) => text.includes(words))) return true;
+        await new Promise((resolve) => setTimeout(resolve, 100));
+      }
+    }"""
+    assert page.evaluate(wait, words), words
+
+
+def test_the_live_page_is_true_and_usable(running):
+    link = re.search(r"(http\S+)/live", "".join(running.lines))[1]
+    with browsing() as (page, complaints):
+        open_at(page, link, "/live")
+        expect(page.locator("#caption")).to_contain_text("The cluster is idle")
+        expect(page.locator(".node .break")).to_have_count(4)
+        send_until(page, "Tentative execution needs 2f + 1")
+
+        primary = int(page.locator(".node.primary").get_attribute("data-node"))
+        do(page, primary, "It gives clients wrong answers.")
+        fault = page.locator(f'.node[data-node="{primary}"] .fault')
+        expect(fault).to_have_text("lies")
+        do(page, primary, "Stop lying")
+        expect(fault).to_have_text("")
+        do(page, primary, "Die")
+        expect(fault).to_have_text("is dead")
+
+        do(page, (primary + 1) % 4, "Lose its connections")
+        expect(page.locator("#notice")).to_contain_text("is faulty already")
+        send_until(page, "sends NEW-VIEW")
+        send_until(page, "Pre-prepare: replica")
+        expect(page.locator("#notice")).to_contain_text("is faulty already")
+        page.get_by_role("button", name="Dismiss").click()
+        expect(page.locator("#notice")).to_be_hidden()
+
+        page.reload()
+        star = page.locator(".node.primary")
+        expect(star).to_have_count(1)
+        expect(fault).to_have_text("is dead")
+        assert star.get_attribute("data-node") != str(primary), "a dead replica does not get the star back"
+        assert [said for said in complaints if "400" not in said] == []

@@ -1,0 +1,164 @@
+"""The lab page draws and says only what happened: in the tour, for every lie, and in random experiments."""
+
+from __future__ import annotations
+
+import json
+from random import Random
+
+import pytest
+
+from browsing import NARROW, WIDE, browsing, open_at, serving, text_of
+from page_judge import LOOK, Judge
+from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
+from quorate.lab.page.experiment import Deed, Experiment, run_experiment
+from quorate.lab.page.lies import describe_lies
+from quorate.lab.page.routes import routes_of
+from samples import long_except
+
+LIES = {lie["name"]: lie for lie in describe_lies()}
+STAGED = [name for name, lie in LIES.items() if lie["scene"]]
+MOMENTS = 8
+PLAY = """(text) => {
+  lab.take(text.trim().split("\\n").map((line) => JSON.parse(line)), { tell: () => lab.narrate("") });
+}"""
+
+
+@pytest.fixture(scope="module")
+def tab():
+    with serving(routes_of({"kind": "sim"}, {})) as link, browsing() as (page, complaints):
+        open_at(page, link, "/tour/9")
+        yield page, link, complaints
+
+
+@pytest.fixture
+def page(tab):
+    page, _, complaints = tab
+    page.set_viewport_size(WIDE)
+    yield page
+    said, complaints[:] = complaints[:], []
+    assert said == []
+
+
+@pytest.fixture
+def link(tab):
+    return tab[1]
+
+
+def judge_the_page(page, moments=MOMENTS):
+    seen = json.loads(page.evaluate(LOOK, moments))
+    judge = Judge(seen["lines"])
+    for caption in seen["told"]:
+        if caption.get("mark") != "trouble":
+            judge.check_caption(caption["text"], caption["t"])
+    for sight in seen["sights"]:
+        judge.check_sight(sight)
+    return judge, seen
+
+
+def run_file(experiment):
+    lines = []
+    run_experiment(experiment, lines.append)
+    return b"".join(lines).decode()
+
+
+def play(page, link, experiment):
+    if not page.url.endswith("/watch"):
+        open_at(page, link, "/watch")
+    page.evaluate(PLAY, run_file(experiment))
+    judge, seen = judge_the_page(page)
+    for sight in seen["sights"]:
+        past = [caption["text"] for caption in seen["told"] if caption["t"] <= sight["now"]]
+        assert sight["caption"] in ["", *past], "a caption is shown before its time"
+    return judge, seen
+
+
+def random_experiment(seed):
+    random = Random(seed)
+    replicas, clients = random.choice((4, 4, 4, 4, 5, 7, 7, 10)), random.choice((1, 2, 2))
+    deeds = []
+    for _ in range(random.randint(1, 3)):
+        at, what = random.randrange(15_000, 110_000), random.choice(("lie", "lie", "lie", "kill", "cut", "pause"))
+        who = random.choice((0, 0, 1, random.randrange(replicas + (clients if what == "lie" else 0))))
+        lies = CLIENT_STRATEGIES if who >= replicas else random.choice((REPLICA_STRATEGIES,) * 4 + (["collude"],))
+        if what == "lie":
+            deeds.append(Deed(at, what, who, how=random.choice(sorted(lies))))
+        else:
+            deeds.append(Deed(at, what, who, random.choice((None, at + random.randrange(200_000)))))
+    return Experiment(seed, replicas, clients, end=330_000, deeds=tuple(deeds))
+
+
+@pytest.mark.parametrize("seed", long_except(range(200), (0, 1, 2)))
+def test_a_random_experiment_is_shown_truly(page, link, seed):
+    page.set_viewport_size(NARROW if seed % 3 == 0 else WIDE)
+    play(page, link, random_experiment(seed))
+
+
+def test_nothing_is_called_certain_before_the_replicas_diverge(page, link):
+    deeds = (Deed(26_789, "lie", 0, how="collude"), Deed(29_095, "lie", 3, how="collude"))
+    judge, seen = play(page, link, Experiment(end=60_000, deeds=deeds))
+    told = " ".join(caption["text"] for caption in seen["told"])
+    assert "Safety is broken. Under sequence number" in told
+    assert "No later view" not in told
+    assert judge.ticks
+
+
+@pytest.mark.parametrize("name", long_except(STAGED, ("view-change-flood", "too-few-senders")))
+def test_a_lie_is_shown_truly_and_with_its_own_evidence(page, link, name):
+    if "/break" not in page.url:
+        open_at(page, link, "/break")
+    page.evaluate("(chance) => { Math.random = () => chance; }", (STAGED.index(name) + 0.5) / len(STAGED))
+    page.get_by_role("button", name="Surprise me").click()
+    page.wait_for_url(lambda url: any(deed.endswith(f",{name}") for deed in url.split("/")))
+    page.locator("#time").fill("1000")
+    (liar,) = (deed["who"] for deed in LIES[name]["scene"]["deeds"] if deed["what"] == "lie")
+    assert text_of(page, "#findings .liar") == ("Client B lies." if liar > 3 else f"Replica {liar} lies.")
+    assert page.locator("#findings li button").count() == 0, text_of(page, "#findings")
+    assert not [word for word in ("undefined", "NaN", "null") if word in text_of(page, "#findings")]
+    judge_the_page(page)
+
+
+@pytest.mark.parametrize(
+    "fault", [Deed(63_000, "pause", 0, 233_000), Deed(63_000, "cut", 3, 200_000)], ids=("pause", "cut")
+)
+def test_no_sign_of_any_lie_is_found_in_an_honest_node(page, link, fault):
+    find = """async (text) => {
+      const { findEvidence } = await import("./evidence.js"), { Run, parseLines } = await import("./run.js");
+      const { ordinary } = await (await (await import("./api.js")).ask("/about")).json();
+      const [header, ...events] = parseLines(text);
+      return [0, 1, 2, 3, 5].flatMap((who) => {
+        const how = [...lab.lies.keys()].filter((name) => (lab.lies.get(name).group === "client") === who > 3);
+        const run = new Run([header, { k: "do", t: 40000, what: "lie", who, how }, ...events]);
+        const [{ findings }] = findEvidence(run, { lies: lab.lies, ordinary: new Set(ordinary) });
+        return findings.map(({ text }) => `${who}: ${text}`);
+      });
+    }"""
+    assert page.evaluate(find, run_file(Experiment(deeds=(fault,)))) == []
+
+
+TOUR = {
+    "1": "f + 1 = 2 equal replies",
+    "2": "sequence number 3",
+    "3": "in this view no request but “A2” can get number 3",
+    "4": "keeps number 3 in every later view",
+    "5": "gets a quorum",
+    "5/2": "is not prepared",
+    "6/3": "wait for all 3 votes stall",
+    "6/4": "settle for 2 votes split",
+    "6/5": "The other proposal has 2 votes",
+    "6/6": "share only liars",
+    "7": "is prepared at sequence number 4",
+    "7/2": "the turn of replica 1",
+    "7/3": "at number 4",
+    "8": "Every 8 sequence numbers",
+}
+
+
+@pytest.mark.parametrize("size", long_except(("wide", "narrow"), ("wide",)))
+def test_the_tour_is_shown_truly(page, link, size):
+    page.set_viewport_size(WIDE if size == "wide" else NARROW)
+    for step, words in TOUR.items():
+        open_at(page, link, f"/tour/{step}")
+        assert words in text_of(page, "#caption")
+        _, seen = judge_the_page(page, 3)
+        last = seen["sights"][-1]
+        assert any(ballot["tick"] for ballot in last["ballots"]) or step in ("2", "6/3", "7"), step

@@ -1,0 +1,302 @@
+"""Judges what the lab page shows by the lines of the run file alone. It shares no code with the page."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from itertools import combinations
+
+LOOK = """(count) => {
+  const { player } = lab;
+  const all = (selector, within = document) => [...within.querySelectorAll(selector)];
+  const look = (place) => {
+    player.seek(place);
+    const box = (element) => ["left", "top", "right", "bottom"].map((side) => element.getBoundingClientRect()[side]);
+    return {
+      now: player.now,
+      caption: document.getElementById("caption").textContent.replaceAll("\\u00a0", " "),
+      position: document.getElementById("position").textContent,
+      stars: all(".node.primary").map(({ dataset }) => Number(dataset.node)),
+      figure: box(document.getElementById("figure")),
+      labels: all("#figure .label").map((label) => [label.textContent, box(label)]),
+      ballots: all(".ballot").map((ballot) => ({
+        ...JSON.parse(ballot.dataset.about),
+        dots: all("[data-from]", ballot).map(({ dataset }) => [Number(dataset.from), dataset.digest]),
+        tick: ballot.querySelector(".tick") !== null,
+      })),
+    };
+  };
+  const spread = (things) => things.filter((_, at) => at % Math.ceil(things.length / count) === 0);
+  const after = (entries) => spread(entries).map(({ t }) => player.pace.place(t) + 0.01);
+  const length = player.end - player.begin, unusual = player.told.filter(({ mark }) => mark);
+  const even = Array.from({ length: count }, (_, at) => player.end - (1 - (at + 1) / count) * length);
+  const places = player.window ? even : [...after(player.told), ...after(unusual), ...even];
+  return JSON.stringify({ told: player.told, sights: places.map(look), lines: lab.lines });
+}"""
+"""Runs in the page: all captions of its run, and what it draws at about three times *count* moments."""
+
+STEPS = {"prepare": "prepared", "commit": "committed", "checkpoint": "stable", "view-change": "entered-view"}
+LABEL = "“([^”]*)”"
+
+
+class Judge:
+    def __init__(self, lines):
+        self.header, *events = lines
+        self.n, self.f, self.quorum = self.header["n"], self.header["f"], self.header["quorum"]
+        self.deeds = [line for line in events if line["k"] == "do"]
+        self.verdicts = [line for line in events if line["k"] == "verdict"]
+        self.says = [line for line in events if line["k"] == "say"]
+        self.liars = {deed["who"] for deed in self.deeds if deed["what"] == "lie" and deed["who"] < self.n}
+        self.steps, self.sent, self.names, self.batches = defaultdict(list), defaultdict(list), {}, defaultdict(list)
+        self.forged, self.about = set(), defaultdict(list)
+        for line in events:
+            if line["k"] == "step" and self.is_honest(line["by"], line["t"]):
+                self.steps[line["e"]].append(line)
+                if line.get("reason") == "not authentic":
+                    self.forged.add((line["t"], line["sender"], line["by"], line["type"]))
+            elif line["k"] == "msg":
+                self._note(line)
+        self.ticks = 0
+
+    def _note(self, message):
+        self.sent[message["m"]].append(message)
+        subject = message["r"][0] if message["m"] == "REPLY" else (message.get("v"), message.get("n"))
+        self.about[message["m"], subject].append(message)
+        for request in () if message.get("opens") else message.get("r") or ():
+            client, session, *_ = [*request.split("."), None]
+            if request not in self.names and session not in ("0", None):
+                number = 1 + sum(known.startswith(f"{client}.") for known in self.names)
+                self.names[request] = f"{chr(65 + int(client) - self.n)}{number}"
+        if message["m"] == "PRE-PREPARE" and message["r"] is not None:
+            self.batches[message["d"]].append(message["r"])
+
+    def is_honest(self, node, t):
+        return not any(deed["what"] == "lie" and deed["who"] == node and deed["t"] <= t for deed in self.deeds)
+
+    def is_called(self, digest, label):
+        if not re.fullmatch(r"[A-Z]\d+( [A-Z]\d+)*\u2032*", label):  # it names no requests
+            return True
+        named = ([self.names[request] for request in batch if request in self.names] for batch in self.batches[digest])
+        return label.rstrip("\u2032").split() in named
+
+    def did(self, event, now, **fields):
+        """The steps of honest replicas until now that have these fields."""
+        return [step for step in self.steps[event] if step["t"] <= now and fields.items() <= step.items()]
+
+    def said(self, kind, now, sender, **fields):
+        return [m for m in self.sent[kind] if m["t"] <= now and m["from"] == sender and fields.items() <= m.items()]
+
+    # ------------------------------------------------------------------------------------------------------ pictures
+
+    def check_sight(self, sight):
+        now = sight["now"]
+        view = max([self.header.get("view", 0), *(step["view"] for step in self.did("entered-view", now))])
+        assert sight["stars"] == [view % self.n], f"the star is not on the primary of view {view}"
+        assert re.match(rf"view {view}primary replica {view % self.n}sequence number \d", sight["position"])
+        for ballot in sight["ballots"]:
+            self.check_ballot(ballot, now)
+        left, top, right, bottom = sight["figure"]
+        for text, box in sight["labels"]:
+            assert min(box[0] - left, box[1] - top, right - box[2], bottom - box[3]) > -1, f"{text} is cut"
+        for (one, a), (other, b) in combinations(sight["labels"], 2):
+            assert min(a[2] - b[0], b[2] - a[0], a[3] - b[1], b[3] - a[1]) <= 1.6, f"{one} covers {other}"
+
+    def check_ballot(self, ballot, now):
+        kind, by, dots = ballot["kind"], ballot["by"], ballot["dots"]
+        assert len({voter for voter, _ in dots}) == len(dots), f"a replica has two dots: {ballot}"
+        assert {tuple(dot) for dot in dots} <= self.votes(ballot, now), f"a dot for a vote that never came: {ballot}"
+        self.ticks += ballot["tick"]
+        if kind == "reply":
+            most = max(sum(digest == other for _, other in dots) for _, digest in dots)
+            assert not ballot["tick"] or most >= self.header["answers"], f"a tick for too few replies: {ballot}"
+            return
+        about = {"view": ballot.get("view"), "sequence_number": ballot.get("number")}
+        steps = self.did(STEPS[kind], now, by=by, **{key: value for key, value in about.items() if value is not None})
+        if ballot["tick"]:
+            assert steps, f"a tick for a step that was not taken: {ballot}"
+            matching = sum(digest == steps[0].get("digest", "") for _, digest in dots)
+            assert matching >= self.quorum, f"a tick for too few votes: {ballot}"
+        elif kind in ("prepare", "commit"):
+            assert not steps, f"no tick for a step that was taken: {ballot}"
+
+    def votes(self, ballot, now):
+        """Who has said what to the ballot's node until now, authentically."""
+        kind, by, view, number = ballot["kind"], ballot["by"], ballot.get("view"), ballot.get("number")
+        found = set()
+        for name in (kind.upper(), *(("PRE-PREPARE", "NEW-VIEW") if kind == "prepare" else ())):
+            subject = ballot["request"] if kind == "reply" else (view, None if name == "NEW-VIEW" else number)
+            for m in self.about[name, subject]:
+                voter = m.get("as", m["from"])
+                arrivals = [t for t in m["at"] if t <= now and (t, m["from"], by, name) not in self.forged]
+                has_come = (m["to"] == by and arrivals) or (m["from"] == voter == by and m["t"] <= now)
+                if not has_come or (kind == "prepare" and (voter == view % self.n) == (name == "PREPARE")):
+                    continue
+                claims = m["chosen"] if name == "NEW-VIEW" else [(m.get("n"), m.get("d", ""))]
+                found |= {(voter, digest) for n, digest in claims if n == number}
+        return found
+
+    # ------------------------------------------------------------------------------------------------------ captions
+
+    def check_caption(self, text, now):
+        """Every sentence has to be one of those below, and true. So a new kind of caption needs a check."""
+        rest = text
+        while rest:
+            for pattern, check in CLAIMS:
+                if match := pattern.match(rest):
+                    words = [int(word) if word and word.isdecimal() else word for word in match.groups()]
+                    assert check(self, now, *words), f"at {now} this is false: {match[0]} (in: {text})"
+                    rest = rest[match.end() :].lstrip()
+                    break
+            else:
+                raise AssertionError(f"nobody checks this claim: {rest}")
+
+    def took(self, kind, now, by, count, number, label=""):
+        """Whether a replica took the step of a ballot, and had the votes for it."""
+        for step in self.did(STEPS[kind], now, by=by, sequence_number=number):
+            votes = self.votes({"kind": kind, "by": by, "view": step.get("view"), "number": number}, now)
+            matching = sum(digest == step["digest"] for _, digest in votes)
+            if matching >= count == self.quorum and self.is_called(step["digest"], label):
+                self.last = step
+                return True
+        return False
+
+    def stays(self, *events, **fields):
+        """Whether honest replicas never take these steps for another digest than the step that was last spoken of."""
+        number, digest = self.last["sequence_number"], self.last["digest"]
+        steps = [step for event in events for step in self.did(event, 1e18, sequence_number=number, **fields)]
+        return len(self.liars) <= self.f and all(step["digest"] == digest for step in steps)
+
+
+CLAIMS = []
+
+
+def claim(pattern):
+    return lambda check: CLAIMS.append((re.compile(pattern), check))
+
+
+@claim(r"Request: (.*?) (?:is|are) sent\. A request needs a sequence number from the primary\.")
+def _(judge, now, names):
+    sent = {judge.names.get(m["r"][0]) for m in judge.sent["REQUEST"] if m["t"] <= now and m["from"] >= judge.n}
+    return set(re.findall(r"[A-Z]\d+", names)) <= sent
+
+
+@claim(rf"Pre-prepare: replica (\d+), the primary of view (\d+), proposes {LABEL} for sequence number (-?\d+)\.")
+def _(judge, now, primary, view, label, number):
+    proposals = judge.said("PRE-PREPARE", now, primary, v=view, n=number)
+    return primary == view % judge.n and any(judge.is_called(m["d"], label) for m in proposals)
+
+
+@claim(r"The primary lies\. For sequence number (\d+) it tells (.*”)\.")
+def _(judge, now, number, versions):
+    told = [m for m in judge.sent["PRE-PREPARE"] if m["t"] <= now and m["n"] == number]
+    told = [m for m in told if m["from"] == m["v"] % judge.n]
+    if len({m["d"] for m in told}) < 2 or all(judge.is_honest(m["from"], now) for m in told):
+        return False
+    return all(
+        any(m["to"] == int(hearer) and judge.is_called(m["d"], label) for m in told)
+        for hearers, label in re.findall(rf"replicas? ([^“]*){LABEL}", versions)
+        for hearer in re.findall(r"\d+", hearers)
+    )
+
+
+@claim(rf"Prepare: replica (\d+), a backup, accepts {LABEL} for sequence number (\d+), and tells all others\.")
+def _(judge, now, backup, label, number):
+    votes = [m for m in judge.said("PREPARE", now, backup, n=number) if judge.is_called(m["d"], label)]
+    is_backup = judge.is_honest(backup, now) and any(backup != m["v"] % judge.n for m in votes)
+    return is_backup and len({m["to"] for m in votes}) == judge.n - 1
+
+
+@claim(rf"Replica (\d+) is prepared: it has a quorum of (\d+) votes for {LABEL} at sequence number (\d+)\.")
+def _(judge, now, by, count, label, number):
+    is_true = judge.took("prepare", now, by, count, number, label)
+    judge.last = is_true and judge.did("prepared", now, by=by, sequence_number=number)[-1]
+    return is_true
+
+
+@claim(r"No other proposal for it can be prepared in view (\d+)\.")
+def _(judge, now, view):
+    return judge.last["view"] == view and judge.stays("prepared", view=view)
+
+
+@claim(rf"Replica (\d+) has committed {LABEL} at sequence number (\d+): it has a quorum of (\d+) COMMITs\.")
+def _(judge, now, by, label, number, count):
+    return judge.took("commit", now, by, count, number, label)
+
+
+@claim(r"No later view can change that\.")
+def _(judge, now):
+    return judge.stays("committed", "executed")
+
+
+@claim(r"With (\d+) liars? among (\d+), that guarantees nothing\.")
+def _(judge, now, liars, n):
+    return (liars, n) == (len(judge.liars), judge.n) and liars > judge.f
+
+
+@claim(r"Client ([A-Z]) accepts the result of (\w+): it has (\d+) equal repl(?:y|ies)\.")
+def _(judge, now, letter, name, count):
+    client = judge.n + ord(letter) - 65
+    request = next(request for request, known in judge.names.items() if known == name)
+    votes = judge.votes({"kind": "reply", "by": client, "request": request}, now)
+    voters = [[voter for voter, other in votes if other == digest] for _, digest in votes]
+    judge.equal, judge.count = max(voters, key=len), count
+    has_result = any(say["who"] == client and say["t"] == now and say["text"].startswith("gets") for say in judge.says)
+    return has_result and len(judge.equal) >= count
+
+
+@claim(r"That is f \+ 1, so at least one comes from an honest replica\.")
+def _(judge, now):
+    return judge.count == judge.f + 1 and any(judge.is_honest(voter, now) for voter in judge.equal)
+
+
+@claim(r"It waits for 2f \+ 1, since this cluster also answers reads without ordering them\.")
+def _(judge, now):
+    return judge.count == 2 * judge.f + 1 and judge.header["plan"]["settings"]["read_only_path"]
+
+
+@claim(r"Replica (\d+) sends VIEW-CHANGE for view (\d+), whose primary is replica (\d+): [^.]*\.")
+def _(judge, now, by, view, primary):
+    return primary == view % judge.n and judge.did("view-change", now, by=by, view=view)
+
+
+@claim(r"Replica (\d+) has a quorum of VIEW-CHANGEs, and sends NEW-VIEW\. View (\d+) begins, and it is the primary\.")
+def _(judge, now, by, view):
+    has_quorum = len(judge.votes({"kind": "view-change", "by": by, "view": view}, now)) >= judge.quorum
+    return by == view % judge.n and has_quorum and judge.said("NEW-VIEW", now, by, v=view)
+
+
+@claim(r"Replica (\d+) accepts the NEW-VIEW, and enters view (\d+)\. Its primary is replica (\d+)\.")
+def _(judge, now, by, view, primary):
+    return primary == view % judge.n and judge.did("entered-view", now, by=by, view=view)
+
+
+@claim(r"Replica (\d+) checks the NEW-VIEW of replica (\d+), and refuses it\.")
+def _(judge, now, by, sender):
+    return judge.did("refused", now, by=by, sender=sender, type="NewView") and not judge.is_honest(sender, now)
+
+
+@claim(r"Checkpoint (\d+) is stable at replica (\d+): (\d+) replicas report the same state\. It discards [^.]*\.")
+def _(judge, now, number, by, count):
+    return judge.took("checkpoint", now, by, count, number)
+
+
+@claim(
+    rf"Safety is broken\. Under sequence number (\d+), "
+    rf"replica (\d+) executed {LABEL} and replica (\d+) executed {LABEL}\."
+)
+def _(judge, now, number, one, label, other, rival):
+    a, b = (judge.did("executed", now, by=by, sequence_number=number)[0]["digest"] for by in (one, other))
+    return a != b and label != rival and judge.is_called(a, label) and judge.is_called(b, rival)
+
+
+@claim(r"Safety is broken\. (?!Under).*")
+def _(judge, now):
+    return any(verdict["t"] <= now for verdict in judge.verdicts)
+
+
+@claim(r"(?:Replica (\d+)|Client ([A-Z])) (dies|loses|stands|lies)\b.*")
+def _(judge, now, replica, letter, verb):
+    who = replica if letter is None else judge.n + ord(letter) - 65
+    what = {"dies": "kill", "loses": "cut", "stands": "pause", "lies": "lie"}[verb]
+    deeds = [deed for deed in judge.deeds if deed["what"] == what and deed["t"] <= now]
+    return any(deed.get("who") == who or all(who in link for link in deed.get("links", [()])) for deed in deeds)
