@@ -35,6 +35,21 @@ def test_data_move_out_and_in(shared_cluster: Any, helpers: Any, tmp_path: Path)
     assert client.get("user:5") == b"5"
 
 
+def test_what_cannot_be_kept_is_named_and_may_be_skipped(shared_cluster: Any, helpers: Any) -> None:
+    file = Path(__file__).parents[1] / "rdb" / "valkey-9.1.rdb"
+    command = ("redis", "import", str(file), str(shared_cluster.directory), "--replace")
+    client = redis.Redis(port=shared_cluster.redis_port)
+    size = client.dbsize()
+
+    refused = helpers.quorate(*command)
+    assert (refused.returncode, client.dbsize()) == (1, size)
+    assert all(part in refused.stderr for part in ("'expiring'", "'long-expiring'", "--skip-unsupported"))
+    imported = helpers.quorate(*command, "--skip-unsupported", "--json")
+    assert imported.returncode == 0, imported.stderr
+    assert {each["key"] for each in json.loads(imported.stdout)["skipped_items"]} == {"expiring", "long-expiring"}
+    assert (client.pfcount("visitors"), client.exists("expiring")) == (3, 0)
+
+
 def test_values_may_be_larger_than_a_message(shared_cluster: Any) -> None:
     """By default a request has room for 2 MiB."""
     client = redis.Redis(port=shared_cluster.redis_port)

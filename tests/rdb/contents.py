@@ -2,6 +2,8 @@
 
 Redis packs small values, and each version does it in another way. So these contents show every form in which a version
 writes values. `redis-6.2.rdb` and `redis-7.2.rdb` were saved by redis-server 6.2.6 and 7.2.11 after these commands.
+`redis-8.8.rdb` and `valkey-9.1.rdb` were saved by redis-server 8.8.0 and valkey-server 9.1.0 after these and
+`NEWER_COMMANDS`, of which Valkey refuses some.
 """
 
 from __future__ import annotations
@@ -53,6 +55,22 @@ VALUES: dict[bytes, Value] = {
         [((1, number), [b"f", b"%d" % number]) for number in range(1, 301)], (1, 300), (0, 0), 300, []
     ),
 }
+
+NEWER_COMMANDS = [
+    *("HSET expiring a 1 b 2", "HPEXPIREAT expiring 2524608000000 FIELDS 1 b", "PEXPIREAT expiring 2524608000001"),
+    *(f"HSET long-expiring a 1 b {'x' * 70}", "HPEXPIREAT long-expiring 2524608000000 FIELDS 1 b"),
+    *("HSET persisted a 1", "HPEXPIREAT persisted 2524608000000 FIELDS 1 a", "HPERSIST persisted FIELDS 1 a"),
+    *("XADD released 1-1 f v", "XGROUP CREATE released g 0", "XREADGROUP GROUP g c STREAMS released >"),
+    *("XNACK released g FAIL IDS 1 1-1", "XADD idempotent IDMP producer id * f v"),
+    *(f"ARSET array 0 text 1 3.5 {'x' * 20}", "ARINSERT array y", "VADD vectors VALUES 2 1 1 element"),
+    *("PFADD visitors a b c", "PFCOUNT visitors"),
+]
+_HASHES = dict.fromkeys((b"expiring", b"long-expiring"), "fields that expire")
+UNSUPPORTED = {
+    "valkey": _HASHES,
+    "redis": {**_HASHES, b"released": "XNACK", b"idempotent": "IDMP", b"array": "array", b"vectors": "vectorset"},
+}
+"""For each server the keys of these commands that cannot be kept, and a part of the reason."""
 
 
 def commands_for(key: bytes, value: Value) -> Iterator[list[bytes]]:

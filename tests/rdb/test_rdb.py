@@ -9,10 +9,22 @@ from pathlib import Path
 
 import pytest
 
-from quorate.redis.rdb import Key, MalformedData, SnapshotWriter, Source, Value, dump, read_snapshot, restore
+from quorate.redis.rdb import (
+    Hash,
+    Key,
+    MalformedData,
+    SnapshotWriter,
+    Source,
+    UnknownForm,
+    Unsupported,
+    Value,
+    dump,
+    read_snapshot,
+    restore,
+)
 from quorate.redis.rdb.checksum import checksum
 from quorate.redis.rdb.packed import read_listpack, write_listpack
-from rdb.contents import VALUES, comparable
+from rdb.contents import UNSUPPORTED, VALUES, comparable
 
 FILES = ["redis-6.2.rdb", "redis-7.2.rdb"]
 
@@ -38,6 +50,27 @@ def test_the_files_of_real_servers_are_read(name: str) -> None:
     assert {key: comparable(item.value) for key, item in found.items()} == {
         key: comparable(value) for key, value in VALUES.items()
     }
+
+
+@pytest.mark.parametrize("name", ["redis-8.8.rdb", "valkey-9.1.rdb"])
+def test_of_newer_servers_each_key_is_read_or_named(name: str) -> None:
+    skipped, reasons = [], UNSUPPORTED[name.partition("-")[0]]
+    found = {item.name: item for item in read_snapshot(Source(read_file(name)), skipped.append)}
+
+    assert all(comparable(found[key].value) == comparable(value) for key, value in VALUES.items())
+    assert found[b"persisted"].value == Hash({b"a": b"1"})
+    assert not any(key.deadline for key in found.values())
+    assert {each.name for each in skipped} == set(reasons)
+    assert all(reasons[each.name] in each.reason for each in skipped)
+    with pytest.raises(Unsupported, match=r"cannot keep the key '.+' of database 0: "):
+        list(read_snapshot(Source(read_file(name))))
+
+
+def test_a_newer_file_is_read_as_far_as_it_is_known() -> None:
+    items = read_snapshot(Source(b"REDIS0020\0\1a\1b\x63\3new?"))
+    assert next(items) == Key(0, b"a", b"b")
+    with pytest.raises(UnknownForm, match="the key 'new' of database 0: a value of the unknown form 99"):
+        next(items)
 
 
 @pytest.mark.parametrize("value", VALUES.values(), ids=list(map(repr, VALUES)))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Final
 
@@ -22,14 +22,17 @@ from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folder import load_client
 from quorate.redis.migration.comparing import Comparison, compare_all
+from quorate.redis.migration.fetching import CannotKeep, ignore, libraries_of
 from quorate.redis.migration.file import write_file
-from quorate.redis.migration.place import ClusterPlace, Place, refuse_old_format, sizes
-from quorate.redis.migration.reading import Reading, libraries_of
+from quorate.redis.migration.omissions import Omissions
+from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, refuse_old_format, sizes
+from quorate.redis.migration.reading import Reading, read_all
 from quorate.redis.migration.server import SCHEMES, ServerPlace, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
 from quorate.wording import counted
 
 _REDIS: Final = "redis"
+_HOW_TO_SKIP: Final = "With --skip-unsupported, everything else is copied"
 
 
 @click.group()
@@ -52,6 +55,7 @@ def _options(command: Callable[..., None]) -> Callable[..., None]:
         click.option(
             "--tls-ca", type=click.Path(path_type=Path), help="Who signed the server's certificate.  [the system's]"
         ),
+        click.option("--skip-unsupported", "may_skip", is_flag=True, help="Skip what cannot be kept, and name it."),
         click.option("--replace", "may_replace", is_flag=True, help="What is there already may be replaced."),
         click.argument("directory", type=click.Path(path_type=Path), default=Path("quorate-data")),
     ):
@@ -62,12 +66,15 @@ def _options(command: Callable[..., None]) -> Callable[..., None]:
 @redis.command("import")
 @click.argument("source")
 @_options
-def import_(source: str, directory: Path, may_replace: bool, as_json: bool, **tls: Path | None) -> None:
+def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_json: bool, **tls: Path | None) -> None:
     """Copy all keys and functions from SOURCE into the cluster in DIRECTORY, and compare them.
 
     SOURCE is an RDB file, or the address of a running server: redis://USER:PASSWORD@HOST:PORT, rediss:// for TLS. The
     password may also be in the environment, as REDISCLI_AUTH. DIRECTORY is the cluster's folder or a client's; by
     default ./quorate-data. Values, databases, expiry times, streams with their groups, and functions are kept.
+
+    Redis up to 8 and Valkey up to 9 are read. Keys that cannot be kept, such as hashes with fields that expire, are
+    named before anything is copied. --skip-unsupported copies all others.
 
     Stop writing to the server before you begin. If the cluster has data already, --replace is needed: keys of the same
     name are replaced, and all others stay. After an interruption, begin again with --replace.
@@ -88,8 +95,9 @@ def import_(source: str, directory: Path, may_replace: bool, as_json: bool, **tl
             raise ConfigurationError(f"{source} is no file, and no address such as redis://localhost:6379")
         reading = Reading(source if origin is None else origin.name, origin or path)
         await _refuse_data(cluster, may_replace)
-        await write_all(reading, cluster, tell.begin("copying"))
-        return await compare_all(reading, cluster, tell.begin("comparing"))
+        if not may_skip:
+            await _refuse_unsupported(reading, tell)
+        return await _write_and_compare(reading, cluster, tell, may_skip)
 
     _run(directory, copy, as_json)
 
@@ -97,7 +105,7 @@ def import_(source: str, directory: Path, may_replace: bool, as_json: bool, **tl
 @redis.command()
 @click.argument("target")
 @_options
-def export(target: str, directory: Path, may_replace: bool, as_json: bool, **tls: Path | None) -> None:
+def export(target: str, directory: Path, may_replace: bool, may_skip: bool, as_json: bool, **tls: Path | None) -> None:
     """Copy all keys and functions of the cluster in DIRECTORY to TARGET, and compare them.
 
     TARGET is a new RDB file, which redis-server 7.0 and later load, or the address of a running server, as `quorate
@@ -125,8 +133,7 @@ def export(target: str, directory: Path, may_replace: bool, as_json: bool, **tls
                 await write_file(reading, file, tell.begin("copying"))
             return await compare_all(Reading(target, Path(target)), cluster, tell.begin("comparing"))
         await _refuse_data(server, may_replace)
-        await write_all(reading, server, tell.begin("copying"))
-        return await compare_all(reading, server, tell.begin("comparing"))
+        return await _write_and_compare(reading, server, tell, may_skip)
 
     _run(directory, copy, as_json)
 
@@ -142,6 +149,7 @@ class Tell:
         """How many keys were dealt with in this step."""
         self.copied = 0
         """How many keys were written."""
+        self.skipped = Omissions()
 
     def begin(self, step: str) -> Callable[[int, float], None]:
         """Another step begins. The result is to be called with what was done in it."""
@@ -183,6 +191,28 @@ async def _refuse_data(place: Place, may_replace: bool) -> None:
             f"{place.name} has {counted(keys, 'key')} and {_libraries(libraries)} already. With --replace, what has "
             "the same name is replaced, and all else stays"
         )
+
+
+async def _refuse_unsupported(reading: Reading, tell: Tell) -> None:
+    """Raise MovingFailed if something cannot be kept, before anything is written."""
+    found = Omissions()
+    with suppress(MovingFailed):  # copying meets it again, and has saved what can be read of a damaged file by then
+        await read_all(reading._replace(skip=found.add), tell.begin("checking"))
+    if found.count:
+        heading = f"nothing was copied, since {counted(found.count, 'item')} of {reading.name} cannot be kept:"
+        raise MovingFailed("\n".join([heading, *found.lines(), _HOW_TO_SKIP]))
+
+
+async def _write_and_compare(reading: Reading, target: Place, tell: Tell, may_skip: bool) -> Comparison:
+    try:
+        await write_all(reading._replace(skip=tell.skipped.add) if may_skip else reading, target, tell.begin("copying"))
+    except CannotKeep as error:
+        raise MovingFailed(f"{error}. {_HOW_TO_SKIP}") from None
+    again = reading._replace(skip=ignore) if may_skip else reading
+    comparison = await compare_all(again, target, tell.begin("comparing"))
+    comparison.libraries -= tell.skipped.libraries
+    comparison.missing_libraries = max(comparison.missing_libraries - tell.skipped.libraries, 0)
+    return comparison
 
 
 def _run(directory: Path, copy: Copy, as_json: bool) -> None:
@@ -231,6 +261,8 @@ def _libraries(count: int) -> str:
 def _print(comparison: Comparison, tell: Tell, seconds: float) -> None:
     libraries = f" and {_libraries(comparison.libraries)}" if comparison.libraries else ""
     say(f"{counted(tell.copied, 'key')}{libraries} copied and compared in {seconds:.1f} seconds")
+    if tell.skipped.count:
+        say("\n".join([f"{counted(tell.skipped.count, 'item')} skipped:", *tell.skipped.lines()]))
     if comparison.expired:
         say(f"{counted(comparison.expired, 'key')} had expired by then")
     if comparison.missing_libraries:
@@ -251,6 +283,11 @@ def _as_object(comparison: Comparison, tell: Tell, seconds: float) -> dict[str, 
         "examples": [
             {"database": database, "key": key.decode(errors="backslashreplace")}
             for database, key in comparison.examples
+        ],
+        "skipped": tell.skipped.count,
+        "skipped_items": [
+            {"database": database, "key": None if key is None else key.decode(errors="backslashreplace"), "reason": why}
+            for database, key, why, _ in tell.skipped.named
         ],
         "is_equal": comparison.is_equal,
         "seconds": seconds,

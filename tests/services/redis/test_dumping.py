@@ -9,6 +9,7 @@ import pytest
 
 from quorate.redis import rdb
 from quorate.redis.engine.limits import LONGEST_STRING
+from quorate.redis.rdb.checksum import checksum
 from quorate.redis.rdb.packed import write_listpack
 from quorate.redis.rdb.payload import seal
 from quorate.redis.rdb.writing import write_string
@@ -81,3 +82,27 @@ def test_libraries_travel_as_by_redis(oracle: Any, subject: Any) -> None:
         *(["RESTORE", rdb.dump_libraries([LIBRARIES[1].encode()] * 2)], ["DUMP"], ["RESTORE", rdb.dump_libraries([])]),
     ):
         assert subject.ask("FUNCTION", *words) == oracle.ask("FUNCTION", *words), words
+
+
+def test_a_hash_of_redis_2_is_read_as_by_redis(oracle: Any, subject: Any) -> None:
+    zipmap = b"\2\1a\2\3xy...\4long\xfe" + (300).to_bytes(4, "little") + b"\0" + b"z" * 300 + b"\xff"
+    for server in (oracle, subject):
+        assert server.ask("RESTORE", "key", 0, seal(b"\x09" + write_string(zipmap))) == b"+OK\r\n"
+    assert subject.ask("HMGET", "key", "a", "long") == oracle.ask("HMGET", "key", "a", "long")
+
+
+@pytest.mark.parametrize(
+    ("version", "body", "before", "now"),
+    [
+        (80, b"\0\1x", b"-ERR DUMP payload version", b"+OK"),
+        (14, b"\x1b" + bytes(15), b"-ERR Bad data format", b"+OK"),
+        (12, b"\x18" + bytes(8) + b"\1\1\1a\1b", b"-ERR Bad data format", b"-ERR quorate: cannot keep a hash with"),
+    ],
+)
+def test_payloads_of_newer_servers_need_format_3(
+    new_subject: Any, version: int, body: bytes, before: bytes, now: bytes
+) -> None:
+    payload = body + version.to_bytes(2, "little")
+    payload += checksum(payload).to_bytes(8, "little")
+    assert new_subject(state_format=2).ask("RESTORE", "key", 0, payload).startswith(before)
+    assert new_subject().ask("RESTORE", "key", 0, payload).startswith(now)

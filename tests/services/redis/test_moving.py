@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import subprocess
 from collections.abc import Iterator
 from io import BytesIO
 from pathlib import Path
 from typing import Any
 
+import hiredis
 import pytest
 
 from quorate.errors import ConfigurationError
+from quorate.local.addresses import free_ports
+from quorate.redis import rdb
 from quorate.redis.migration.comparing import Comparison, compare_all
 from quorate.redis.migration.file import write_file
 from quorate.redis.migration.place import ClusterPlace, MovingFailed, refuse_old_format, sizes
 from quorate.redis.migration.reading import Reading
 from quorate.redis.migration.server import PASSWORD_VARIABLE, ServerPlace, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
-from rdb.contents import VALUES, commands_for
+from quorate.redis.rdb.checksum import checksum
+from rdb.contents import NEWER_COMMANDS, UNSUPPORTED, VALUES, commands_for
 
 CODE = "#!lua name=mine\nredis.register_function('seven', function() return 7 end)"
 IN_2050 = 2_524_608_000_000
@@ -157,3 +163,114 @@ def test_a_cluster_with_an_old_state_is_refused(subject: Any) -> None:
 
     with pytest.raises(ConfigurationError, match="quorate upgrade"):
         asyncio.run(refuse_old_format(ClusterPlace(OldService(subject))))
+
+
+async def move(origin: Any, target: Any, skipped: list[rdb.Skipped] | None = None) -> Comparison:
+    reading = Reading("origin", origin)
+    await write_all(reading if skipped is None else reading._replace(skip=skipped.append), target, nothing)
+    return await compare_all(reading._replace(skip=lambda _: None), target, nothing)
+
+
+@pytest.mark.parametrize("state_format", [2, 3])
+def test_counters_count_alike_there_and_back(oracle: Any, redis_port: int, new_subject: Any, state_format: int) -> None:
+    """Redis keeps small ones sparse, and remembers what it has counted."""
+    subject, counts = new_subject(state_format=state_format), (0, 3, 70, 900, 5000)
+
+    async def scenario() -> None:
+        cluster = ClusterPlace(Service(subject))
+        async with server(redis_port) as place:
+            assert (await move(place, cluster)).is_equal
+            assert [subject.ask("PFCOUNT", key) for key in counts] == before
+            assert (subject.ask("GET", 3) == oracle.ask("GET", 3)) is (state_format == 3)
+            for key in counts:
+                assert subject.ask("PFADD", key, *range(-99, 0)) == oracle.ask("PFADD", key, *range(-99, 0))
+            after = [oracle.ask("PFCOUNT", key) for key in counts]
+            oracle.ask("FLUSHALL")
+            assert (await move(cluster, place)).is_equal
+            assert [oracle.ask("PFCOUNT", key) for key in counts] == after
+
+    for count in counts:
+        oracle.ask("PFADD", count, *range(count))
+    before = [oracle.ask("PFCOUNT", key) for key in counts]
+    asyncio.run(scenario())
+
+
+def test_a_counter_that_cannot_be_is_an_error(oracle: Any, subject: Any) -> None:
+    sparse, dense = (b"HYLL%c" % form + bytes(10) + b"\x80" for form in (1, 0))
+    for runs in (b"", b"\x7f\xfe", b"\x7f\xff\x80", b"\x7f\xff\x7f\xff", b"\x7f\xfe\x80"):
+        for each in (oracle, subject):
+            each.ask("SET", "key", sparse + runs)
+        assert subject.ask("PFCOUNT", "key") == oracle.ask("PFCOUNT", "key"), runs
+    for register in (49, 50, 51, 63):
+        subject.ask("SET", "key", dense + (register * 0x41041).to_bytes(3, "little") * 4096)
+        assert subject.ask("PFCOUNT", "key").startswith(b":" if register == 49 else b"-INVALIDOBJ")
+
+
+class Altered:
+    """A real server, some of whose replies are replaced."""
+
+    def __init__(self, place: Any, replies: dict[bytes, Any]) -> None:
+        self._place, self._replies, self.name = place, replies, place.name
+
+    async def run(self, database: int, commands: Any, *, only_reads: bool = False) -> list[Any]:
+        real = await self._place.run(database, commands)
+        return [self._replies.get(command[0], reply) for command, reply in zip(commands, real, strict=True)]
+
+
+def of_version_99(body: bytes) -> bytes:
+    return body + b"c\0" + checksum(body + b"c\0").to_bytes(8, "little")
+
+
+@pytest.mark.parametrize(
+    ("replies", "named"),
+    [
+        ({b"HPEXPIRETIME": [IN_2050]}, "the key 'key' of database 0: a hash with fields that expire"),
+        ({b"TYPE": b"ReJSON-RL"}, "the key 'key' of database 0: a value of the type ReJSON-RL"),
+        ({b"FUNCTION": of_version_99(b""), b"DUMP": of_version_99(b"c")}, "the key 'key' of database 0: a value of"),
+        ({b"FUNCTION": hiredis.ReplyError("NOPERM")}, "the functions, which"),
+        ({b"FUNCTION": rdb.dump_libraries([b"#!js name=x\n"])}, "the function library '#!js name=x', which"),
+    ],
+)
+def test_what_a_server_has_besides_is_named(
+    oracle: Any, redis_port: int, subject: Any, replies: dict[bytes, Any], named: str
+) -> None:
+    async def scenario(skipped: list[rdb.Skipped] | None) -> None:
+        async with server(redis_port) as place:
+            await move(Altered(place, replies), ClusterPlace(Service(subject)), skipped)
+
+    oracle.ask("HSET", "key", "field", 1)
+    with pytest.raises(MovingFailed, match="cannot keep " + named):
+        asyncio.run(scenario(None))
+    asyncio.run(scenario(skipped := []))
+    assert [str(each)[: len(named)] for each in skipped] == [named]
+    assert subject.ask("EXISTS", "key") == b":%d\r\n" % (skipped[0].name is None)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("program", os.environ.get("NEWER_REDIS_SERVERS", "").split())
+def test_data_move_between_newer_servers_and_the_cluster(program: str, subject: Any, tmp_path: Path) -> None:
+    """NEWER_REDIS_SERVERS has the paths of redis-server 8.8 and valkey-server 9."""
+
+    async def scenario() -> None:
+        cluster, skipped = ClusterPlace(Service(subject)), []
+        async with server(port) as place:
+            await place.run(0, [command for key, value in VALUES.items() for command in commands_for(key, value)])
+            await place.run(0, [command.encode().split() for command in NEWER_COMMANDS])
+            await place.run(0, [[b"FUNCTION", b"LOAD", CODE.encode()]])
+            assert (await move(place, cluster, skipped)).is_equal
+            assert {each.name for each in skipped} == set(UNSUPPORTED[Path(program).name.partition("-")[0]])
+            await place.run(0, [[b"FLUSHALL"]])
+            assert (await move(cluster, place)).is_equal
+            with (tmp_path / "dump.rdb").open("wb") as file:
+                await write_file(Reading("cluster", cluster), file, nothing)
+            assert await place.run(0, [[b"DEBUG", b"RELOAD", b"NOSAVE"], [b"PFCOUNT", b"visitors"]]) == [b"OK", 3]
+            assert (await compare_all(Reading("cluster", cluster), place, nothing)).is_equal
+
+    port = free_ports(1)[0]
+    options = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--enable-debug-command", "local"]
+    with subprocess.Popen([program, *options], cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert any("Ready to accept connections" in line for line in process.stdout)
+            asyncio.run(scenario())
+        finally:
+            process.terminate()

@@ -14,8 +14,11 @@ from quorate.redis.engine.reply import OK, bulk
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Group, Pending, Stream
 from quorate.redis.engine.values import MemberSet
+from quorate.redis.rdb.payload import OF_REDIS, open_payload
 
 WRONG_CHECKSUM: Final = "ERR DUMP payload version or checksum are wrong"
+_FORMS_OF_FORMAT_2: Final = frozenset({*range(6), *range(10, 22)})
+"""Replicas of format 2 read only these, and no payload of Valkey 9."""
 
 
 def as_plain(value: Any) -> rdb.Value:
@@ -91,7 +94,7 @@ def restore(call: Call, arguments: list[bytes]) -> bytes:
         deadline += now
     if deadline > INTEGER_MAX:
         raise CommandError("ERR invalid expire time in 'restore' command")
-    value = _value_in(payload, call.longest_string)
+    value = _value_in(payload, call.longest_string, call.keyspace.clock.state_format)
     if not deadline or deadline > now:
         call.database.put(key, value, deadline)
     elif present is not None:
@@ -99,13 +102,17 @@ def restore(call: Call, arguments: list[bytes]) -> bytes:
     return OK
 
 
-def _value_in(payload: bytes, longest: int) -> object:
+def _value_in(payload: bytes, longest: int, state_format: int) -> object:
     try:
+        if state_format < 3 and open_payload(payload, longest, OF_REDIS).byte() not in _FORMS_OF_FORMAT_2:
+            raise rdb.MalformedData
         return from_plain(rdb.restore(payload, longest))
     except rdb.WrongChecksum:
         raise CommandError(WRONG_CHECKSUM) from None
     except rdb.TooLarge:
         raise CommandError(f"ERR quorate: the value in the payload is larger than {longest} bytes") from None
+    except rdb.Unsupported as what:
+        raise CommandError(f"ERR quorate: cannot keep {what}") from None
     except rdb.MalformedData:
         raise CommandError("ERR Bad data format") from None
 

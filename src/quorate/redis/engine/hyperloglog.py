@@ -2,11 +2,13 @@
 
 Each element sets one of 16,384 registers to the length of a run of zeros in its hash, if that is longer than before.
 The estimate follows from how many registers have which value (Ertl 2017). Hash and estimate are those of redis-server,
-and so is the string in which the registers are kept. For few elements Redis has a shorter form, which is not made here.
+and so is the string in which the registers are kept. For few elements Redis has a sparse form. It is read since
+format 3 of the state, and becomes dense when it changes.
 """
 
 from __future__ import annotations
 
+import re
 from math import inf, sqrt
 from typing import Final
 
@@ -20,6 +22,9 @@ _LONGEST_RUN: Final = 50
 _HEADER: Final = b"HYLL" + bytes(11) + b"\x80"
 """The mark, the form (0: all registers), and the place for a remembered estimate, which is marked as outdated."""
 _SIZE: Final = len(_HEADER) + _REGISTERS * 6 // 8
+_DENSE: Final = b"HYLL\0"
+_SPARSE: Final = b"HYLL\1"
+_CORRUPTED: Final = "INVALIDOBJ Corrupted HLL object detected"
 _ALPHA: Final = 0.721347520444481703680
 _SEED: Final = 0xADC83B19
 _FACTOR: Final = 0xC6A4A7935BD1E995
@@ -49,9 +54,61 @@ def _register_of(element: bytes) -> tuple[int, int]:
 
 def _read(call: Call, key: bytes) -> bytes | None:
     value = call.database.read(key, bytes)
-    if value is not None and (len(value) != _SIZE or not value.startswith(b"HYLL\0")):
+    if value is None or _is_dense(value):
+        return value
+    if not is_sparse(value) or call.keyspace.clock.state_format < 3:
         raise CommandError("WRONGTYPE Key is not a valid HyperLogLog string value.")
-    return value
+    dense = dense_form(value)
+    if dense is None:
+        raise CommandError(_CORRUPTED)
+    return dense
+
+
+def _is_dense(value: bytes) -> bool:
+    return len(value) == _SIZE and value.startswith(_DENSE)
+
+
+def is_sparse(value: bytes) -> bool:
+    """Whether a string begins as a sparse counter does."""
+    return len(value) >= len(_HEADER) and value.startswith(_SPARSE)
+
+
+_runs: Final = re.compile(rb"[\x40-\x7f].|.", re.DOTALL).findall
+"""The sparse form is a row of runs. 00nnnnnn and 01nnnnnn nnnnnnnn: n + 1 registers are 0. 1vvvvvnn: n + 1 registers
+are v + 1."""
+_SHORT_RUNS: Final = {
+    **{bytes([byte]): bytes(byte + 1) for byte in range(64)},
+    **{bytes([byte]): bytes([(byte >> 2 & 31) + 1]) * ((byte & 3) + 1) for byte in range(128, 256)},
+}
+
+
+def dense_form(value: bytes) -> bytes | None:
+    """The same counter with all its registers, and no remembered estimate. None: the string is no sound counter."""
+    if _is_dense(value):
+        return _HEADER + value[len(_HEADER) :]
+    if not is_sparse(value) or len(value) > len(_HEADER) + 2 * _REGISTERS:
+        return None
+    registers = bytearray()
+    for run in _runs(value, len(_HEADER)):
+        # A run that is cut off counts as too long.
+        registers += _SHORT_RUNS.get(run) or bytes((int.from_bytes(run) & 0x3FFF if run[1:] else _REGISTERS) + 1)
+        if len(registers) > _REGISTERS:
+            return None
+    return _packed(b"".join(registers[place::4] for place in range(4))) if len(registers) == _REGISTERS else None
+
+
+def without_wrong_estimate(value: bytes) -> bytes:
+    """The string, as Redis may be given it. Redis believes the estimate that a counter remembers. Before format 3,
+    PFADD did not mark it as outdated."""
+    if not _is_dense(value) or value[len(_HEADER) - 1] & 0x80:
+        return value
+    remembered, registers = int.from_bytes(value[8 : len(_HEADER)], "little"), _registers(value)
+    return value if _is_countable(registers) and remembered == _estimate(registers) else _outdated(value)
+
+
+def _outdated(value: bytes) -> bytes:
+    last = len(_HEADER) - 1
+    return value[:last] + bytes([value[last] | 0x80]) + value[last + 1 :]
 
 
 # Tables for `bytes.translate`, which changes all registers at once.
@@ -87,6 +144,13 @@ def _packed(registers: bytes) -> bytes:
     contents[1::3] = _either(two.translate(_RIGHT[2]), three.translate(_LEFT[4]))
     contents[2::3] = _either(three.translate(_RIGHT[4]), four.translate(_LEFT[2]))
     return _HEADER + bytes(contents)
+
+
+def _is_countable(registers: bytes) -> bool:
+    """Whether the estimate is a number of 63 bits. No elements that exist make registers of which it is not."""
+    if 0 in registers:  # as in nearly all counters
+        return True
+    return min(registers) < _LONGEST_RUN and _estimate(registers) < 1 << 63
 
 
 def _estimate(registers: bytes) -> int:
@@ -136,7 +200,7 @@ def pfadd(call: Call, arguments: list[bytes]) -> bytes:
             is_changed = True
     if not is_changed:
         return ZERO
-    call.database.replace(key, bytes(value))
+    call.database.replace(key, _outdated(bytes(value)) if call.keyspace.clock.state_format >= 3 else bytes(value))
     return ONE
 
 
@@ -148,7 +212,10 @@ def _union(call: Call, keys: list[bytes]) -> bytes:
 
 def pfcount(call: Call, arguments: list[bytes]) -> bytes:
     """PFCOUNT key [key ...]"""
-    return integer(_estimate(_union(call, arguments[1:])))
+    registers = _union(call, arguments[1:])
+    if call.keyspace.clock.state_format >= 3 and not _is_countable(registers):
+        raise CommandError(_CORRUPTED)
+    return integer(_estimate(registers))
 
 
 def pfmerge(call: Call, arguments: list[bytes]) -> bytes:

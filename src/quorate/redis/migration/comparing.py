@@ -7,8 +7,10 @@ from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
 from quorate.redis import rdb
+from quorate.redis.engine.hyperloglog import dense_form
+from quorate.redis.migration.fetching import fetch, ignore, libraries_of
 from quorate.redis.migration.place import Place
-from quorate.redis.migration.reading import Batch, Reading, fetch, libraries_of
+from quorate.redis.migration.reading import Batch, Reading
 from quorate.redis.migration.writing import Crowd
 
 _NAMES_MAX: Final = 10
@@ -60,12 +62,16 @@ def are_equal(key: rdb.Key, other: rdb.Key) -> bool:
     if (key.deadline is None) != (other.deadline is None):
         return False
     is_in_time = key.deadline is None or abs(key.deadline - (other.deadline or 0)) <= _TOLERANCE
-    return is_in_time and _comparable(key.value) == _comparable(other.value)
+    is_same_string = type(key.value) is bytes and key.value == other.value
+    return is_in_time and (is_same_string or _comparable(key.value) == _comparable(other.value))
 
 
 def _comparable(value: rdb.Value) -> object:
-    """The value without what differs from server to server: the order in a set, and when a consumer was seen last."""
+    """The value without what differs from server to server: the order in a set, when a consumer was seen last, and
+    the form of a HyperLogLog."""
     match value:
+        case bytes():
+            return dense_form(value) or value
         case rdb.Set(members):
             return set(members)
         case rdb.Stream():
@@ -101,5 +107,5 @@ async def _pairs(batch: Batch, place: Place) -> Iterator[tuple[rdb.Key, rdb.Key 
     keys = [item for item in batch.items if isinstance(item, rdb.Key)]
     if not keys:
         return iter(())
-    found = {key.name: key for key in await fetch(place, keys[0].database, [key.name for key in keys])}
+    found = {key.name: key for key in await fetch(place, keys[0].database, [key.name for key in keys], ignore)}
     return ((key, found.get(key.name)) for key in keys)

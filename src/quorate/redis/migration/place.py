@@ -41,6 +41,8 @@ class ClusterPlace:
         """The largest operation that travels in one message. Larger ones travel in pieces."""
         self._large = LargeInvoker(invoker, message_bytes)
         self.name = "the cluster"
+        self.reads_sparse_counters: bool | None = None
+        """Whether it takes sparse HyperLogLogs, as it does since format 3 of the state. None: not known yet."""
 
     async def run(self, database: int, commands: Sequence[Command], *, only_reads: bool = False) -> list[Any]:
         """See `Place.run`. All commands are one operation."""
@@ -67,6 +69,11 @@ async def ask(place: Place, *command: bytes, database: int = 0) -> Any:
     return reply
 
 
+def is_unknown_command(reply: object) -> bool:
+    """Whether a reply says that the place has no such command."""
+    return isinstance(reply, hiredis.ReplyError) and str(reply).lower().startswith("err unknown command")
+
+
 async def sizes(place: Place) -> dict[int, int]:
     """How many keys each database has that is not empty."""
     found = {}
@@ -80,7 +87,7 @@ async def sizes(place: Place) -> dict[int, int]:
 async def refuse_old_format(cluster: Place) -> None:
     """Raise ConfigurationError if the cluster does not know DUMP and RESTORE yet."""
     reply = (await cluster.run(0, [[b"DUMP", b""]], only_reads=True))[0]
-    if isinstance(reply, hiredis.ReplyError) and str(reply).startswith("ERR unknown command"):
+    if is_unknown_command(reply):
         raise ConfigurationError(
             "the cluster's state has an old format, without DUMP and RESTORE: run `quorate upgrade`"
         )

@@ -4,16 +4,20 @@ only a little is in memory."""
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any, Final, NamedTuple, cast
+from typing import Any, Final, NamedTuple
 
 import hiredis
 
 from quorate.errors import ConfigurationError
 from quorate.redis import rdb
+from quorate.redis.engine.operation import DATABASES
+from quorate.redis.migration.fetching import Skip, dump_of_libraries, fetch, libraries_in, refuse
 from quorate.redis.migration.place import MovingFailed, Place, ask, sizes
+from quorate.redis.rdb.payload import KNOWN, version_of
 
 BATCH_BYTES: Final = 64 << 10
 BATCH_KEYS: Final = 500
@@ -22,7 +26,7 @@ _PORTION_BYTES: Final = 1 << 18
 _FETCHED_BYTES: Final = 4 << 20
 """About so much is asked for at once, and about so much is on its way."""
 _UNKNOWN_BYTES: Final = 1 << 10
-_MILLISECONDS: Final = 1000
+_NO_DATABASE: Final = f"a cluster has only the databases 0 to {DATABASES - 1}"
 
 
 class Batch(NamedTuple):
@@ -40,10 +44,20 @@ class Reading(NamedTuple):
 
     name: str
     origin: Place | Path
+    skip: Skip = refuse
+    """Is told of what cannot be kept, which is in no batch."""
 
     def batches(self) -> AsyncIterator[Batch]:
         """All that is there."""
-        return _read_file(self.origin) if isinstance(self.origin, Path) else _read_place(self.origin)
+        if isinstance(self.origin, Path):
+            return _read_file(self.origin, self.skip)
+        return _read_place(self.origin, self.skip)
+
+
+async def read_all(reading: Reading, tell: Callable[[int, float], None]) -> None:
+    """Read everything, only so that `Reading.skip` learns what cannot be kept."""
+    async for batch in reading.batches():
+        tell(len(batch.items), batch.done)
 
 
 def size_of(value: rdb.Value) -> int:
@@ -59,14 +73,26 @@ def size_of(value: rdb.Value) -> int:
             return len(value)
 
 
-async def _read_file(path: Path) -> AsyncIterator[Batch]:
+def _items_in(source: rdb.Source, skip: Skip) -> Iterator[rdb.Key | rdb.Library]:
+    def skip_unless_expired(skipped: rdb.Skipped) -> None:
+        if skipped.deadline is None or skipped.deadline > time.time_ns() // 1_000_000:
+            skip(skipped)
+
+    for item in rdb.read_snapshot(source, skip_unless_expired):
+        if isinstance(item, rdb.Key) and item.database >= DATABASES:
+            skip_unless_expired(rdb.Skipped(item.database, item.name, _NO_DATABASE, item.deadline))
+        else:
+            yield item
+
+
+async def _read_file(path: Path, skip: Skip) -> AsyncIterator[Batch]:
     try:
         with path.open("rb") as file:
             whole = max(path.stat().st_size, 1)
             source = rdb.Source(more=file.read)
             items: list[rdb.Key | rdb.Library] = []
             size = 0
-            for item in rdb.read_snapshot(source):
+            for item in _items_in(source, skip):
                 if items and (size >= BATCH_BYTES or len(items) >= BATCH_KEYS or _belongs_elsewhere(item, items[-1])):
                     yield Batch(items, size, source.position / whole)
                     items, size = [], 0
@@ -76,6 +102,11 @@ async def _read_file(path: Path) -> AsyncIterator[Batch]:
             yield Batch(items, size, 1.0)
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be read: {error.strerror or error}") from None
+    except rdb.UnknownForm as what:
+        raise MovingFailed(
+            f"{path} cannot be read beyond {what}. If the file is sound, a newer server has written it: import from "
+            "the running server, where single keys can be skipped"
+        ) from None
     except rdb.MalformedData as error:
         where = f" at byte {source.position:,} of {whole:,}" if source.position else ""
         raise MovingFailed(f"{path} is damaged or no RDB file{where}: {error}") from None
@@ -86,8 +117,10 @@ def _belongs_elsewhere(item: rdb.Key | rdb.Library, other: rdb.Key | rdb.Library
     return database != (other.database if isinstance(other, rdb.Key) else None)
 
 
-async def _read_place(place: Place) -> AsyncIterator[Batch]:
-    libraries = [rdb.Library(code) for code in await libraries_of(place)]
+async def _read_place(place: Place, skip: Skip) -> AsyncIterator[Batch]:
+    payload = await dump_of_libraries(place, skip)
+    is_newer = version_of(payload) not in KNOWN
+    libraries = [rdb.Library(code) for code in libraries_in(payload)]
     if libraries:
         yield Batch(libraries, sum(len(library.code) for library in libraries), 0.0)
     counts = await sizes(place)
@@ -99,7 +132,12 @@ async def _read_place(place: Place) -> AsyncIterator[Batch]:
             while fetching and sum(size for size, _ in fetching) + portion.size > _FETCHED_BYTES:
                 yield _batch(await fetching.popleft()[1], done / total)
             done += len(portion.names)
-            fetching.append((portion.size, asyncio.ensure_future(fetch(place, database, portion.names))))
+            if database >= DATABASES:
+                for name in portion.names:
+                    skip(rdb.Skipped(database, name, _NO_DATABASE))
+                continue
+            keys = fetch(place, database, portion.names, skip, is_newer=is_newer)
+            fetching.append((portion.size, asyncio.ensure_future(keys)))
         while fetching:
             yield _batch(await fetching.popleft()[1], done / total)
     finally:
@@ -142,82 +180,3 @@ async def _portions(place: Place, databases: Iterable[int]) -> AsyncIterator[tup
                 yield database, _Portion(some, _PORTION_BYTES - room)
             if cursor == b"0":
                 break
-
-
-async def libraries_of(place: Place) -> list[bytes]:
-    """The code of all libraries of functions. Servers before Redis 7 have none."""
-    payload = (await place.run(0, [[b"FUNCTION", b"DUMP"]], only_reads=True))[0]
-    return [] if isinstance(payload, hiredis.ReplyError) else rdb.restore_libraries(payload)
-
-
-async def fetch(place: Place, database: int, names: Sequence[bytes]) -> list[rdb.Key]:
-    """Those of the keys that are there."""
-    types = await place.run(database, [[b"TYPE", name] for name in names], only_reads=True)
-    present = [(name, _kind(kind)) for name, kind in zip(names, types, strict=True) if kind != b"none"]
-    if not present:
-        return []
-    replies, deadlines = await asyncio.gather(
-        place.run(database, [[verb, name, *rest] for name, (verb, *rest) in present], only_reads=True),
-        _deadlines(place, database, [name for name, _ in present]),
-    )
-    if len(names) > 1 and any(isinstance(reply, hiredis.ReplyError) for reply in replies):
-        # They may be too large together, or one of them has just become another type.
-        return [key for name in names for key in await fetch(place, database, [name])]
-    keys = []
-    for (name, (verb, *_)), reply, deadline in zip(present, replies, deadlines, strict=True):
-        if isinstance(reply, hiredis.ReplyError):
-            raise MovingFailed(f"{place.name} does not give the key {name!r} of database {database}: {reply}")
-        if reply is not None and reply != []:
-            keys.append(rdb.Key(database, name, _VALUES[verb](reply), deadline))
-    return keys
-
-
-_READING: Final[dict[bytes, tuple[bytes, ...]]] = {
-    b"string": (b"GET",),
-    b"list": (b"LRANGE", b"0", b"-1"),
-    b"set": (b"SMEMBERS",),
-    b"hash": (b"HGETALL",),
-    b"zset": (b"ZRANGE", b"0", b"-1", b"WITHSCORES"),
-    b"stream": (b"DUMP",),
-}
-"""How a value of each type is read. The key stands behind the first word."""
-
-
-def _kind(reply: Any) -> tuple[bytes, ...]:
-    if reply not in _READING:
-        raise MovingFailed(f"there is a key of the type {reply!r}, which only some Redis module knows")
-    return _READING[reply]
-
-
-def _pairs(parts: list[bytes]) -> Iterator[tuple[bytes, bytes]]:
-    return zip(parts[::2], parts[1::2], strict=True)
-
-
-def _stream(payload: bytes) -> rdb.Value:
-    try:
-        return rdb.restore(payload)
-    except rdb.MalformedData as error:
-        raise MovingFailed(f"a stream cannot be moved: {error}") from None
-
-
-_VALUES: Final[dict[bytes, Callable[[Any], rdb.Value]]] = {
-    b"GET": lambda reply: cast(bytes, reply),
-    b"LRANGE": rdb.List,
-    b"SMEMBERS": rdb.Set,
-    b"HGETALL": lambda reply: rdb.Hash(dict(_pairs(reply))),
-    b"ZRANGE": lambda reply: rdb.SortedSet({member: float(score) for member, score in _pairs(reply)}),
-    b"DUMP": _stream,
-}
-"""How the reply becomes a value."""
-
-
-async def _deadlines(place: Place, database: int, names: Sequence[bytes]) -> list[int | None]:
-    """When each key expires, in milliseconds since 1970. Servers before Redis 7 only tell how long it still lives."""
-    replies = await place.run(database, [[b"PEXPIRETIME", name] for name in names], only_reads=True)
-    if not isinstance(replies[0], hiredis.ReplyError):
-        return [None if reply < 0 else reply for reply in replies]
-    time, *replies = await place.run(database, [[b"TIME"], *([b"PTTL", name] for name in names)], only_reads=True)
-    if isinstance(time, hiredis.ReplyError):
-        raise MovingFailed(f"{place.name} refuses TIME: {time}")
-    now = int(time[0]) * _MILLISECONDS + int(time[1]) // _MILLISECONDS
-    return [None if reply < 0 else now + reply for reply in replies]

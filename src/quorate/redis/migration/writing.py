@@ -11,9 +11,13 @@ from typing import Any, Final
 import hiredis
 
 from quorate.redis import rdb
-from quorate.redis.migration.place import Command, MovingFailed, Place
+from quorate.redis.engine.hyperloglog import dense_form, is_sparse
+from quorate.redis.migration.fetching import Skip, refuse
+from quorate.redis.migration.place import ClusterPlace, Command, MovingFailed, Place
 from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading
 
+LIBRARY: Final = "the function library"
+"""What the reason begins with when one is skipped."""
 _PARTS: Final = 1000
 _PART_BYTES: Final = 32 << 10
 """How many elements one command adds at most, and about how many bytes."""
@@ -53,15 +57,15 @@ def _added(verb: bytes, name: bytes, parts: Iterable[tuple[bytes, ...]]) -> Iter
     yield command
 
 
-async def write_batch(place: Place, batch: Batch) -> None:
+async def write_batch(place: Place, batch: Batch, skip: Skip = refuse) -> None:
     """Write all of a batch, one operation after the other. Raises MovingFailed if something is refused."""
     database, commands, size = 0, list[Command](), 0
     for item in batch.items:
         if isinstance(item, rdb.Library):
-            commands.append([b"FUNCTION", b"LOAD", b"REPLACE", item.code])
+            await _load(place, item, skip)
             continue
         database = item.database
-        for command in commands_for(item):
+        for command in commands_for(await _as_understood(place, item)):
             command_size = sum(map(len, command))
             if commands and size + command_size > 2 * BATCH_BYTES:
                 await _run(place, database, commands)
@@ -72,11 +76,29 @@ async def write_batch(place: Place, batch: Batch) -> None:
         await _run(place, database, commands)
 
 
+async def _load(place: Place, library: rdb.Library, skip: Skip) -> None:
+    reply = (await place.run(0, [[b"FUNCTION", b"LOAD", b"REPLACE", library.code]]))[0]
+    if isinstance(reply, hiredis.ReplyError):
+        first_line = repr(library.code.partition(b"\n")[0])[1:]
+        skip(rdb.Skipped(0, None, f"{LIBRARY} {first_line}, which {place.name} refuses: {reply}"))
+
+
+async def _as_understood(place: Place, key: rdb.Key) -> rdb.Key:
+    """The key, with a dense HyperLogLog for a cluster that cannot count a sparse one. The first one is the test."""
+    if not (isinstance(place, ClusterPlace) and isinstance(key.value, bytes) and is_sparse(key.value)):
+        return key
+    if place.reads_sparse_counters or (dense := dense_form(key.value)) is None:
+        return key
+    if place.reads_sparse_counters is None:
+        replies = await place.run(key.database, [[b"SET", key.name, key.value], [b"PFCOUNT", key.name]])
+        place.reads_sparse_counters = isinstance(replies[1], int)
+    return key if place.reads_sparse_counters else key._replace(value=dense)
+
+
 async def _run(place: Place, database: int, commands: Sequence[Command]) -> None:
     for command, reply in zip(commands, await place.run(database, commands), strict=True):
         if isinstance(reply, hiredis.ReplyError):
-            what = f"the key {command[1]!r} of database {database}" if command[0] != b"FUNCTION" else "a library"
-            raise MovingFailed(f"{place.name} refuses {what}: {reply}")
+            raise MovingFailed(f"{place.name} refuses the key {command[1]!r} of database {database}: {reply}")
 
 
 class Crowd:
@@ -122,7 +144,7 @@ async def write_all(reading: Reading, place: Place, tell: Callable[[int, float],
     crowd = Crowd()
 
     async def write(batch: Batch) -> None:
-        await write_batch(place, batch)
+        await write_batch(place, batch, reading.skip)
         tell(sum(isinstance(item, rdb.Key) for item in batch.items), batch.done)
 
     try:

@@ -1,4 +1,4 @@
-"""The value of a key, in every form that Redis 6 and 7 write.
+"""The value of a key, in every form that Redis up to 8.8 and Valkey up to 9.1 write.
 
 Values are written in the plainest form, which every version of Redis reads and packs by itself.
 """
@@ -10,8 +10,9 @@ from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import Final
 
-from quorate.redis.rdb.packed import read_integers, read_listpack, read_ziplist, text_of
-from quorate.redis.rdb.source import Element, MalformedData, Source
+from quorate.redis.rdb.foreign import pass_array, pass_module_data
+from quorate.redis.rdb.packed import read_integers, read_listpack, read_ziplist, read_zipmap, text_of
+from quorate.redis.rdb.source import Element, MalformedData, Source, UnknownForm, Unsupported
 from quorate.redis.rdb.streams import read_stream, write_stream
 from quorate.redis.rdb.values import Hash, List, Set, SortedSet, Stream, Value
 from quorate.redis.rdb.writing import write_length, write_string
@@ -21,6 +22,7 @@ STRING, LIST, SET, HASH, SORTED_SET, STREAM = 0, 1, 2, 4, 5, 19
 _double: Final = Struct("<d")
 _SPECIAL_SCORES: Final = {253: math.nan, 254: math.inf, 255: -math.inf}
 _PLAIN_NODE: Final = 1
+EXPIRING_FIELDS: Final = "a hash with fields that expire"
 
 
 def _strings(source: Source, each: int = 1) -> list[bytes]:
@@ -63,6 +65,31 @@ def _read_nodes(source: Source) -> List:
     return List(elements)
 
 
+def _lasting(rows: list[tuple[bytes, bytes, bool]]) -> Hash:
+    """The hash of these fields and values, unless one of them expires."""
+    if any(expires for _, _, expires in rows):
+        raise Unsupported(EXPIRING_FIELDS)
+    return Hash({name: text for name, text, _ in rows})
+
+
+def _hash_with_times(source: Source, head: int) -> Hash:
+    """The *head* has the earliest time. Each field has its own before it, or 0."""
+    source.take(head)
+    rows = [(source.length(), source.string(), source.string()) for _ in range(source.length())]
+    return _lasting([(name, text, time != 0) for time, name, text in rows])
+
+
+def _packed_hash_with_times(source: Source, head: int) -> Hash:
+    source.take(head)
+    parts = _unpacked(source, read_listpack)
+    return _lasting(list(zip(parts[::3], parts[1::3], (time != b"0" for time in parts[2::3]), strict=True)))
+
+
+def _hash_of_valkey(source: Source) -> Hash:
+    """Each value has its time behind it, or -1."""
+    return _lasting([(source.string(), source.string(), source.take(8) != b"\xff" * 8) for _ in range(source.length())])
+
+
 _READERS: Final[dict[int, Callable[[Source], Value]]] = {
     STRING: lambda source: source.string(),
     LIST: lambda source: List(_strings(source)),
@@ -72,6 +99,8 @@ _READERS: Final[dict[int, Callable[[Source], Value]]] = {
     SORTED_SET: lambda source: SortedSet(
         {source.string(): _double.unpack(source.take(8))[0] for _ in range(source.length())}
     ),
+    7: pass_module_data,
+    9: lambda source: Hash(_pairs(_unpacked(source, read_zipmap))),
     10: lambda source: List(_unpacked(source, read_ziplist)),
     11: lambda source: Set(_unpacked(source, read_integers)),
     12: lambda source: _scores(_unpacked(source, read_ziplist)),
@@ -85,19 +114,24 @@ _READERS: Final[dict[int, Callable[[Source], Value]]] = {
     20: lambda source: Set(_unpacked(source, read_listpack)),
     21: lambda source: read_stream(source, 3),
 }
-_UNKNOWN_FORMS: Final = {
-    **dict.fromkeys((6, 7), "a value of a Redis module"),
-    9: "a hash as Redis 2 wrote it",
-    **dict.fromkeys((22, 23, 24, 25), "a hash whose fields expire one by one, as Redis 7.4 has it"),
-    27: "a stream as Redis 8.8 writes it",
+_LATER_OF_REDIS: Final[dict[int, Callable[[Source], Value]]] = {
+    22: lambda source: _hash_with_times(source, 0),
+    23: lambda source: _packed_hash_with_times(source, 0),
+    24: lambda source: _hash_with_times(source, 8),
+    25: lambda source: _packed_hash_with_times(source, 8),
+    26: lambda source: read_stream(source, 4),
+    27: lambda source: read_stream(source, 5),
+    28: pass_array,
 }
+_LATER_OF_VALKEY: Final[dict[int, Callable[[Source], Value]]] = {22: _hash_of_valkey}
+"""Since Redis 7.2 the two give the same numbers to different forms."""
 
 
-def read_value(source: Source, form: int) -> Value:
+def read_value(source: Source, form: int, is_valkey: bool = False) -> Value:
     """The value that follows. *form* is the byte before the key. Raises MalformedData."""
-    reader = _READERS.get(form)
+    reader = _READERS.get(form) or (_LATER_OF_VALKEY if is_valkey else _LATER_OF_REDIS).get(form)
     if reader is None:
-        raise MalformedData(f"cannot read {_UNKNOWN_FORMS.get(form, f'a value of the unknown form {form}')}")
+        raise UnknownForm(f"a value of the unknown form {form}")
     try:
         value = reader(source)
     except MalformedData:

@@ -1,4 +1,4 @@
-"""The packed forms in which Redis keeps small values: listpacks, ziplists and sets of integers.
+"""The packed forms in which Redis keeps small values: listpacks, ziplists, zipmaps and sets of integers.
 
 All of them are read. Only listpacks are written, as streams need them.
 """
@@ -158,6 +158,24 @@ def _ziplist_element(data: bytes, place: int) -> tuple[Element, int]:
         raise MalformedData(f"an element of a ziplist begins with the unknown byte {first}")
     size = _INTEGERS_OF_ZIPLIST[first]
     return _integer(data, place + 1, size), 1 + size
+
+
+def read_zipmap(data: bytes, most: int = _ANY) -> list[Element]:
+    """The fields and values of a small hash, as Redis 2 wrote it. Raises TooLarge if there are more than *most*."""
+    if len(data) < 2 or data[-1] != _END:
+        raise MalformedData("a zipmap has no end")
+    elements: list[Element] = []
+    place, end = 1, len(data) - 1
+    while place < end and len(elements) < most:
+        size, place = data[place], place + 1
+        if size == 0xFE:
+            size, place = int.from_bytes(data[place : place + 4], "little"), place + 4
+        unused = 0
+        if len(elements) % 2:  # a value has room to grow
+            unused, place = data[place], place + 1
+        elements.append(_piece(data, place, size))
+        place += size + unused
+    return _whole(elements, place, end)
 
 
 def read_integers(data: bytes, most: int = _ANY) -> list[Element]:

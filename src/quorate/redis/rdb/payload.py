@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from typing import Final
 
 from quorate.redis.rdb.checksum import checksum
@@ -14,8 +14,13 @@ from quorate.redis.rdb.writing import write_string
 VERSION: Final = 10
 """The version that Redis 7.0 writes. Older ones can read the values, but refuse the number."""
 NEWEST: Final = 14
-"""The newest version that is read, that of Redis 8.8. Since version 11, that of Redis 7.2, some values are written in
-forms that are not known here. They are refused by name."""
+"""The newest version of Redis whose forms are all known, that of Redis 8.8."""
+VALKEY: Final = 80
+"""Valkey 9 counts on from here. Valkey 7 and 8 write version 11, as Redis 7.2 does."""
+OF_REDIS: Final = range(NEWEST + 1)
+KNOWN: Final = frozenset({*OF_REDIS, VALKEY})
+ALL: Final = range(1 << 16)
+"""Versions to accept. A new version only adds forms, so what is known of it can be read."""
 _FOOTER: Final = 10
 LIBRARY: Final = 245
 """The byte before a library of functions."""
@@ -36,14 +41,18 @@ def seal(body: bytes) -> bytes:
     return data + checksum(data).to_bytes(8, "little")
 
 
-def open_payload(payload: bytes, longest: int = 1 << 32) -> Source:
+def version_of(payload: bytes) -> int:
+    """The version of the format that a payload names."""
+    return int.from_bytes(payload[-_FOOTER:-8], "little")
+
+
+def open_payload(payload: bytes, longest: int = 1 << 32, versions: Container[int] = OF_REDIS) -> Source:
     """What is in a payload, after its checksum was checked. It may unpack to *longest* bytes."""
-    body, version = payload[:-_FOOTER], int.from_bytes(payload[-_FOOTER:-8], "little")
-    if len(payload) < _FOOTER or version > NEWEST:
+    if len(payload) < _FOOTER or version_of(payload) not in versions:
         raise WrongChecksum("the payload is too short, or comes from a newer Redis")
     if checksum(payload[:-8]) != int.from_bytes(payload[-8:], "little"):
         raise WrongChecksum("the checksum of the payload is wrong")
-    return Source(body, longest=longest)
+    return Source(payload[:-_FOOTER], longest=longest)
 
 
 def dump_libraries(codes: Iterable[bytes]) -> bytes:
@@ -51,9 +60,9 @@ def dump_libraries(codes: Iterable[bytes]) -> bytes:
     return seal(b"".join([bytes([LIBRARY]) + write_string(code) for code in codes]))
 
 
-def restore_libraries(payload: bytes, longest: int = 1 << 32) -> list[bytes]:
+def restore_libraries(payload: bytes, longest: int = 1 << 32, versions: Container[int] = OF_REDIS) -> list[bytes]:
     """The libraries in a payload of FUNCTION DUMP. Raises MalformedData."""
-    source = open_payload(payload, longest)
+    source = open_payload(payload, longest, versions)
     codes = []
     while source.position < len(payload) - _FOOTER:
         if source.byte() != LIBRARY:
@@ -62,7 +71,7 @@ def restore_libraries(payload: bytes, longest: int = 1 << 32) -> list[bytes]:
     return codes
 
 
-def restore(payload: bytes, longest: int = 1 << 32) -> Value:
+def restore(payload: bytes, longest: int = 1 << 32, versions: Container[int] = KNOWN) -> Value:
     """The value in a payload. Raises MalformedData if there is none, or if it unpacks to more than *longest* bytes."""
-    source = open_payload(payload, longest)
-    return read_value(source, source.byte())
+    source = open_payload(payload, longest, versions)
+    return read_value(source, source.byte(), version_of(payload) >= VALKEY)

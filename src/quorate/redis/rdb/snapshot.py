@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from enum import IntEnum
 from typing import Final, NamedTuple
 
 from quorate.redis.rdb.checksum import checksum
+from quorate.redis.rdb.foreign import pass_module_data
 from quorate.redis.rdb.objects import form_of, read_value, write_value
-from quorate.redis.rdb.payload import LIBRARY, NEWEST, VERSION
-from quorate.redis.rdb.source import MalformedData, Source
+from quorate.redis.rdb.payload import LIBRARY, VERSION
+from quorate.redis.rdb.source import MalformedData, Source, UnknownForm, Unsupported
 from quorate.redis.rdb.values import Value
 from quorate.redis.rdb.writing import write_length, write_string
 
 _MAGIC: Final = b"REDIS"
+_head: Final = re.compile(rb"(REDIS|VALKEY)([0-9]+)").fullmatch
+_FIRST_CODE: Final = 240
+"""Servers number the forms of values upwards from 0, and all else downwards from 255."""
 _BLOCK: Final = 1 << 20
 
 
@@ -49,34 +54,59 @@ class Library(NamedTuple):
     code: bytes
 
 
-def read_snapshot(source: Source) -> Iterator[Key | Library]:
+class Skipped(NamedTuple):
+    """Something that cannot be kept."""
+
+    database: int
+    name: bytes | None
+    """The key. None: it belongs to no key."""
+    reason: str
+    """What it is, for example "a hash with fields that expire"."""
+    deadline: int | None = None
+
+    def __str__(self) -> str:
+        if self.name is None:
+            return self.reason
+        return f"the key {repr(self.name)[1:]} of database {self.database}: {self.reason}"
+
+
+def _refuse(skipped: Skipped) -> None:
+    raise Unsupported(f"cannot keep {skipped}")
+
+
+def read_snapshot(source: Source, skip: Callable[[Skipped], None] = _refuse) -> Iterator[Key | Library]:
     """What an RDB file holds, one after the other. `source.position` tells how far it is. Raises MalformedData if the
-    file is damaged. If only the checksum is wrong, that shows at the end."""
-    head = source.take(9)
-    if not head.startswith(_MAGIC) or not head[5:].isdigit():
-        raise MalformedData("this is no RDB file: it does not begin with REDIS and a version")
-    version = int(head[5:])
-    if version > NEWEST:
-        raise MalformedData(f"the RDB file has version {version}; versions up to {NEWEST} can be read")
+    file is damaged. If only the checksum is wrong, that shows at the end. What cannot be kept goes to *skip*, or
+    raises Unsupported."""
+    head = _head(source.take(9))
+    if head is None:
+        raise MalformedData("this is no RDB file: it does not begin with REDIS or VALKEY and a version")
+    version, is_valkey = int(head[2]), head[1] != _MAGIC
     database, deadline = 0, None
     while (code := source.byte()) != Code.END:
-        match code:
-            case Code.DATABASE:
-                database = source.length()
-            case Code.SECONDS:
-                deadline = 1000 * int.from_bytes(source.take(4), "little", signed=True)
-            case Code.MILLISECONDS:
-                deadline = int.from_bytes(source.take(8), "little", signed=True)
-            case Code.LIBRARY:
-                source.begin_value()
-                yield Library(source.string())
-            case _ if code >= Code.SLOT:
-                _skip(source, code)
-            case _:
-                source.begin_value()
-                name = source.string()
-                yield Key(database, name, read_value(source, code), deadline)
-                deadline = None
+        source.begin_value()
+        name = None
+        try:
+            match code:
+                case Code.DATABASE:
+                    database = source.length()
+                case Code.SECONDS:
+                    deadline = 1000 * int.from_bytes(source.take(4), "little", signed=True)
+                case Code.MILLISECONDS:
+                    deadline = int.from_bytes(source.take(8), "little", signed=True)
+                case Code.LIBRARY:
+                    yield Library(source.string())
+                case _ if code >= _FIRST_CODE:
+                    _skip(source, code)
+                case _:
+                    name = source.string()
+                    yield Key(database, name, read_value(source, code, is_valkey), deadline)
+                    deadline = None
+        except Unsupported as what:
+            skip(Skipped(database, name, str(what), deadline))
+            deadline = None
+        except UnknownForm as what:
+            raise UnknownForm(str(Skipped(database, name, str(what)))) from None
     expected = source.checksum
     if version >= 5 and int.from_bytes(source.take(8), "little") not in (0, expected):  # 0: Redis was to write none
         raise MalformedData("the checksum at the end of the RDB file is wrong: the file is damaged")
@@ -95,8 +125,10 @@ def _skip(source: Source, code: int) -> None:
             source.byte()
         case Code.IDLE:
             source.length()
+        case Code.MODULE:
+            pass_module_data(source)
         case _:
-            raise MalformedData("cannot read what a Redis module has written")
+            raise UnknownForm(f"a record of the unknown kind {code}")
 
 
 class SnapshotWriter:

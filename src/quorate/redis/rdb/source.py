@@ -31,6 +31,14 @@ class TooLarge(MalformedData):
     """The data is larger, when it is unpacked, than the reader has room for."""
 
 
+class UnknownForm(MalformedData):
+    """The data is damaged, or in a form that a newer server has brought. Nobody can tell where it ends."""
+
+
+class Unsupported(MalformedData):
+    """A sound value that plain data cannot hold. The text says what it is. The source stands behind it."""
+
+
 class Source:
     """Reads the bytes that Redis has written. It takes them from *more*, in blocks, so that a file may be larger than
     the memory. Each value may have up to *longest* bytes when it is unpacked, and elements of 16 bytes each."""

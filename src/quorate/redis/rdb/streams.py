@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from quorate.redis.rdb.packed import read_listpack, text_of, write_listpack
-from quorate.redis.rdb.source import Element, MalformedData, Source
+from quorate.redis.rdb.source import Element, MalformedData, Source, Unsupported
 from quorate.redis.rdb.values import Group, Identity, Pending, Stream
 from quorate.redis.rdb.writing import write_length, write_string
 
@@ -22,7 +22,8 @@ _ENTRIES_A_LISTPACK: Final = 100
 
 
 def read_stream(source: Source, version: int) -> Stream:
-    """The stream that follows. Version 1 is that of Redis 5 and 6, 2 that of Redis 7.0, 3 that of Redis 7.2."""
+    """The stream that follows. Version 1 is that of Redis 5 and 6, 2 that of Redis 7.0, 3 that of Redis 7.2 and
+    Valkey, 4 that of Redis 8.6, 5 that of Redis 8.8."""
     entries: list[tuple[Identity, list[bytes]]] = []
     for _ in range(source.length()):
         first = _read_identity(source.string())
@@ -34,8 +35,30 @@ def read_stream(source: Source, version: int) -> Stream:
     if version >= 2:
         source.length(), source.length()  # the first entry
         deleted, added = (source.length(), source.length()), source.length()
-    groups = [_read_group(source, version) for _ in range(source.length())]
+    groups, released = [], 0
+    for _ in range(source.length()):
+        groups.append(_read_group(source, version))
+        for _ in range(source.length() if version >= 5 else 0):
+            source.take(16)
+            released += 1
+    if version >= 4 and _count_idempotent_ids(source):
+        raise Unsupported("a stream that remembers the ids of XADD IDMP")
+    if released:
+        raise Unsupported("a stream with entries that XNACK has released")
     return Stream(entries, last, deleted, added, groups)
+
+
+def _count_idempotent_ids(source: Source) -> int:
+    """Read what the stream knows of its producers, so that it adds no entry twice."""
+    source.length(), source.length()  # for how long it remembers ids, and how many
+    count = 0
+    for _ in range(source.length()):
+        source.string()
+        for _ in range(source.length()):
+            source.string(), source.length(), source.length()
+            count += 1
+    source.length(), source.length()  # statistics
+    return count
 
 
 def _read_identity(data: bytes) -> Identity:

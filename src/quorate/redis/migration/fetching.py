@@ -1,0 +1,165 @@
+"""Asks a place for keys and functions, with ordinary commands."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final
+
+import hiredis
+
+from quorate.redis import rdb
+from quorate.redis.engine.hyperloglog import without_wrong_estimate
+from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, is_unknown_command
+from quorate.redis.rdb.objects import EXPIRING_FIELDS
+from quorate.redis.rdb.payload import ALL
+
+Skip = Callable[[rdb.Skipped], None]
+"""Is told of what cannot be kept."""
+_FIELDS: Final = 1000
+"""One command asks for the times of so many fields."""
+_MILLISECONDS: Final = 1000
+_DUMP: Final = (b"DUMP",)
+_READING: Final[dict[bytes, tuple[bytes, ...]]] = {
+    b"string": (b"GET",),
+    b"list": (b"LRANGE", b"0", b"-1"),
+    b"set": (b"SMEMBERS",),
+    b"hash": (b"HGETALL",),
+    b"zset": (b"ZRANGE", b"0", b"-1", b"WITHSCORES"),
+    b"stream": _DUMP,
+}
+"""How a value of each type is read. The key stands behind the first word."""
+
+
+class CannotKeep(MovingFailed):
+    """Something is sound, but would mean something else at the other place."""
+
+
+def refuse(skipped: rdb.Skipped) -> None:
+    """The `Skip` of those who want everything."""
+    raise CannotKeep(f"cannot keep {skipped}")
+
+
+def ignore(skipped: rdb.Skipped) -> None:
+    """The `Skip` of those who know it already."""
+
+
+async def dump_of_libraries(place: Place, skip: Skip = ignore) -> bytes:
+    """The payload with all libraries of functions. Servers before Redis 7 have none."""
+    reply = (await place.run(0, [[b"FUNCTION", b"DUMP"]], only_reads=True))[0]
+    if isinstance(reply, bytes):
+        return reply
+    if not is_unknown_command(reply):
+        skip(rdb.Skipped(0, None, f"the functions, which {place.name} does not show: {reply}"))
+    return rdb.dump_libraries([])
+
+
+def libraries_in(payload: bytes) -> list[bytes]:
+    """The code of the libraries in such a payload."""
+    try:
+        return rdb.restore_libraries(payload, versions=ALL)
+    except rdb.MalformedData as error:
+        raise MovingFailed(f"the functions cannot be read: {error}") from None
+
+
+async def libraries_of(place: Place) -> list[bytes]:
+    """The code of all libraries of functions that the place shows."""
+    return libraries_in(await dump_of_libraries(place))
+
+
+async def fetch(
+    place: Place, database: int, names: Sequence[bytes], skip: Skip = refuse, *, is_newer: bool = False
+) -> list[rdb.Key]:
+    """The keys with these names that exist. A server that *is_newer* than those known here may have more in a value
+    than the ordinary commands show, so its values are read with DUMP."""
+    present = []
+    for name, kind in zip(names, await _types(place, database, names), strict=True):
+        if kind in _READING:
+            present.append((name, _DUMP if is_newer else _READING[kind]))
+        elif kind != b"none":
+            skip(rdb.Skipped(database, name, f"a value of the type {repr(kind)[2:-1]}"))
+    if not present:
+        return []
+    replies, deadlines = await asyncio.gather(
+        place.run(database, [[verb, name, *rest] for name, (verb, *rest) in present], only_reads=True),
+        _deadlines(place, database, [name for name, _ in present]),
+    )
+    if len(present) > 1 and any(isinstance(reply, hiredis.ReplyError) for reply in replies):
+        # They may be too large together, or one of them has just become another type.
+        return [key for name, _ in present for key in await fetch(place, database, [name], skip, is_newer=is_newer)]
+    keys = []
+    for (name, (verb, *_)), reply, deadline in zip(present, replies, deadlines, strict=True):
+        try:
+            if _given(reply, place, database, name) not in (None, []):
+                keys.append(rdb.Key(database, name, _VALUES[verb](reply), deadline))
+        except (rdb.Unsupported, rdb.UnknownForm) as what:
+            skip(rdb.Skipped(database, name, str(what)))
+        except rdb.MalformedData as error:
+            raise MovingFailed(f"{place.name} has damaged {rdb.Skipped(database, name, str(error))}") from None
+    if isinstance(place, ClusterPlace):
+        return list(map(_as_redis_reads_it, keys))
+    expiring = await _with_expiring_fields(place, database, keys)
+    for name in expiring:
+        skip(rdb.Skipped(database, name, EXPIRING_FIELDS))
+    return [key for key in keys if key.name not in expiring]
+
+
+def _as_redis_reads_it(key: rdb.Key) -> rdb.Key:
+    return key._replace(value=without_wrong_estimate(key.value)) if isinstance(key.value, bytes) else key
+
+
+def _given(reply: Any, place: Place, database: int, name: bytes) -> Any:
+    """The reply to a question about a key. Raises MovingFailed if it is an error."""
+    if isinstance(reply, hiredis.ReplyError):
+        raise MovingFailed(f"{place.name} does not give the key {name!r} of database {database}: {reply}")
+    return reply
+
+
+async def _types(place: Place, database: int, names: Sequence[bytes]) -> list[bytes]:
+    replies = await place.run(database, [[b"TYPE", name] for name in names], only_reads=True)
+    return [_given(reply, place, database, name) for name, reply in zip(names, replies, strict=True)]
+
+
+async def _with_expiring_fields(place: Place, database: int, keys: list[rdb.Key]) -> dict[bytes, None]:
+    """The names of the hashes in which a field expires. HGETALL does not show that."""
+    questions = []
+    for key in keys:
+        fields = list(key.value.fields) if isinstance(key.value, rdb.Hash) else []
+        for start in range(0, len(fields), _FIELDS):
+            some = fields[start : start + _FIELDS]
+            questions.append([b"HPEXPIRETIME", key.name, b"FIELDS", b"%d" % len(some), *some])
+    if not questions or is_unknown_command((await place.run(database, questions[:1], only_reads=True))[0]):
+        return {}
+    replies = await place.run(database, questions, only_reads=True)
+    return {
+        name: None
+        for (_, name, *_), times in zip(questions, replies, strict=True)
+        if any(time != -1 for time in _given(times, place, database, name))  # -2: it has just expired
+    }
+
+
+def _pairs(parts: list[bytes]) -> Iterator[tuple[bytes, bytes]]:
+    return zip(parts[::2], parts[1::2], strict=True)
+
+
+_VALUES: Final[dict[bytes, Callable[[Any], rdb.Value]]] = {
+    b"GET": bytes,
+    b"LRANGE": rdb.List,
+    b"SMEMBERS": rdb.Set,
+    b"HGETALL": lambda reply: rdb.Hash(dict(_pairs(reply))),
+    b"ZRANGE": lambda reply: rdb.SortedSet({member: float(score) for member, score in _pairs(reply)}),
+    b"DUMP": lambda reply: rdb.restore(reply, versions=ALL),
+}
+"""How the reply becomes a value."""
+
+
+async def _deadlines(place: Place, database: int, names: Sequence[bytes]) -> list[int | None]:
+    """When each key expires, in milliseconds since 1970. Servers before Redis 7 only tell how long it still lives."""
+    replies = await place.run(database, [[b"PEXPIRETIME", name] for name in names], only_reads=True)
+    if not isinstance(replies[0], hiredis.ReplyError):
+        return [None if reply < 0 else reply for reply in replies]
+    time, *replies = await place.run(database, [[b"TIME"], *([b"PTTL", name] for name in names)], only_reads=True)
+    if isinstance(time, hiredis.ReplyError):
+        raise MovingFailed(f"{place.name} refuses TIME: {time}")
+    now = int(time[0]) * _MILLISECONDS + int(time[1]) // _MILLISECONDS
+    return [None if reply < 0 else now + reply for reply in replies]

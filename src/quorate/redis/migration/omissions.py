@@ -1,0 +1,32 @@
+"""What cannot be kept, for the report to the user."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.redis import rdb
+from quorate.redis.migration.writing import LIBRARY
+
+NAMED_MAX: Final = 10_000
+
+
+class Omissions:
+    """Counts all that is skipped, and remembers the first `NAMED_MAX`."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.libraries = 0
+        """How many of them are libraries that the target has refused."""
+        self.named: list[rdb.Skipped] = []
+
+    def add(self, skipped: rdb.Skipped) -> None:
+        """Satisfies `fetching.Skip`."""
+        self.count += 1
+        self.libraries += skipped.name is None and skipped.reason.startswith(LIBRARY)
+        if len(self.named) < NAMED_MAX:
+            self.named.append(skipped)
+
+    def lines(self) -> list[str]:
+        """A line for each."""
+        more = self.count - len(self.named)
+        return [f"  {skipped}" for skipped in self.named] + ([f"  and {more:,} more"] if more else [])
