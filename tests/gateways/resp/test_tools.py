@@ -50,6 +50,22 @@ def test_info_has_what_monitoring_reads(client: redis.Redis) -> None:
     assert (info["errorstat_WRONGTYPE"], info["cmdstat_lpush"]["failed_calls"]) == ({"count": 1}, 1)
 
 
+def test_info_counts_keys_that_went_and_remembers_the_peak(start_gateway: Any) -> None:
+    with start_gateway() as gateway, redis.Redis(port=gateway.port) as client:
+        client.mset(dict.fromkeys("abc", bytes(100_000)))
+        peak = client.info("memory")["used_memory"]
+        client.set("brief", 1, px=1)
+        while client.exists("brief") or client.dbsize() > 3:
+            client.delete("nothing")
+        client.config_set("maxmemory-policy", "allkeys-lru", "maxmemory", 150_000)
+
+        info = client.info()
+
+    assert (info["expired_keys"], info["evicted_keys"]) == (1, 2)
+    assert (info["used_memory_peak"], info["used_memory_peak_perc"]) == (peak, "33.33%")
+    assert info["used_memory_peak_human"] == f"{peak / 1024:.2f}K"
+
+
 def test_info_gives_the_sections_that_are_asked_for(client: redis.Redis) -> None:
     assert "total_commands_processed" not in client.info("clients")
     assert {"connected_clients", "redis_version"} <= set(client.info("clients", "server"))

@@ -269,3 +269,16 @@ def _until(condition: Callable[[], Any]) -> None:
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.01)
+
+
+def test_a_subscriber_that_wants_no_replies_still_gets_confirmations_and_messages(port: int) -> None:
+    with redis.Redis(port=port, protocol=3, socket_timeout=PATIENCE) as other:
+        link = other.connection_pool.get_connection()
+        link.send_command("CLIENT", "REPLY", "OFF")
+        link.send_command("SUBSCRIBE", "news")
+        assert link.read_response(push_request=True) == [b"subscribe", b"news", 1]
+        other.publish("news", "text")
+        assert link.read_response(push_request=True) == [b"message", b"news", b"text"]
+        link.send_command("PING")
+        link.send_command("UNSUBSCRIBE")
+        assert link.read_response(push_request=True) == [b"unsubscribe", b"news", 0]

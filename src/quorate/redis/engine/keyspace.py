@@ -145,15 +145,17 @@ class Database:
 
     def expire(self, key: bytes) -> None:
         """Remove a key whose deadline has passed."""
-        if self._clock.watcher is not None:
-            self._clock.watcher.note_end(self, key, EXPIRED)
-        self._remove(key)
+        self._end(key, EXPIRED)
 
     def evict(self, key: bytes) -> None:
         """Remove a key because there is too little memory."""
+        self._end(key, EVICTED)
+
+    def _end(self, key: bytes, event: bytes) -> None:
         if self._clock.watcher is not None:
-            self._clock.watcher.note_end(self, key, EVICTED)
-        self._remove(key)
+            self._clock.watcher.note_end(self, key, event)
+        if self._remove(key) and self._clock.state_format >= 3:
+            self._removals.count(event)
 
     def _remove(self, key: bytes) -> bool:
         if self.deadlines:
@@ -372,6 +374,10 @@ class Keyspace:
             return
         if watcher.keys or watcher.are_all_changed:
             self.changes.add(source, None if watcher.are_all_changed else sorted(watcher.keys))
+
+    def ended(self, event: bytes) -> int:
+        """How many keys have expired, or were evicted."""
+        return self._removals.total(event)
 
     def purge(self, most: int) -> None:
         """Remove up to so many expired keys."""

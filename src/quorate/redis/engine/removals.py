@@ -37,6 +37,14 @@ class Removals:
         """The operation number *version* removed the key."""
         self._table.put(_names[(crc32(key) + _DATABASE_STEP * database) % GROUPS], version)
 
+    def count(self, event: bytes) -> None:
+        """One more key has expired, or was evicted."""
+        self._table.put(b"count " + event, self.total(event) + 1)
+
+    def total(self, event: bytes) -> int:
+        """How many keys have gone in this way, since format 3 of the state."""
+        return self._table.get(b"count " + event) or 0
+
     def note_all(self, database: int, version: int) -> None:
         """The operation number *version* emptied the database."""
         self._table.put(b"%c" % database, version)

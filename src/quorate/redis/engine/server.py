@@ -115,6 +115,8 @@ def info(call: Call, arguments: list[bytes]) -> bytes:
     sections = {b"server": _server, b"persistence": _persistence, b"replication": _replication, b"keyspace": _keyspace}
     if call.keyspace.clock.state_format >= 2:
         sections |= {b"cluster": _cluster, b"memory": _memory}
+    if call.keyspace.clock.state_format >= 3:
+        sections[b"stats"] = _stats
     chosen = [describe(call) for name, describe in sections.items() if everything or name in asked]
     return call.dialect.text("\r\n".join(chosen).encode())
 
@@ -144,14 +146,18 @@ def _memory(call: Call) -> str:
     return _section(
         "Memory",
         used_memory=used,
-        used_memory_human=_readable(used),
+        used_memory_human=readable(used),
         maxmemory=limit,
-        maxmemory_human=_readable(limit),
+        maxmemory_human=readable(limit),
         maxmemory_policy=settings.get(POLICY).decode(),
     )
 
 
-def _readable(size: int) -> str:
+def _stats(call: Call) -> str:
+    return _section("Stats", expired_keys=call.keyspace.ended(b"expired"), evicted_keys=call.keyspace.ended(b"evicted"))
+
+
+def readable(size: int) -> str:
     """A number of bytes as INFO shows it to people."""
     for power, unit in ((40, "T"), (30, "G"), (20, "M"), (10, "K")):
         if size >> power:

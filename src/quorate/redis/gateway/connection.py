@@ -40,7 +40,7 @@ from quorate.redis.gateway.commands import (
 from quorate.redis.gateway.failures import describe_failure
 from quorate.redis.gateway.forms import ATTACKS, SPECIAL_NAMES, UNQUEUED, check_form, concerns_others
 from quorate.redis.gateway.limits import ScanLimits
-from quorate.redis.gateway.listening import SUBSCRIBING, WHILE_LISTENING, subscribe, with_receivers
+from quorate.redis.gateway.listening import SUBSCRIBING, UNSUBSCRIBING, WHILE_LISTENING, subscribe, with_receivers
 from quorate.redis.gateway.operations import (
     decode_versions,
     encode_pipeline,
@@ -545,8 +545,10 @@ class Connection:
         return subscribe(self.session, audience, command.name, command.arguments()[1:], decode_heard(result).position)
 
     def _answer(self, command: Command, reply: bytes) -> None:
-        """The reply to a command that the gateway answers alone."""
-        self._reply(reply)
+        """The reply to a command that the gateway answers alone. As in Redis, CLIENT REPLY does not silence the
+        confirmations that a subscriber gets."""
+        is_confirmation = command.name in UNSUBSCRIBING and not reply.startswith(b"-")
+        self._send(reply if is_confirmation else self.session.audible(reply))
         self._roster.journal.note_own(self.session, command.raw, reply)
 
     def _reply(self, reply: bytes) -> None:

@@ -93,6 +93,8 @@ class Roster:
         """Another one for each start of a gateway."""
         self.lines: set[bytes] = set()
         """The lines in which clients of this gateway wait (`waiting_room`)."""
+        self.memory_peak = 0
+        """The highest `used_memory` that INFO has shown at this gateway. The replicas keep no such number."""
         self._last_number = 0
         self.stop_express: Callable[[], None] = lambda: None
         """Has all clients served here (`express`)."""

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from quorate.redis.engine.server import readable
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.listening import CHANNEL, PATTERN
 from quorate.redis.gateway.roster import Roster
@@ -34,6 +35,7 @@ def with_gateway_facts(reply: bytes, roster: Roster, asked: list[bytes], protoco
         return reply
     text = replies.text_of(reply) if reply.startswith(b"$") else reply[reply.index(b":") + 1 : -2]
     sections = _sections_in(text)
+    _add_peak(sections.get(b"Memory", []), roster)
     names = {name.lower() for name in asked} or {b"default"}
     for title, describe in _DESCRIPTIONS.items():
         is_common = b"default" in names and title.lower() not in _ONLY_IN_ALL
@@ -55,6 +57,16 @@ def _sections_in(text: bytes) -> dict[bytes, list[bytes]]:
         elif line:
             lines.append(line)
     return sections
+
+
+def _add_peak(lines: list[bytes], roster: Roster) -> None:
+    """Complete the section Memory, if the replicas have told what is used."""
+    used = dict(line.split(b":", 1) for line in lines).get(b"used_memory")
+    if used is not None:
+        peak = roster.memory_peak = max(roster.memory_peak, int(used))
+        lines.append(b"used_memory_peak:%d" % peak)
+        lines.append(b"used_memory_peak_human:" + readable(peak).encode())
+        lines.append(b"used_memory_peak_perc:%.2f%%" % (100 * int(used) / peak if peak else 100))
 
 
 def _written(fact: object) -> bytes:
