@@ -120,6 +120,8 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "__main__": {"cli"},
     "batteries": set(),  # they use the public interface alone: `import quorate`
+    "testing": {"batteries", "client", "core", "errors", "messages", "objects", "services"},
+    "pytest_plugin": {"testing"},
     "former_places": set(),
     "__init__": {"batteries", "client", "config", "core", "errors", "former_places", "objects", "services", "state"},
 }
@@ -353,7 +355,8 @@ def test_nothing_unpickles_or_evaluates(path: Path) -> None:
 @pytest.mark.parametrize("path", FILES, ids=name_of)
 def test_source_knows_nothing_of_tests_and_owes_nothing(path: Path) -> None:
     """No import from tests, and no note of what is still to be done: that is what issues are for."""
-    assert not {module.split(".")[0] for module in imports_of(path)} & {"tests", "pytest", "hypothesis", "conftest"}
+    of_tests = {"tests", "hypothesis", "conftest"} | (set() if path.name == "pytest_plugin.py" else {"pytest"})
+    assert not {module.split(".")[0] for module in imports_of(path)} & of_tests
     for number, line in enumerate(path.read_text().splitlines(), start=1):
         assert not any(mark in line for mark in ("TO" + "DO", "FIX" + "ME", "XX" + "X:")), f"{name_of(path)}:{number}"
 

@@ -49,6 +49,7 @@ SECTIONS: Final = {
         *("replicated", "reads", "migration", "Map", "Log", "now", "random", "caller", "next_token"),
         *("open_object", "name_of", "call_at", "call_later", "cancel_call", "pretend"),
     ),
+    "Testing": ("testing.LocalCluster", "testing.TimerFailed"),
     "Services of bytes": ("TableService", "Context", "Table", "Service"),
 }
 """The errors are not listed: they are found by their base class."""
@@ -60,6 +61,7 @@ NOTES: Final = {
 INTERNAL: Final = {
     "Client": {"ask", "ask_later"},
     "AsyncClient": {"ask", "ask_later", "next_answer", "fetch_backup", "again", "let_go"},
+    "LocalCluster": {"ask", "ask_later", "clock"},
     "Map": {"attach"},
     "TableService": {"checkpoint", "digest", "revert", "release", "fetch", "install", "record_changes"},
     "Table": {
@@ -70,7 +72,7 @@ INTERNAL: Final = {
 """Members that only other parts of Quorate call."""
 QUESTIONS: Final = ("Executed", "Safe to retry")
 """The docstring of each error has a paragraph that begins with each of these."""
-WITH_CONSTRUCTOR: Final = ("Map", "Log", "Table")
+WITH_CONSTRUCTOR: Final = ("Map", "Log", "Table", "testing.LocalCluster")
 """The classes whose constructor is shown."""
 WIDTH: Final = 120
 
@@ -221,7 +223,7 @@ def entry(name: str) -> Iterator[str]:
         yield f"```python\n{signature_of(module, node.name, node)}\n```"
     elif name in WITH_CONSTRUCTOR:
         constructor = next(member for member in node.body if name_of(member) == "__init__")
-        yield f"```python\n{signature_of(module, name, constructor)}\n```"
+        yield f"```python\n{signature_of(module, node.name, constructor)}\n```"
     yield from map(filled, paragraphs_of(name, ast.get_docstring(node)))
     if "." in name:
         yield f"It is in `{module}`."

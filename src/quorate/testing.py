@@ -1,0 +1,336 @@
+"""`LocalCluster`: a cluster inside the process of a test, with a clock that the test moves.
+
+    def test_a_lease_expires(quorate_cluster):
+        lock = quorate_cluster.open(quorate.Lock, "report")
+        lock.acquire(30)
+        quorate_cluster.advance(30)
+        assert lock.acquire(30) is not None
+
+Calls go through the codec and the service that replicas run. There is one copy of the state, and no thread, socket or
+file. So it shows what a class does, and not what happens when replicas fail.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import sys
+from collections.abc import Callable
+from copy import copy
+from datetime import UTC, datetime, timedelta
+from hashlib import sha256
+from types import ModuleType, TracebackType
+from typing import Any, Final, Generic, Self, TypeVar, get_origin, overload
+
+from quorate import batteries
+from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, checked, seconds_left
+from quorate.core.ports import Context
+from quorate.errors import RequestFailed, WatchTimeout
+from quorate.messages.access import STATE_FORMAT
+from quorate.objects.classes import NAMES, kind_of, kinds_in
+from quorate.objects.opened import (
+    Pending,
+    call_of_all,
+    deletion,
+    open_object,
+    perform,
+    refuses_types,
+    results_of,
+    watched_call,
+    written,
+)
+from quorate.services.objects import ObjectsService, service_of
+
+__all__ = ["LocalCluster", "TimerFailed"]
+
+_Class = TypeVar("_Class")
+_Result = TypeVar("_Result")
+
+_BEGINNING: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_START: Final = datetime(2030, 1, 1, tzinfo=UTC)
+_MICROSECOND: Final = timedelta(microseconds=1)
+_STOPS_MAX: Final = 1_000_000
+"""How often the clock stops for timers in one move. Timers that set timers would keep an endless wait going."""
+_TURNS: Final = 100
+"""So many turns of the event loop are left to other tasks, before a task that waits moves the clock."""
+
+
+class TimerFailed(BaseException):
+    """The method of a timer raised, in a `LocalCluster`. Its exception is the `__cause__`. This is no `Exception`, so
+    that it fails the test even if the code under test catches those."""
+
+
+class _Service(ObjectsService):
+    """Its classes become known one after the other."""
+
+    def __init__(self) -> None:
+        self._classes: dict[type, None] = {}
+        super().__init__({})
+        self.learn(batteries)
+
+    def learn(self, source: type | ModuleType) -> None:
+        """Serve the replicated classes of a module, or a class and those of its module."""
+        if source in self._classes:
+            return
+        module = source if isinstance(source, ModuleType) else sys.modules.get(source.__module__)
+        own = [] if isinstance(source, ModuleType) else [kind_of(source)]
+        found = [*kinds_in(getattr(module, "__dict__", {})).values(), *own]
+        classes = self._classes | dict.fromkeys(kind.cls for kind in found)
+        service_of(getattr(module, "__name__", ""), {kind.full_name: kind for kind in found})  # refuses what is wrong
+        self._classes, self._kinds = classes, kinds_in({str(number): cls for number, cls in enumerate(classes)})
+        self._served = None
+        self._note_force(0)
+
+
+class _Replica:
+    """What all clients of a `LocalCluster` share: the state and the clock."""
+
+    def __init__(self, time: int, seed: int) -> None:
+        self.service: Final = _Service()
+        self.service.on_timer_failure = lambda title, error: self._failures.append((title, error))
+        self.time = time
+        self.state_format = STATE_FORMAT
+        self.waiting: Final[set[asyncio.Event]] = set()
+        """Each is set when the state may have changed."""
+        self._seed: Final = seed
+        self._sequence_number = 0
+        self._failures: Final[list[tuple[str, Exception]]] = []
+        self._repeated: Final[dict[Callable[[], object], tuple[int, int]]] = {}
+        """What clients do in the background: when next, and how often."""
+
+    def ask(self, client: bytes, operation: bytes, only_reads: bool) -> bytes:
+        """The answer to an operation."""
+        context = Context(client, 0, b"", 0, state_format=self.state_format)
+        answer = self.service.query(operation, context) if only_reads else None
+        return self.service.execute(operation, self._next_context(client)) if answer is None else answer
+
+    def _next_context(self, client: bytes) -> Context:
+        for event in self.waiting:
+            event.set()
+        self._sequence_number += 1
+        seed = sha256(b"%d %d" % (self._seed, self._sequence_number)).digest()
+        return Context(client, self.time, seed, self._sequence_number, state_format=self.state_format)
+
+    def monotonic(self) -> float:
+        """The clock in seconds."""
+        return self.time / 1e6
+
+    def repeat(self, seconds: float, action: Callable[[], object]) -> Callable[[], object]:
+        """Call *action* whenever the clock has moved by *seconds*, until the returned function is called."""
+        period = max(1, round(seconds * 1e6))
+        self._repeated[action] = self.time + period, period
+        return lambda: self._repeated.pop(action, None)
+
+    def after(self, seconds: float | None) -> float:
+        """The time in so many seconds; None: never."""
+        return math.inf if seconds is None else self.time + round(seconds * 1e6)
+
+    def step(self, end: float) -> bool:
+        """Move the clock to what is due next, and do that. Returns False if nothing is due up to *end*: then the clock
+        is there, unless that is never."""
+        timer = self.service.next_deadline()
+        due = min([math.inf if timer is None else timer, *(due for due, _ in self._repeated.values())])
+        if min(due, end) < math.inf:
+            self.time = max(self.time, int(min(due, end)))
+        if due > end or due == math.inf:
+            return False
+        if due == timer:
+            self._tick()
+        else:
+            action = next(action for action, (time, _) in self._repeated.items() if time == due)
+            period = self._repeated[action][1]
+            self._repeated[action] = self.time + period, period
+            action()
+        return True
+
+    def _tick(self) -> None:
+        self.service.tick(self._next_context(b""))
+        failures, self._failures[:] = self._failures[:], []
+        for title, error in failures:
+            raise TimerFailed(f"the timer {title} raised {type(error).__name__}: {error}") from error
+
+
+def _endless() -> RuntimeError:
+    return RuntimeError(f"the clock has stopped for timers {_STOPS_MAX:,} times: move it less far, or wait less long")
+
+
+class LocalCluster:
+    """A cluster for tests, inside the process. It has `open`, `together`, `names`, `delete` and `watch` as `Client` has
+    them, and `quorate.aio` works with its objects. The pytest fixture `quorate_cluster` is a new one for each test.
+
+    A class is served once it is opened, with the other replicated classes of its module. *served* are further classes
+    or modules. The clock begins at *now*, and stands still until `advance` moves it. A watch or a blocking call moves
+    it instead of sleeping. *seed* decides what `quorate.random()` gives. Use it from one thread.
+
+    Example: `alice = LocalCluster().open(Account, "alice")`"""
+
+    def __init__(self, *served: type | ModuleType, now: datetime = _START, seed: int = 0) -> None:
+        if not isinstance(now, datetime) or now.utcoffset() is None:
+            raise ValueError("the time needs a time zone: datetime(2030, 1, 1, tzinfo=UTC)")
+        self.clock: Final = _Replica((now - _BEGINNING) // _MICROSECOND, seed)
+        """What blocking calls use in place of the machine's clock."""
+        self._key = sha256(b"").digest()
+        self._is_closed = False
+        for source in served:
+            self.clock.service.learn(source)
+
+    @property
+    def now(self) -> datetime:
+        """The agreed time, as `quorate.now()` gives it."""
+        return _BEGINNING + self.clock.time * _MICROSECOND
+
+    def advance(self, span: float | timedelta) -> None:
+        """Move the clock by so many seconds. Timers that become due run in their order, each at its own time. Raises
+        `TimerFailed` if one of them raises.
+
+        Example: `cluster.advance(timedelta(days=1))`"""
+        seconds = span.total_seconds() if isinstance(span, timedelta) else span
+        if not 0 <= seconds < (datetime.max.replace(tzinfo=UTC) - self.now).total_seconds():
+            raise ValueError(f"the clock moves forward, and not beyond the year 9999: it cannot advance by {span!r}")
+        end = self.clock.after(seconds)
+        if all(self.clock.step(end) for _ in range(_STOPS_MAX)):
+            raise _endless()
+
+    @property
+    def caller(self) -> str:
+        """What `quorate.caller()` gives in the calls of this client."""
+        return self._key.hex()
+
+    def client(self, name: str) -> Self:
+        """Another client of the same cluster. Its `caller` follows from *name*.
+
+        Example: `cluster.client("bob").open(Auction, "vase").bid(5)`"""
+        other = copy(self)
+        other._key, other._is_closed = sha256(name.encode()).digest(), False
+        return other
+
+    def open(self, cls: type[_Class], name: str, *, timeout: float | None = INVOKE_SECONDS) -> _Class:
+        """As `Client.open`. Raises ConfigurationError if replicas would refuse the class."""
+        self.clock.service.learn(get_origin(cls) or cls)
+        return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
+
+    def names(
+        self, cls: type[Any], after: str | None = None, count: int = 1000, *, timeout: float | None = INVOKE_SECONDS
+    ) -> list[str]:
+        """As `Client.names`."""
+        self.clock.service.learn(get_origin(cls) or cls)
+        return self.together(call_of_all(cls, self, "", NAMES, (after, count)))[0]  # type: ignore[no-any-return]
+
+    def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
+        """As `Client.delete`."""
+        return self.together(deletion(opened))[0]  # type: ignore[no-any-return]
+
+    def together(self, *calls: Pending[Any], timeout: float | None = INVOKE_SECONDS) -> list[Any]:
+        """As `Client.together`."""
+        return perform(calls, self.ask)
+
+    @overload
+    def watch(self, watched: Pending[_Result], *, timeout: float | None = None) -> LocalWatch[_Result]: ...
+    @overload
+    def watch(self, watched: _Class, *, timeout: float | None = None) -> LocalWatch[_Class]: ...
+    def watch(self, watched: Any, *, timeout: float | None = None) -> LocalWatch[Any]:
+        """As `Client.watch`, for `for` and `async for`. A step moves the clock until a timer changes the result, or
+        *timeout* is up. One that nothing can end raises RuntimeError; under asyncio it waits for other tasks."""
+        return LocalWatch(self, watched_call(watched), timeout)
+
+    def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
+        """The answer to an operation on replicated objects."""
+        if self._is_closed:
+            raise RequestFailed("the client is closed")
+        return self.clock.ask(self._key, operation, only_reads)
+
+    async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
+        """The same for asyncio. Other tasks run meanwhile, as they would with a real cluster."""
+        await asyncio.sleep(0)
+        return self.ask(operation, only_reads)
+
+    def close(self) -> None:
+        """Let further calls of this client fail. Other clients go on."""
+        self._is_closed = True
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self.close()
+
+
+class LocalWatch(Generic[_Result]):
+    """What `LocalCluster.watch` returns."""
+
+    def __init__(self, cluster: LocalCluster, call: Pending[_Result], timeout: float | None) -> None:
+        checked(timeout)
+        self.timeout = timeout
+        self._cluster, self._clock, self._calls = cluster, cluster.clock, (call,)
+        self._operation, _ = written(self._calls)
+        self._known: bytes | None = None
+        self._is_closed = False
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __aiter__(self) -> Self:
+        return self
+
+    def __next__(self) -> _Result:
+        if self._is_closed:
+            raise StopIteration
+        end = self._clock.after(seconds_left(self.timeout))
+        for _ in range(_STOPS_MAX):
+            if self._has_changed():
+                return self._result()
+            if not self._step(end):
+                raise RuntimeError("this would wait for ever: no timer is set, and no other client runs meanwhile")
+        raise _endless()
+
+    async def __anext__(self) -> _Result:
+        end = self._clock.after(seconds_left(self.timeout))
+        for _ in range(_STOPS_MAX):
+            if self._is_closed:
+                raise StopAsyncIteration
+            if self._has_changed():
+                return self._result()
+            await self._let_something_happen(end)
+        raise _endless()
+
+    async def _let_something_happen(self, end: float) -> None:
+        changed = asyncio.Event()
+        self._clock.waiting.add(changed)
+        try:
+            for _ in range(_TURNS):
+                await asyncio.sleep(0)
+                if changed.is_set():
+                    return
+            if not self._step(end):
+                await changed.wait()
+        finally:
+            self._clock.waiting.remove(changed)
+
+    def _step(self, end: float) -> bool:
+        if self._clock.step(end):
+            return True
+        if end < math.inf:
+            raise WatchTimeout("no change was seen within the timeout; the watch goes on")
+        return False
+
+    def _has_changed(self) -> bool:
+        answer = self._cluster.ask(self._operation, True)
+        if refuses_types(self._calls, answer):
+            self._operation, _ = written(self._calls, has_types=False)
+            return self._has_changed()
+        known, self._known = self._known, answer
+        return answer != known
+
+    def _result(self) -> _Result:
+        assert self._known is not None
+        return results_of(self._calls, self._known)[0]  # type: ignore[no-any-return]
+
+    def close(self) -> None:
+        """End the watch."""
+        self._is_closed = True
+
+    async def aclose(self) -> None:
+        """End the watch."""
+        self.close()

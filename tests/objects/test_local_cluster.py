@@ -1,0 +1,147 @@
+"""`quorate.testing.LocalCluster`, and the fixture that comes with the package."""
+
+import asyncio
+import subprocess
+import sys
+from datetime import datetime, timedelta
+
+import pytest
+
+import quorate
+from quorate.testing import LocalCluster, TimerFailed
+
+
+@quorate.replicated
+class Bell:
+    rung: list[datetime] = []  # noqa: RUF012
+
+    def ring_in(self, seconds: float, times: int = 1) -> None:
+        quorate.call_later(seconds, self._ring, seconds, times)
+
+    def _ring(self, seconds: float, times: int) -> None:
+        if times < 1:
+            raise ValueError("no ring is left")
+        self.rung.append(quorate.now())
+        quorate.open_object(Tally, "all").add()
+        if times > 1:
+            self.ring_in(seconds, times - 1)
+
+    @quorate.reads
+    def times(self) -> list[datetime]:
+        return self.rung
+
+    def who(self) -> tuple[str, float]:
+        return quorate.caller(), quorate.random().random()
+
+
+@quorate.replicated
+class Tally:
+    count: int = 0
+
+    def add(self, amount: int = 1) -> int:
+        self.count += amount
+        if self.count < 0:
+            raise ValueError("below zero")
+        return self.count
+
+
+def test_it_has_the_interface_of_a_client_and_the_real_codec():
+    with LocalCluster() as cluster:
+        a, b = cluster.open(Tally, "a"), cluster.open(Tally, "b")
+        assert cluster.together(quorate.call(a.add, 2), quorate.call(b.add)) == [2, 1]
+        with pytest.raises(ValueError, match="below zero"):
+            cluster.together(quorate.call(a.add, 2), quorate.call(b.add, -2))
+        assert asyncio.run(quorate.aio(a.add)()) == 3
+        assert (cluster.delete(a), cluster.names(Tally)) == (True, ["b"])
+        with pytest.raises(TypeError, match=r"Dict\.set"):
+            cluster.open(quorate.Dict, "d").set("key", object())
+    with pytest.raises(quorate.RequestFailed, match="closed"):
+        b.add()
+
+
+def test_a_class_that_is_opened_later_is_checked_and_served():
+    @quorate.replicated
+    class Late:
+        def hello(self) -> str:
+            return "hello"
+
+    @quorate.replicated
+    class Wrong:
+        count: int = "none"
+
+    cluster = LocalCluster()
+    assert cluster.open(Tally, "a").add() == 1
+    with pytest.raises(quorate.ConfigurationError, match=r"Wrong\.count"):
+        cluster.open(Wrong, "a")
+    assert (cluster.open(Late, "a").hello(), cluster.open(Tally, "a").add()) == ("hello", 2)
+
+
+def test_timers_run_at_their_own_times():
+    cluster = LocalCluster()
+    bell, start = cluster.open(Bell, "b"), cluster.now
+    bell.ring_in(10, times=3)
+    cluster.advance(9.5)
+    assert bell.times() == []
+    cluster.advance(timedelta(seconds=20.5))
+    assert [(time - start).seconds for time in [*bell.times(), cluster.now]] == [10, 20, 30, 30]
+    assert cluster.open(Tally, "all").add(0) == 3
+    for span in (-1, float("nan"), float("inf")):
+        with pytest.raises(ValueError, match="moves forward"):
+            cluster.advance(span)
+
+
+def test_a_timer_that_raises_fails_the_test():
+    cluster = LocalCluster()
+    cluster.open(Bell, "b").ring_in(1, times=0)
+    with pytest.raises(TimerFailed, match=r"Bell\._ring of 'b' raised ValueError: no ring is left"):
+        cluster.advance(5)
+
+
+def test_clients_are_different_callers_and_the_seed_decides():
+    cluster = LocalCluster()
+    bob = cluster.client("bob")
+    mine, his = cluster.open(Bell, "b").who(), bob.open(Bell, "b").who()
+    assert mine[0] == cluster.caller != bob.caller == his[0]
+    assert LocalCluster().open(Bell, "b").who() == mine != LocalCluster(seed=1).open(Bell, "b").who()
+
+
+def test_a_watch_moves_the_clock():
+    cluster = LocalCluster()
+    bell, start = cluster.open(Bell, "b"), cluster.now
+    bell.ring_in(100)
+    watch = cluster.watch(bell, timeout=60)
+    assert next(watch).rung == []
+    with pytest.raises(quorate.WatchTimeout):
+        next(watch)
+    assert cluster.now == start + timedelta(seconds=60)
+    assert next(watch).rung == [cluster.now] == [start + timedelta(seconds=100)]
+    watch.timeout = None
+    with pytest.raises(RuntimeError, match="for ever"):
+        next(watch)
+
+
+def test_a_watch_hears_other_tasks_before_it_moves_the_clock():
+    cluster = LocalCluster()
+    tally, start = cluster.open(Tally, "t"), cluster.now
+
+    async def main():
+        watch = cluster.watch(tally, timeout=60)
+        await anext(watch)
+        seen, _ = await asyncio.gather(anext(watch), quorate.aio(tally.add)(7))
+        return seen.count
+
+    assert (asyncio.run(main()), cluster.now) == (7, start)
+
+
+def test_the_fixture_comes_with_the_package_and_costs_nothing_until_it_is_used(tmp_path):
+    (tmp_path / "test_mine.py").write_text(
+        "import sys, quorate\n"
+        "def test_unused():\n"
+        "    assert not {'msgspec', 'quorate.objects', 'quorate.testing'} & set(sys.modules)\n"
+        "def test_used(quorate_cluster):\n"
+        "    assert quorate_cluster.open(quorate.Counter, 'c').add() == 1\n"
+        "def test_new_each_time(quorate_cluster):\n"
+        "    assert quorate_cluster.names(quorate.Counter) == []\n"
+    )
+    done = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert "3 passed" in done.stdout, done.stdout + done.stderr
