@@ -43,7 +43,7 @@ def test_what_cannot_be_kept_is_named_and_may_be_skipped(shared_cluster: Any, he
 
     refused = helpers.quorate(*command)
     assert (refused.returncode, client.dbsize()) == (1, size)
-    assert all(part in refused.stderr for part in ("'expiring'", "'long-expiring'", "--skip-unsupported"))
+    assert all(part in refused.stderr for part in ("\n  the key 'expiring'", "'long-expiring'", "--skip-unsupported"))
     imported = helpers.quorate(*command, "--skip-unsupported", "--json")
     assert imported.returncode == 0, imported.stderr
     assert {each["key"] for each in json.loads(imported.stdout)["skipped_items"]} == {"expiring", "long-expiring"}

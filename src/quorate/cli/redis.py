@@ -15,7 +15,7 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from quorate.backup.place import put_in_place, refuse_existing
-from quorate.cli.output import print_json, say
+from quorate.cli.output import print_json, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.client.request_sizes import largest_operation
@@ -199,8 +199,9 @@ async def _refuse_unsupported(reading: Reading, tell: Tell) -> None:
     with suppress(MovingFailed):  # copying meets it again, and has saved what can be read of a damaged file by then
         await read_all(reading._replace(skip=found.add), tell.begin("checking"))
     if found.count:
-        heading = f"nothing was copied, since {counted(found.count, 'item')} of {reading.name} cannot be kept:"
-        raise MovingFailed("\n".join([heading, *found.lines(), _HOW_TO_SKIP]))
+        click.echo("\n".join(["cannot be kept:", *map(printable, found.lines())]), file=sys.stderr)
+        items = counted(found.count, "item")
+        raise MovingFailed(f"nothing was copied, since {items} of {reading.name} cannot be kept. {_HOW_TO_SKIP}")
 
 
 async def _write_and_compare(reading: Reading, target: Place, tell: Tell, may_skip: bool) -> Comparison:

@@ -80,7 +80,7 @@ async def _load(place: Place, library: rdb.Library, skip: Skip) -> None:
     reply = (await place.run(0, [[b"FUNCTION", b"LOAD", b"REPLACE", library.code]]))[0]
     if isinstance(reply, hiredis.ReplyError):
         first_line = repr(library.code.partition(b"\n")[0])[1:]
-        skip(rdb.Skipped(0, None, f"{LIBRARY} {first_line}, which {place.name} refuses: {reply}"))
+        skip(rdb.Skipped(0, None, f"{LIBRARY} {first_line}, which {place.name} refuses: {str(reply)!r}"))
 
 
 async def _as_understood(place: Place, key: rdb.Key) -> rdb.Key:
