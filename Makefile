@@ -111,6 +111,11 @@ redis-py: $(VENV)/.installed  ## redis-py's own tests against a cluster of four,
 applications: $(VENV)/.installed  ## Celery, BullMQ and others that use Redis, unchanged, while the primary is killed; ARGS="celery bullmq" chooses.
 	@nice -n 10 $(BIN)/python tools/applications/run.py $(ARGS)
 
+.PHONY: random-scripts
+random-scripts: $(VENV)/.installed-for-development native  ## 100,000 random Lua scripts at replicas with other hash seeds, libraries and free memory; ARGS=5000 runs fewer.
+	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest lupa==2.4 hiredis==3.0.0 msgspec==0.19.0
+	@QUORATE_RANDOM_SCRIPTS=$(or $(ARGS),100000) QUORATE_OTHER_LIBRARIES=$(abspath $(VENV)/oldest) nice -n 10 $(BIN)/pytest -q -s tests/services/redis/test_random_scripts.py
+
 .PHONY: rolling-upgrade
 rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier commit under load, and check that nothing is lost; ARGS="--from COMMIT".
 	@$(BIN)/python tools/rolling_upgrade.py $(ARGS)

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Annotated, Final, Literal
 
-from msgspec import Meta, Struct
+from msgspec import Meta, Struct, json, structs
 
 from quorate.errors import ConfigurationError
 from quorate.messages.access import (
@@ -31,6 +31,9 @@ HexKey = Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")]
 REFRESH_INTERVALS: Final = 10
 """Session keys live for at least so many status intervals. If all replicas changed them with every STATUS, the
 receivers would always have given up the keys of that STATUS already."""
+
+
+OPERATION_WORK_MS: Final = 1000
 
 
 class Settings(Struct, frozen=True, forbid_unknown_fields=True):
@@ -97,6 +100,9 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     """The recoveries of one replica are at least so far apart. A request that comes sooner is ignored."""
     recovery_interval_ms: Annotated[int, Meta(ge=0, le=2**40)] = 0
     """So often each replica recovers by itself, one after the other; 0: never."""
+    operation_work_ms: Annotated[int, Meta(ge=1, le=600_000)] = OPERATION_WORK_MS
+    """Redis: the budget of work for one command, script or transaction, from format 3 of the state on. Work is counted,
+    not timed, in about the time that it takes. Keep it no higher than `view_change_timeout_ms`."""
 
     @property
     def window(self) -> int:
@@ -134,6 +140,7 @@ SETTING_COMMENTS: Final = {
     "read_only_path": "answer what only reads without ordering it; every answer then needs a quorum of replicas",
     "slow_primary_factor": "leave a primary that proposes so many times later than agreement takes; 0: never",
     "transport": '"tcp", or "tls": TLS 1.3, every member with a certificate; docs/operations/cluster.md',
+    "operation_work_ms": "Redis: how much work one command, script or transaction may need; counted, not timed",
 }
 """What `cluster.toml` says beside each setting."""
 
@@ -168,10 +175,20 @@ SETTING_CLASSES: Final[dict[str, SettingClass]] = {
     "read_only_path": "restart",
     "slow_primary_factor": "local",
     "transport": "restart",
+    "operation_work_ms": "fixed",
 }
 """How each setting can be changed. `local`: at one replica after the other. `restart`: at all members, while they are
 stopped. `fixed`: stored votes or their execution depend on it, so a replica takes a change only if it holds none that
 do (`runtime.changed_settings`)."""
+
+
+def stated_settings(settings: Settings) -> dict[str, object]:
+    """The settings as files and fingerprints have them. One that older versions do not know is left out while it has
+    its default, so that they can read the file, and a cluster keeps its fingerprint."""
+    values = structs.asdict(settings)
+    if settings.operation_work_ms == OPERATION_WORK_MS:
+        del values["operation_work_ms"]
+    return values
 
 
 class Member(Struct, frozen=True, forbid_unknown_fields=True):
@@ -261,6 +278,10 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     def member_keys(self) -> frozenset[bytes]:
         """The replicas' public keys."""
         return frozenset(bytes.fromhex(member.public_key) for member in self.replicas)
+
+    def as_json(self) -> bytes:
+        """What a backup holds of it."""
+        return json.encode(structs.asdict(self) | {"settings": stated_settings(self.settings)})
 
     def domain(self) -> bytes:
         """The cluster and its incarnation. Every signature and session key covers them."""

@@ -26,7 +26,15 @@ from quorate.auth.certificates import AUTHORITY_FILE, Authority, write_certifica
 from quorate.auth.files import is_free, new_folder, read_text, replace_file, write_new
 from quorate.auth.keyfile import PassphraseSource, new_salt, read_seed, render_key
 from quorate.auth.keys import SEED_BYTES, KeyPair
-from quorate.config import FORMAT, SETTING_COMMENTS, ClientEntry, ClusterConfiguration, Member, Settings
+from quorate.config import (
+    FORMAT,
+    SETTING_COMMENTS,
+    ClientEntry,
+    ClusterConfiguration,
+    Member,
+    Settings,
+    stated_settings,
+)
 from quorate.errors import ConfigurationError
 from quorate.messages.protocol import REPLICAS_MAX, ReplicaId
 
@@ -212,7 +220,8 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         "\n# One value for the whole cluster. docs/reference/settings.md says how each can be changed.",
         "[settings]\n",
     ]
-    for name, value in msgspec.structs.asdict(configuration.settings).items():
+    is_new = configuration.state_format >= 3  # no older version opens such a cluster
+    for name, value in (msgspec.structs.asdict if is_new else stated_settings)(configuration.settings).items():
         comment = f"  # {SETTING_COMMENTS[name]}" if name in SETTING_COMMENTS else ""
         lines.append(tomli_w.dumps({name: value}).rstrip() + comment)
     for replica_id, member in enumerate(configuration.replicas):

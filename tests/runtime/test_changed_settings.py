@@ -34,6 +34,7 @@ OTHER = {
     "request_bytes_max": 1024,
     "batches_in_flight": 1,
     "reply_bytes_max": 1024,
+    "operation_work_ms": 500,
     "waiting_requests_max": 16,
     "waiting_bytes_per_client_max": 2 << 20,
     "client_requests_per_second": 10,

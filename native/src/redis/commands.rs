@@ -141,7 +141,7 @@ impl<'py> Run<'_, 'py> {
     }
 
     fn get(&mut self, key: &[u8]) -> Result<(), Stop> {
-        match self.database.string(key)? {
+        match self.database.string_for_reply(key)? {
             None => self.replies.extend_from_slice(self.null),
             // Before the value is copied: MGET may name it a hundred thousand times.
             Some(entry) if self.replies.len() + entry.value.len() > self.largest_reply => return Err(Stop::Unusual),

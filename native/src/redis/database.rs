@@ -9,6 +9,9 @@ use crate::state::leaf::{NewItem, Value};
 use crate::state::table::Table;
 use crate::state::values::StringEntry;
 
+/// To look at a longer string costs work, which Python counts: `work.LONG_STRING`.
+const LONG_STRING: usize = 64 << 10;
+
 /// The agreed time, and what else an operation brings with it.
 #[derive(Clone, Copy)]
 pub struct Moment {
@@ -39,6 +42,11 @@ impl<'py> Database<'py> {
 
     /// The string that a key holds, with its version and deadline. None: there is no such key.
     pub fn string(&mut self, key: &[u8]) -> Result<Option<StringEntry<'_>>, Stop> {
+        self.string_for_reply(key)?.map(unless_long).transpose()
+    }
+
+    /// The same for a string of any length. It is paid for as part of the reply.
+    pub fn string_for_reply(&mut self, key: &[u8]) -> Result<Option<StringEntry<'_>>, Stop> {
         let address = self.table.address_of(key);
         if self.table.find_at(address, key).is_some_and(|item| matches!(item.value(), Value::Object(_))) {
             self.table.write_back(self.python.py(), address, key)?;
@@ -54,10 +62,15 @@ impl<'py> Database<'py> {
     pub fn deadline(&self, key: &[u8]) -> Result<Option<u64>, Stop> {
         let Some(item) = self.table.find(key) else { return Ok(None) };
         let deadline = match item.value() {
-            Value::Written(written) => StringEntry::read(written).ok_or(Stop::Unusual)?.deadline,
+            Value::Written(written) => unless_long(StringEntry::read(written).ok_or(Stop::Unusual)?)?.deadline,
             Value::Object(object) => {
                 let py = self.python.py();
-                object.value.bind(py).getattr(intern!(py, "deadline"))?.extract()?
+                let entry = object.value.bind(py);
+                let value = entry.getattr(intern!(py, "value"))?;
+                if value.cast::<PyBytes>().is_ok_and(|text| text.as_bytes().len() > LONG_STRING) {
+                    return Err(Stop::Unusual);
+                }
+                entry.getattr(intern!(py, "deadline"))?.extract()?
             }
         };
         self.moment.check(deadline)?;
@@ -135,6 +148,14 @@ impl<'py> Database<'py> {
             }
         }
         Ok(())
+    }
+}
+
+fn unless_long(entry: StringEntry<'_>) -> Result<StringEntry<'_>, Stop> {
+    if entry.value.len() > LONG_STRING {
+        Err(Stop::Unusual)
+    } else {
+        Ok(entry)
     }
 }
 

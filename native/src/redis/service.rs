@@ -42,6 +42,8 @@ pub struct HotCommands {
     largest_reply: usize,
     /// So many expired keys are removed with each command; and with each operation, in format 1 of the state.
     purged: (usize, usize),
+    /// The budget of an operation, and what a command and an argument cost: `quorate.redis.engine.work`.
+    work: (u64, u64, u64),
     classes: Classes,
     /// Pieces of operations and replies that are too long for one message.
     pieces: Py<Table>,
@@ -68,6 +70,7 @@ impl HotCommands {
         keyspace: &Bound<'_, PyAny>,
         largest_reply: usize,
         purged: (usize, usize),
+        work: (u64, u64, u64),
         go_on: Py<PyAny>,
     ) -> PyResult<Self> {
         let databases = keyspace.getattr("databases")?.cast_into::<PyList>()?;
@@ -88,6 +91,7 @@ impl HotCommands {
             keyspace: keyspace.clone().unbind(),
             largest_reply,
             purged,
+            work,
             classes: Classes::new(keyspace.py())?,
             pieces: keyspace.getattr("pieces")?.getattr("table")?.cast_into()?.unbind(),
             go_on,
@@ -248,8 +252,14 @@ impl HotCommands {
             largest_reply: self.largest_reply,
             null,
         };
+        let (budget, a_command, an_argument) = self.work;
+        let mut spent = 0;
         for (number, arguments) in pipeline.commands().enumerate() {
             let length = run.replies.len();
+            spent += a_command + arguments.iter().map(|argument| an_argument + argument.len() as u64).sum::<u64>();
+            if spent + length as u64 > budget {
+                return Ok((run.replies, number)); // Python refuses it, if the format of the state has a budget
+            }
             let outcome = match run.read(arguments) {
                 // A command that changes something is begun only if there is room for its reply.
                 Err(Stop::Unusual)

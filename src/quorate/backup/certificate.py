@@ -97,4 +97,4 @@ def public_part(configuration: ClusterConfiguration) -> ClusterConfiguration:
 def fingerprint(configuration: ClusterConfiguration) -> str:
     """What names a cluster, its keys and its settings in one line that can be written down; the incarnation apart."""
     part = msgspec.structs.replace(public_part(configuration), incarnation=_NO_INCARNATION, restored=False)
-    return sha256(b"quorate cluster" + msgspec.json.encode(part)).hexdigest()
+    return sha256(b"quorate cluster" + part.as_json()).hexdigest()

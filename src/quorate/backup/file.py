@@ -249,9 +249,7 @@ def describe(
 ) -> Description:
     """The description of a backup; *configuration* is its public part."""
     assert len(certificate) <= REPLICAS_MAX
-    return Description(
-        msgspec.json.encode(configuration), target.sequence_number, target.digest, service_digest, certificate
-    )
+    return Description(configuration.as_json(), target.sequence_number, target.digest, service_digest, certificate)
 
 
 def _pack_children(data: bytes) -> bytes:

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from quorate.config import Settings
+from quorate.config import OPERATION_WORK_MS, Settings
 from quorate.core.tables import decode_snapshot
 from quorate.errors import ConfigurationError, MalformedMessage
 from quorate.folder import CLUSTER_FILE, ReplicaFolder
@@ -98,6 +98,7 @@ DEPENDS_ON: Final[dict[str, Callable[[Stored], bool]]] = {
     "batch_bytes_max": _has_log,
     "request_bytes_max": _has_log,
     "reply_bytes_max": _has_log,
+    "operation_work_ms": _has_log,
     "sessions_per_client": _has_log,
     "recovery_pause_ms": _has_log,
     "state_format": _begins_empty,
@@ -130,6 +131,8 @@ def refuse_unsafe_changes(folder: ReplicaFolder, before: Mapping[str, str], stor
     """DISK-6: raise ConfigurationError if the records depend on a value that has changed. *before* has the values that
     they were written under. It is empty if these were not recorded."""
     now = values_of(folder)
+    if before:  # versions that did not record this setting had no other value
+        before = {"operation_work_ms": str(OPERATION_WORK_MS), **before}
     if folder.configuration.settings.durability == "memory" and not stored.is_empty:
         old = before.get("durability", '"sync" or "async"')
         raise _refusal(folder, "durability", old, "and what it holds would be lost", _TO_MEMORY)

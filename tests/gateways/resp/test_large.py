@@ -49,6 +49,17 @@ def test_a_pipeline_goes_on_where_a_reply_had_no_room(gateway: Any) -> None:
         assert pipeline.execute() == [1, VALUE, 1, 2, None]
 
 
+def test_a_pipeline_goes_on_where_its_work_was_used_up(gateway: Any) -> None:
+    gateway.invoker._service = RedisService(Limits(work=1_000_000))
+    with redis.Redis(port=gateway.port).pipeline(transaction=False) as pipeline:
+        for _ in range(50):
+            pipeline.eval("for i = 1, 20 do redis.call('incr', 'n') end return redis.call('incr', 'count')", 0)
+        pipeline.eval("redis.call('incr', 'count') while true do end", 0).incr("count")
+        *counts, refusal, last = pipeline.execute(raise_on_error=False)
+    assert [*counts, last] == list(range(1, 52))
+    assert "operation_work_ms = 1 allows" in str(refusal)
+
+
 def test_beyond_the_limit_the_error_names_it_and_the_setting(gateway: Any) -> None:
     client = redis.Redis(port=gateway.port)
     with pytest.raises(redis.ResponseError, match="1048576 bytes, and CONFIG SET proto-max-bulk-len"):

@@ -73,6 +73,8 @@ def _check(name: str, expected: bytes, actual: bytes) -> None:
     if name in _TIMES and expected[:1] == actual[:1] == b":" and (time := _parsed(expected)) > 0:
         assert abs(_parsed(actual) - time) < _TIMES[name]
         return
+    if actual.startswith(b"-ERR string exceeds"):  # Quorate goes on to name the limit
+        actual = actual.partition(b": the limit is")[0] + b"\r\n"
     assert _canonical(name, actual) == _canonical(name, expected)
 
 

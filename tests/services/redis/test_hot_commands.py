@@ -40,7 +40,7 @@ HOT = [
 ]
 WORDS = {
     "K": [b"a", b"b", b"c", b"d", b"e", b""],
-    "V": [b"", b"value", b"\r\n", bytes(300)],
+    "V": [b"", b"value", b"\r\n", bytes(300), bytes(70_000)],
     "N": [b"0", b"7", b"-3", b"07", b"+1", b"-0", b"9223372036854775807", b"-9223372036854775808", b"1" * 19],
 }
 
@@ -55,8 +55,8 @@ def random_words(random: Random) -> list[bytes]:
 @pytest.mark.parametrize("seed", SEEDS)
 def test_both_give_the_same(seed: int) -> None:
     random = Random(seed)
-    state_format = 1 + seed % 3 // 2 if seed < 6 else 2
-    limits = Limits(largest_reply=random.choice([600, 100_000]))
+    state_format = 1 + seed % 3 // 2 if seed < 6 else 2 + seed % 4 // 2 if seed < 10 else 3
+    limits = Limits(largest_reply=random.choice([600, 100_000]), work=random.choice([3000, 9000, 80_000, 10**9]))
     both = [RedisService(limits), python_service(limits)]
     assert both[0].compiled is not None
     checkpoint, time = 0, NOW

@@ -30,7 +30,7 @@ def test_a_command_that_is_refused_has_changed_nothing(
     family: str, new_subject: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whether its arguments are wrong, or its reply has no room."""
-    monkeypatch.setattr("quorate.redis.engine.service.LONGEST_NUMBER", 0)
+    monkeypatch.setattr("quorate.redis.engine.interpreter.LONGEST_NUMBER", 0)
     choose = Random(family).choice
     subject = new_subject()
     subject.service = RedisService(Limits(largest_reply=ROOM))

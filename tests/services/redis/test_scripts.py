@@ -12,8 +12,8 @@ from lupa import lua51
 
 from quorate.core.ports import Context
 from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation, script_cache
-from quorate.redis.engine.lua_script import LuaScript
 from quorate.redis.engine.lua_source import translate
+from quorate.redis.engine.old_lua_script import OldLuaScript
 from services.redis.conftest import Subject, command
 
 SCRIPTS = [
@@ -75,8 +75,9 @@ def test_the_commands_are_answered_as_by_redis(oracle: Any) -> None:
         assert subject.ask(*words) == oracle.ask(*words), words
 
 
-def test_many_endless_scripts_end_soon_together(subject: Any) -> None:
+def test_many_endless_scripts_end_soon_together_in_format_2() -> None:
     """Each of them ends by itself after a tenth of what all may need."""
+    subject = Subject(state_format=2)
     endless, harmless = command("EVAL", "while true do end", 0), command("EVAL", "return 1", 0)
     replies = subject.run(endless * 12 + harmless).split(b"\r\n")
 
@@ -155,8 +156,8 @@ def test_patterns_match_as_in_lua(name: str, text: str, items: list[tuple[str, s
 
 
 def evaluate(script: str, *arguments: bytes) -> bytes:
-    """Run a script without a service."""
-    return LuaScript(lambda *_: b"+OK\r\n", lambda _: True).evaluate(script.encode(), b"sha", [], list(arguments), 2)
+    """Run a script without a service, as in format 2 of the state."""
+    return OldLuaScript(lambda *_: b"+OK\r\n", lambda _: True).evaluate(script.encode(), b"sha", [], list(arguments), 2)
 
 
 @pytest.mark.parametrize(

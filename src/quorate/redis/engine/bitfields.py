@@ -76,7 +76,7 @@ def _steps(call: Call, arguments: list[bytes]) -> list[_Step]:
     overflow = b"WRAP"
     place = 0
     while place < len(arguments):
-        name, rest = arguments[place].upper(), arguments[place + 1 :]
+        name, rest = arguments[place].upper(), arguments[place + 1 : place + 4]
         if name == b"OVERFLOW" and rest:
             overflow = rest[0].upper()
             if overflow not in (b"WRAP", b"SAT", b"FAIL"):

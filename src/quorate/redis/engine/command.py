@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from enum import Flag, auto
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from quorate.redis.engine.choice import Choices
 from quorate.redis.engine.errors import (
@@ -19,28 +19,35 @@ from quorate.redis.engine.keyspace import Database, Keyspace
 from quorate.redis.engine.limits import LONGEST_STRING, SCRIPT_STEPS_AN_OPERATION, Limits
 from quorate.redis.engine.operation import Pipeline, Transaction
 from quorate.redis.engine.reply import RESP2, RESP3, Dialect
+from quorate.redis.engine.work import UNLIMITED
+
+if TYPE_CHECKING:
+    from quorate.redis.engine.lua_script import Sandbox
 
 
 class Interpreter(Protocol):
     """Finds and runs commands, for scripts."""
 
-    def find(self, call: Call, name: bytes) -> Command | None:
+    def find(self, name: bytes) -> Command | None:
         """The command of this name; None: there is none."""
 
     def check(self, call: Call, command: Command, arguments: list[bytes]) -> None:
         """Raise CommandError unless the client may run the command."""
 
-    def run(self, call: Call, arguments: list[bytes]) -> bytes:
-        """The reply to a command. Raises CommandError."""
+    def run(self, call: Call, command: Command, arguments: list[bytes]) -> bytes:
+        """The reply to a command, which takes so many arguments. Raises CommandError and OutOfWork."""
+
+    @property
+    def sandbox(self) -> Sandbox:
+        """Where scripts run."""
 
 
 class Call:
     """One operation while it runs: everything that the handlers of its commands may use."""
 
     __slots__ = (
-        *("_choices", "_seed", "database", "dialect", "interpreter", "keyspace", "limits"),
-        *("longest_string", "microseconds"),
-        *("prefixes", "room", "script_steps"),
+        *("_choices", "_seed", "client", "database", "dialect", "interpreter", "is_counted", "keyspace"),
+        *("limits", "longest_string", "microseconds", "prefixes", "room", "script_steps", "scripts", "work"),
     )
 
     def __init__(
@@ -52,7 +59,9 @@ class Call:
         seed: bytes,
         prefixes: tuple[bytes, ...],
         interpreter: Interpreter,
+        client: bytes = b"",
     ) -> None:
+        self.client = client
         self.interpreter = interpreter
         self.keyspace = keyspace
         self.limits = limits
@@ -67,7 +76,13 @@ class Call:
         self.room = limits.largest_reply
         """So many bytes may still be added to the replies of the operation."""
         self.script_steps = SCRIPT_STEPS_AN_OPERATION
-        """So many steps are left for the scripts of the operation."""
+        """So many steps are left for the scripts of the operation, while the state has format 2."""
+        self.is_counted = keyspace.clock.state_format >= 3
+        """Whether the operation has a budget of work."""
+        self.work = keyspace.work
+        self.work.begin(limits.work if self.is_counted else UNLIMITED)
+        self.scripts = 0
+        """How many scripts it has run."""
         self._seed = seed
         self._choices: Choices | None = None
 
@@ -77,6 +92,22 @@ class Call:
         if self._choices is None:
             self._choices = Choices(self._seed, self.keyspace.clock.version)
         return self._choices
+
+    def for_script(self, number: int) -> Call:
+        """What the commands of a script get, which has this number in the operation. Whatever they do to it, such as
+        SELECT, ends with the script. It has random choices of its own, so a script that is run again makes the same."""
+        twin = Call.__new__(Call)
+        twin.client, twin.interpreter, twin.keyspace, twin.limits = (
+            self.client,
+            self.interpreter,
+            self.keyspace,
+            self.limits,
+        )
+        twin.database, twin.microseconds, twin.prefixes = self.database, self.microseconds, self.prefixes
+        twin.longest_string, twin.is_counted, twin.work = self.longest_string, self.is_counted, self.work
+        twin.room = max(self.limits.largest_reply, self.longest_string)  # the replies go to the script
+        twin._seed, twin._choices = b"%b script %d " % (self._seed, number), None
+        return twin
 
     def check_length(self, size: int) -> None:
         """Raise CommandError if a string may not have so many bytes."""

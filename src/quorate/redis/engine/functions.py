@@ -1,12 +1,13 @@
 """FUNCTION, FCALL and FCALL_RO: scripts with names, in libraries that the cluster keeps.
 
-Each call runs in a Lua state of its own, and loads the library there first. So what a library keeps in local variables
-begins anew with each call, at every replica alike.
+Each call runs the code of the library first. So what a library keeps in local variables begins anew with each call, at
+every replica alike.
 """
 
 from __future__ import annotations
 
 import re
+from hashlib import sha1
 from typing import Any, Final
 
 import hiredis
@@ -14,13 +15,16 @@ import hiredis
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Handler, Kind
 from quorate.redis.engine.dumping import WRONG_CHECKSUM
 from quorate.redis.engine.errors import CommandError, unknown_subcommand
-from quorate.redis.engine.glob import matcher
+from quorate.redis.engine.glob import paid_matcher
 from quorate.redis.engine.libraries import BYTES_MAX, LIBRARIES_MAX, TOO_MANY, Function, Library, already_exists
 from quorate.redis.engine.reply import OK, array, bulk, integer, lines
-from quorate.redis.engine.scripting import check_memory, keys_and_arguments, run_lua
+from quorate.redis.engine.script_runs import Script, run_script
+from quorate.redis.engine.scripting import check_memory, keys_and_arguments
 from quorate.redis.rdb import MalformedData, TooLarge, WrongChecksum, dump_libraries, restore_libraries
 
 _NAME: Final = re.compile(rb"[A-Za-z0-9_]+\Z").match
+_A_BYTE: Final = 4
+"""The work of reading a library and of finding its compiled code."""
 _HELP: Final = (
     b"FUNCTION <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     b"LOAD [REPLACE] <FUNCTION CODE>",
@@ -56,10 +60,15 @@ def _fcall(is_reading: bool) -> Handler:
         if may_write and is_reading:
             raise CommandError("ERR Can not execute a script with write flag using *_ro command.")
         check_memory(call, found.function.flags)
-        body, protocol = _split_head(found.library.code)[1], call.dialect.version
-        return run_lua(call, may_write, lambda lua: lua.call(body, found.function.name, keys, rest, protocol))
+        script = _as_script(call, _split_head(found.library.code)[1], found.function.name)
+        return run_script(call, script, (keys, rest), may_write)
 
     return fcall
+
+
+def _as_script(call: Call, body: bytes, function: bytes) -> Script:
+    call.work.spend(_A_BYTE * len(body))
+    return Script(body, b"library " + sha1(body).digest(), function)
 
 
 def _split_head(code: bytes) -> tuple[bytes, bytes]:
@@ -92,7 +101,7 @@ def _split_head(code: bytes) -> tuple[bytes, bytes]:
 def _read_library(call: Call, code: bytes) -> Library:
     """The library in a piece of code. Raises CommandError if there is none."""
     name, body = _split_head(code)
-    reply = run_lua(call, False, lambda lua: lua.load(body))
+    reply = run_script(call, _as_script(call, body, b""), None, may_write=False)
     reader = hiredis.Reader()
     reader.feed(reply)
     functions: Any = reader.gets()
@@ -177,7 +186,7 @@ def _list(call: Call, arguments: list[bytes]) -> bytes:
             pattern = next(options, None)
             if pattern is None:
                 raise CommandError("ERR library name argument was not given")
-            matches = matcher(pattern.lower())
+            matches = paid_matcher(pattern.lower(), call.work)
         else:
             raise CommandError(b"ERR Unknown argument " + option)
     libraries = [each for each in call.keyspace.libraries.all() if matches is None or matches(each.name.lower())]

@@ -25,10 +25,14 @@ from quorate.redis.engine.reply import EMPTY_ARRAY, array, bulk, integer
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.sorted_set_ranges import store
 from quorate.redis.engine.sorted_sets import read, zadd
+from quorate.redis.engine.work import A_NEW_BYTE
 
 _UNITS: Final = {b"m": 1.0, b"km": 1000.0, b"ft": 0.3048, b"mi": 1609.34}
 _ALPHABET: Final = b"0123456789bcdefghjkmnpqrstuvwxyz"
 _UNKNOWN_MEMBER: Final = "ERR could not decode requested zset member"
+_A_CANDIDATE: Final = 15_000
+_A_PLACE: Final = 20_000
+"""The work of finding out whether a member is in an area, and of writing its coordinates."""
 
 
 def _place_argument(longitude: bytes, latitude: bytes) -> Place:
@@ -194,7 +198,7 @@ def _search(may_store: bool) -> Handler:
         search.target = arguments[1] if may_store else None
         place = 0
         while place < len(options):
-            name, values = options[place].upper(), options[place + 1 :]
+            name, values = options[place].upper(), options[place + 1 : place + 4]
             taken = _common_option(search, name, values)
             if taken is None:
                 taken = _own_option(search, name, values, may_store)
@@ -224,7 +228,7 @@ def _radius(from_member: bool, may_store: bool) -> Handler:
         search.set_circle(*arguments[start : start + 2])
         place = start + 2
         while place < len(arguments):
-            name, values = arguments[place].upper(), arguments[place + 1 :]
+            name, values = arguments[place].upper(), arguments[place + 1 : place + 2]
             taken = _common_option(search, name, values)
             if taken is None and name in (b"STORE", b"STOREDIST") and values and may_store:
                 search.target, search.stores_distances, taken = values[0], name == b"STOREDIST", 1
@@ -243,11 +247,16 @@ def _answer(call: Call, search: _Search, storing: str) -> bytes:
         raise CommandError("ERR the ANY argument requires COUNT argument")
     found: list[tuple[float, bytes, float]] = []
     if search.members is not None and search.centre is not None and search.size is not None:
-        found = list(Area(search.centre, *search.size, _trigonometry(call)).members(search.members))
+        area = Area(search.centre, *search.size, _trigonometry(call))
+        candidates = area.candidates(search.members)
+        call.work.spend(_A_CANDIDATE * sum(map(len, candidates)))
+        found = list(area.members(search.members, candidates))
     if search.order or (search.most and not search.is_any):
         found.sort(key=lambda each: (each[2], each[1]), reverse=search.order == b"DESC")
     found = found[: search.most or None]
+    call.work.spend(_A_PLACE * len(found) * (b"WITHCOORD" in search.shown))
     if search.target is not None:
+        call.work.spend(A_NEW_BYTE * sum(len(name) for _, name, _ in found))
         members = [(name, metres / search.unit if search.stores_distances else score) for score, name, metres in found]
         store(call, search.target, members)
         return integer(len(members))

@@ -6,7 +6,27 @@ import re
 from collections.abc import Callable
 from functools import lru_cache
 
+from quorate.redis.engine.work import Work
+
 Matcher = Callable[[bytes], object]
+
+_A_BYTE = 3000
+_A_CLASS = 50_000
+_A_RANGE = 500_000
+"""The work of compiling a pattern. A range may stand for 256 bytes."""
+
+
+def paid_matcher(pattern: bytes, work: Work) -> Matcher:
+    """`matcher`, which charges for compiling the pattern and for each text. Raises OutOfWork."""
+    ranges = pattern.count(b"-", pattern.find(b"[")) if b"[" in pattern else 0
+    work.spend(_A_BYTE * len(pattern) + _A_CLASS * pattern.count(b"[") + _A_RANGE * ranges)
+    matches, spend, a_byte = matcher(pattern), work.spend, 2 + len(pattern) // 8
+
+    def paid(text: bytes) -> object:
+        spend(100 + a_byte * len(text))
+        return matches(text)
+
+    return paid
 
 
 @lru_cache(maxsize=256)
@@ -71,7 +91,6 @@ def _class(pattern: bytes, place: int) -> tuple[bytes, int]:
         else:
             members.add(pattern[place])
             place += 1
-    allowed = sorted(set(range(256)) - members if negated else members)
-    if not allowed:
-        return b"(?!)", place + 1
-    return b"[" + b"".join(b"\\x%02x" % byte for byte in allowed) + b"]", place + 1
+    if not members:
+        return b"." if negated else b"(?!)", place + 1
+    return b"[%b%b]" % (b"^" * negated, b"".join(b"\\x%02x" % byte for byte in sorted(members))), place + 1

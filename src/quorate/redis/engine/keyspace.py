@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sized
+from collections.abc import Callable, Mapping, Sized
 from heapq import heapify, heappop, heappush
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from quorate.messages.tree import Path
 from quorate.redis.engine.changes import Changes
 from quorate.redis.engine.clock import Clock
 from quorate.redis.engine.errors import WRONG_TYPE, CommandError, NeedsOrder
 from quorate.redis.engine.events import EVICTED, EXPIRED
+from quorate.redis.engine.journal import Journal, Level
 from quorate.redis.engine.libraries import Libraries
 from quorate.redis.engine.limits import EXPIRED_KEYS_A_LOOK, EXPIRED_KEYS_A_STEP, LONGEST_STRING_BY_DEFAULT
 from quorate.redis.engine.lines import Lines
@@ -18,17 +19,22 @@ from quorate.redis.engine.memory import Memory
 from quorate.redis.engine.operation import DATABASES
 from quorate.redis.engine.pieces import Pieces
 from quorate.redis.engine.publications import Publications
+from quorate.redis.engine.recording import recording
 from quorate.redis.engine.removals import Removals
 from quorate.redis.engine.script_cache import ScriptCache
 from quorate.redis.engine.settings import EVENTS, LONGEST, SharedSettings
 from quorate.redis.engine.values import Entry, EntryCodec
 from quorate.redis.engine.watcher import Watcher, wanted_events
+from quorate.redis.engine.work import LONG_STRING, Work
 from quorate.state import Forest, PlainCodec, Shape, Table
 
 Kind = TypeVar("Kind")
 
 _VOID_DEADLINES = 1000
 """The heap may hold so many outdated deadlines, and as many more as there are valid ones."""
+_A_REMEMBERED_KEY: Final = 1500
+"""The work of remembering a key of a database that a script or transaction empties."""
+_copy: Final = EntryCodec().copy
 
 
 class Database:
@@ -39,7 +45,9 @@ class Database:
     `read` gives a value to look at. `change` gives one that may be changed in place, and gives the key a new version.
     """
 
-    def __init__(self, number: int, clock: Clock, deadlines: Deadlines, removals: Removals) -> None:
+    def __init__(
+        self, number: int, clock: Clock, deadlines: Deadlines, removals: Removals, journal: Journal, work: Work
+    ) -> None:
         self.number = number
         self.table: Table[Entry] = Table(EntryCodec(), prefix=(number,))
         self.deadlines: dict[bytes, int] = {}
@@ -48,12 +56,18 @@ class Database:
         self._clock = clock
         self._schedule = deadlines
         self._removals = removals
+        self._journal = journal
+        self._work = work
         self._get = self.table.get
 
     def find(self, key: bytes) -> Entry | None:
         """The entry of a key, to look at. None: there is no such key."""
         entry = self._get(key)
-        if entry is None or not entry.deadline:
+        if entry is None:
+            return None
+        if type(entry.value) is bytes and len(entry.value) > LONG_STRING:
+            self._work.looked_at += len(entry.value)
+        if not entry.deadline:
             return entry
         if self._clock.querying:
             raise NeedsOrder
@@ -61,6 +75,12 @@ class Database:
             return entry
         self.expire(key)
         return None
+
+    def cost_of_look(self, key: bytes) -> int:
+        """The work of `find`."""
+        entry = self._get(key)
+        size = len(entry.value) if entry is not None and type(entry.value) is bytes else 0
+        return size if size > LONG_STRING else 0
 
     def version(self, key: bytes) -> int:
         """The version that WATCH compares. It is another one after every change of the key, also if the key came and
@@ -87,8 +107,8 @@ class Database:
         there is no such key."""
         if self.read(key, kind) is None:
             return None
-        value: Kind = self._own(key).value
-        return value
+        value, level = self._own(key).value, self._journal.level
+        return cast(Kind, value if level is None else recording(value, level, self._work))
 
     def change_or_create(self, key: bytes, kind: type[Kind]) -> Kind:
         """The value of a key, to be changed in place. If there is no such key, it gets a new empty value."""
@@ -109,6 +129,8 @@ class Database:
 
     def put(self, key: bytes, value: object, deadline: int = 0) -> None:
         """Set the value of a key, and its deadline."""
+        if self._journal.level is not None:
+            self._remember(self._journal.level, key)
         if deadline:
             self.note_deadline(key, deadline)
         elif self.deadlines:
@@ -119,6 +141,8 @@ class Database:
 
     def replace(self, key: bytes, value: object) -> None:
         """Set the value of a key. If it has a deadline, that stays."""
+        if self._journal.level is not None:
+            self._remember(self._journal.level, key)
         if self._clock.watcher is not None:
             self._clock.watcher.note(self, key)
         self.table.put(key, Entry(value, self._clock.version, self.deadlines.get(key, 0)))
@@ -158,6 +182,8 @@ class Database:
             self._removals.count(event)
 
     def _remove(self, key: bytes) -> bool:
+        if self._journal.level is not None:
+            self._remember(self._journal.level, key)
         if self.deadlines:
             self.deadlines.pop(key, None)
         is_removed = self.table.delete(key)
@@ -176,6 +202,10 @@ class Database:
 
     def clear(self) -> None:
         """Remove all keys."""
+        if self._journal.level is not None:
+            self._work.spend(_A_REMEMBERED_KEY * len(self.table))
+            for key in list(self.table):
+                self._remember(self._journal.level, key)
         if self.deadlines:
             self.deadlines.clear()
             self._schedule.rebuild()
@@ -220,8 +250,26 @@ class Database:
         entry = self.table.modify(key)
         if entry is None:
             raise KeyError(key)
+        if self._journal.level is not None:
+            self._remember(self._journal.level, key)
         entry.version = self._clock.version
         return entry
+
+    def _remember(self, level: Level, key: bytes) -> None:
+        if (self, key) not in level.entries:
+            entry = self._get(key)
+            level.entries[self, key] = entry and Entry(entry.value, entry.version, entry.deadline)
+
+    def restore(self, key: bytes, entry: Entry | None) -> None:
+        """Give a key the entry that the journal has remembered. It gets a copy, as a checkpoint may hold the value."""
+        if entry is None:
+            self.table.delete(key)
+        else:
+            self.table.put(key, _copy(entry))
+        if entry is not None and entry.deadline:
+            self.note_deadline(key, entry.deadline)
+        else:
+            self.deadlines.pop(key, None)
 
     def revert(self) -> None:
         """Go back to the newest checkpoint."""
@@ -325,19 +373,26 @@ class Keyspace:
         self.deadlines = Deadlines(self.clock)
         self.whole: Table[Any] = Table(PlainCodec(), Shape(bits=1, levels=1), prefix=(DATABASES,))
         """What concerns all databases."""
-        self._removals = Removals(self.whole)
-        self.scripts = ScriptCache(self.whole)
+        self.journal = Journal()
+        self.work = Work()
+        self._whole = whole = self.journal.around(self.whole)
+        """Whatever a command changes in `whole`, it changes through this."""
+        self._removals = Removals(whole)
+        self.scripts = ScriptCache(whole)
         self._messages: Table[Any] = Table(PlainCodec(), prefix=(DATABASES + 2,))
-        self.publications = Publications(self.whole, self._messages, self.clock)
-        self.changes = Changes(self.whole)
-        self.lines = Lines(self.whole)
-        self.libraries = Libraries(self.whole)
-        self.settings = SharedSettings(self.whole)
+        self.publications = Publications(whole, self.journal.around(self._messages), self.clock)
+        self.changes = Changes(whole)
+        self.lines = Lines(whole)
+        self.libraries = Libraries(whole)
+        self.settings = SharedSettings(whole)
         self.events: frozenset[int] = frozenset()
         """The events that clients want messages about (`notify-keyspace-events`)."""
         self.longest_string = LONGEST_STRING_BY_DEFAULT
         """The most bytes of a string since format 2 of the state (`proto-max-bulk-len`)."""
-        self._tables = [Database(number, self.clock, self.deadlines, self._removals) for number in range(DATABASES)]
+        self._tables = [
+            Database(number, self.clock, self.deadlines, self._removals, self.journal, self.work)
+            for number in range(DATABASES)
+        ]
         """The databases in the order of their tables."""
         self.databases = self._tables.copy()
         """The databases by the numbers that clients know. SWAPDB exchanges two."""
@@ -414,9 +469,34 @@ class Keyspace:
     def _learn_whole(self) -> None:
         """Read again what is kept outside of the table for all databases."""
         self.clock.version = self.whole.get(self._VERSION) or 0
+        self._learn_settings(self.whole.get(self._MEMORY))
+
+    def _learn_settings(self, memory: list[Any] | None) -> None:
         self.databases[:] = [self._tables[number] for number in self.whole.get(self._ORDER) or range(DATABASES)]
-        self.memory.restore(self.whole.get(self._MEMORY))
+        self.memory.restore(memory)
         self._apply_settings()
+
+    def atomically(self, run: Callable[..., bytes], *arguments: object) -> bytes:
+        """What *run* returns. If it raises, all that it has changed is undone."""
+        watcher, memory = self.clock.watcher, None
+        if watcher is not None:
+            memory, noted = self.memory.plain, (watcher.keys, watcher.are_all_changed)
+            watcher.keys = set()
+        level = self.journal.open()
+        try:
+            result = run(*arguments)
+        except BaseException:
+            self.journal.undo(level)
+            self._learn_settings(memory)
+            self.clock.watcher = watcher
+            if watcher is not None:
+                watcher.keys, watcher.are_all_changed = noted
+            raise
+        self.journal.keep(level)
+        if watcher is not None:
+            noted[0].update(watcher.keys)
+            watcher.keys = noted[0]
+        return result
 
     def change_settings(self, values: Mapping[bytes, bytes]) -> None:
         """Give settings other values, which count from the next command on."""
@@ -439,4 +519,4 @@ class Keyspace:
             self._removals.note_exchange(databases[number].number, self.clock.version)
         if self.clock.watcher is not None:
             self.clock.watcher.note_all()
-        self.whole.put(self._ORDER, bytes(database.number for database in databases))
+        self._whole.put(self._ORDER, bytes(database.number for database in databases))

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from quorate.config import OPERATION_WORK_MS
+from quorate.redis.engine.work import A_MILLISECOND
+
 LONGEST_STRING = 8 << 20
 """The most bytes of a string with format 1 of the state. It may grow longer than one argument can be."""
 
@@ -35,13 +38,15 @@ class Limits(NamedTuple):
     """What Redis calls proto-max-bulk-len."""
     largest_reply: int = LARGEST_REPLY
     """The most bytes of all replies to one operation."""
+    work: int = OPERATION_WORK_MS * A_MILLISECOND
+    """The budget of one operation (`work`)."""
 
 
-def limits_for(request_bytes_max: int, reply_bytes_max: int) -> Limits:
+def limits_for(request_bytes_max: int, reply_bytes_max: int, operation_work_ms: int = OPERATION_WORK_MS) -> Limits:
     """The limits for a cluster with these settings."""
     argument = max(request_bytes_max - _AROUND_AN_ARGUMENT, request_bytes_max // 2)
     reply = max(reply_bytes_max - _REFUSALS, reply_bytes_max // 2)
-    return Limits(min(argument, LONGEST_STRING), min(reply, LARGEST_REPLY))
+    return Limits(min(argument, LONGEST_STRING), min(reply, LARGEST_REPLY), operation_work_ms * A_MILLISECOND)
 
 
 MOST_RANDOM_ELEMENTS = 1 << 20
@@ -51,9 +56,12 @@ is stored."""
 LONGEST_SCAN_COUNT = 1 << 16
 """The most keys in one step of SCAN. COUNT is only a hint, so larger ones count as this."""
 
+SCRIPT_MEMORY = 128 << 20
+"""Bytes of memory that a script may use in all. Nothing is given back before its end."""
+
 SCRIPT_STEPS_AN_OPERATION = 100_000_000
-"""How many steps all scripts of one operation may need together. Each may need a tenth of that. So a transaction of
-many endless scripts ends soon too."""
+"""How many steps all scripts of one operation may need together while the state has format 2. Each may need a tenth of
+that."""
 
 SCRIPT_STEPS_A_START = 50_000
 """Starting a script takes as long as so many steps."""

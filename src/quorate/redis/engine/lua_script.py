@@ -1,260 +1,199 @@
-"""Runs a Lua script: one that a client sent, with the same result at every replica.
+"""Runs the Lua scripts that clients send, with the same result at every replica.
 
-Each script has a Lua state of its own, which the file `lua/sandbox.lua` prepares. Only text and numbers pass between
-Lua and Python. What a script may use is counted, never timed, so that it ends at the same instruction everywhere.
+Scripts share a Lua state, which `lua/sandbox.lua` prepares and which they cannot change. Its garbage collector stands
+still, since it would change the order of `pairs`. The state is replaced when it holds too much garbage.
+
+What a script may use is counted, never timed. Its work does not depend on earlier scripts, but its memory does: Lua
+keeps equal strings once. So only a new state may decide that a script needs too much. A script that needs half of that
+in the shared state is undone, and runs again in a new one.
 """
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Callable
-from functools import cache
 from hashlib import sha1
-from importlib.resources import files
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
-from lupa import lua51
-
+from quorate.redis.engine import portable_math
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.free_memory import require_free_memory
-from quorate.redis.engine.lua_source import translate
+from quorate.redis.engine.limits import SCRIPT_MEMORY
+from quorate.redis.engine.lua_compiler import CompiledScripts, compile_script, new_state, own_file
+from quorate.redis.engine.lua_numbers import Random, operate, pack, unpack
+from quorate.redis.engine.work import OutOfMemory, OutOfWork, Work
 
-STEPS_MAX: Final = 10_000_000
-"""A script may need so many steps. One is an instruction of Lua, of about ten nanoseconds."""
-MEMORY_MAX: Final = 64 << 20
-"""Bytes of memory that a script may use in all. Nothing is given back before its end."""
-_SPARE: Final = 4096
-"""More than the binding allocates to start a script, besides the strings."""
-_TOO_MUCH_MEMORY: Final = CommandError("ERR the script needs too much memory").reply
-_MASK: Final = (1 << 48) - 1
-_LONG: Final = 1 << 63
-
-Run = Callable[[int, list[bytes]], bytes]
-"""Executes a Redis command of a script, which speaks this version of the protocol. Returns the reply."""
-IsAllowed = Callable[[list[bytes]], bool | None]
-"""Whether the client may run a command; None: there is no such command."""
-
-
-class _Full(Exception):
-    """The script has used up its memory."""
+_GARBAGE_MAX: Final = 8 << 20
+_LONG: Final = 64 << 10
+"""The binding cannot recover if it finds no memory for a string. So that is checked before it gets one this long."""
+_START: Final = 20_000
+_AN_ARGUMENT: Final = 200
+_A_BYTE: Final = 4
+"""The work of starting a script."""
+_LISTED_MAX: Final = 32
+_PARTS: Final = ("limits", "guards", "replies", "redis", "strings", "tables", "numbers", "basics")
+_MODULES: Final = ("bit", "cjson", "cmsgpack", "library", "patterns", "struct")
+_OUT_OF_WORK, _OUT_OF_MEMORY = 1, 2
+"""Why the sandbox has ended a script."""
 
 
-class LuaScript:
-    """One run of one script."""
+class Surroundings(Protocol):
+    """What a script may do."""
 
-    def __init__(self, run: Run, is_allowed: IsAllowed) -> None:
-        self._run = run
-        self._is_allowed = is_allowed
-        self._random = _seeded(0)
-        self._failure: Exception | None = None
-        self.used = 0
-        """How many steps it has needed."""
-        self._is_full = False
-        self._state = _new_state()
-        self._globals = self._state.globals()
+    work: Work
 
-    def evaluate(self, source: bytes, sha: bytes, keys: list[bytes], arguments: list[bytes], protocol: int) -> bytes:
-        """The reply to EVAL."""
-        return self._start(source, sha, (keys, arguments), protocol)
+    def execute(self, protocol: int, words: list[bytes]) -> bytes:
+        """The reply to a command of the script, which speaks this version of the protocol."""
 
-    def check(self, source: bytes) -> bytes:
-        """The error reply to a source that is no Lua; empty if there is nothing wrong with it."""
-        return self._start(source, b"", None, 2)
+    def is_allowed(self, words: list[bytes]) -> bool | None:
+        """Whether the client may run a command; None: there is none of this name."""
 
-    def load(self, library: bytes) -> bytes:
-        """Load a library of functions. The reply is an array of them: name, description or null, flags. Or it is an
-        error."""
-        return self._start(library, b"", None, 2, is_library=True)
+    def seed(self) -> int:
+        """A random number that all replicas agree on."""
 
-    def call(self, library: bytes, name: bytes, keys: list[bytes], arguments: list[bytes], protocol: int) -> bytes:
-        """The reply to FCALL: what one of the library's functions returns."""
-        return self._start(library, name, (keys, arguments), protocol, is_library=True)
 
-    def _start(
-        self,
-        source: bytes,
-        name: bytes,
-        given: tuple[list[bytes], list[bytes]] | None,
-        protocol: int,
-        is_library: bool = False,
-    ) -> bytes:
+class _Host:
+    """Answers the sandbox. Only text and numbers pass, and no exception: it ends the script, and is raised later."""
+
+    def __init__(self) -> None:
+        self.surroundings: Any = None
+        self.failure: BaseException | None = None
+        self.random: Random | None = None
+
+    def command(self, left: int, protocol: int, *words: Any) -> tuple[bytes, int] | None:
+        """The reply to a command, and the work that is left then. Many words come in a table."""
         try:
-            source = translate(source)
-            require_free_memory(2 * MEMORY_MAX + sum(len(text) for texts in given or () for text in texts))
-            self._state.set_max_memory(0)
-            main = self._state.execute(_compiled("sandbox"))
-            keys, arguments = (None, None) if given is None else map(self._state.table_from, given)
-            self._hand_over(source, name, spare=_SPARE)
-            reply = main(self._answer, self._module, STEPS_MAX, source, name, keys, arguments, protocol, is_library)
-        except (lua51.LuaMemoryError, _Full):
-            self.used = STEPS_MAX  # it took as long as so many
-            self._is_full = True
-        finally:
-            self._state = self._globals = None  # the state refers to this object, so nothing else would free it soon
-        if self._failure is not None:
-            raise self._failure
-        return _TOO_MUCH_MEMORY if self._is_full else reply or b""
-
-    def _hand_over(self, *values: object, spare: int = 0) -> None:
-        """Let the limit of memory count again, which was lifted while Python worked. Raises _Full if it is reached.
-
-        If the limit refused memory to the binding, the process would hang or end. So the strings that the binding is
-        about to pass are made here. Lua keeps equal strings once, and needs no more memory for them later."""
-        for value in values:
-            if isinstance(value, bytes):
-                if len(value) > MEMORY_MAX:
-                    raise _Full
-                if len(value) > _SPARE:
-                    require_free_memory(2 * MEMORY_MAX)
-                self._globals[value]
-        if self._state.get_memory_used() + spare >= MEMORY_MAX:
-            raise _Full
-        self._state.set_max_memory(MEMORY_MAX)
-
-    def _module(self, name: bytes) -> object:
-        """None: calls are nested too deep. An exception would be an object of Python's that the script could catch."""
-        self._state.set_max_memory(0)
-        try:
-            return self._state.execute(_compiled(name.decode()))
-        except lua51.LuaError:
+            work = self.surroundings.work
+            work.left = left
+            reply = self.surroundings.execute(protocol, [*words] if len(words) > 1 else _listed(words))
+            if len(reply) > _LONG:
+                require_free_memory(2 * SCRIPT_MEMORY)
+            return reply, work.left
+        except BaseException as error:  # noqa: BLE001 - raised again by `Sandbox.run`
+            self.failure = error
             return None
-        finally:
-            self._state.set_max_memory(MEMORY_MAX)
 
-    def _answer(self, question: bytes, *values: Any) -> object:
-        """What the sandbox asks. An exception ends the script, and is raised again when that has ended."""
-        self._state.set_max_memory(0)
+    def answer(self, left: int, question: bytes, *values: Any) -> tuple[object, int] | None:
+        """The same for all other questions."""
         try:
-            answer = _ANSWERS[question](self, *values)
-            if isinstance(answer, bytes):
-                self._hand_over(answer)
-            elif not self._is_full:
-                self._state.set_max_memory(MEMORY_MAX)
-        except _Full:
-            self._is_full = True
-            raise
-        except Exception as error:
-            self._failure = error.with_traceback(None)
-            raise
-        return answer
+            work = self.surroundings.work
+            work.left = left
+            return _ANSWERS[question](self, *values), work.left
+        except BaseException as error:  # noqa: BLE001 - as above
+            self.failure = error
+            return None
 
-    def _call(self, protocol: float, *words: bytes) -> bytes:
-        return self._run(int(protocol), list(words))
-
-    def _allowed(self, *words: bytes) -> int:
-        is_allowed = self._is_allowed(list(words))
+    def _allowed(self, *words: Any) -> int:
+        is_allowed = self.surroundings.is_allowed(_listed(words))
         return 0 if is_allowed is None else 1 if is_allowed else 2
 
-    def _note_steps(self, used: float) -> None:
-        self.used = int(used)
+    def _compile(self, source: bytes, name: bytes) -> bytes:
+        """Bytecode begins with the escape character. Anything else is the problem."""
+        compiled = compile_script(source, name, self.surroundings.work.spend)
+        return compiled.bytecode or b" " + compiled.problem
 
     def _draw(self) -> int:
-        self._random = self._random * 0x5DEECE66D + 0xB & _MASK
-        return self._random >> 17
+        self.random = self.random or Random(self.surroundings.seed())
+        return self.random.draw()
 
     def _seed(self, seed: float) -> None:
-        self._random = _seeded(int(seed))
+        self.random = Random(int(seed))
+
+
+def _listed(words: tuple[Any, ...]) -> list[bytes]:
+    return list(words if type(words[0]) is bytes else words[0].values())
+
+
+def _unpack(option: bytes, size: float, is_big: bool, data: bytes) -> float | None:
+    return unpack(option, size, is_big, data) if len(data) == size else None
 
 
 _ANSWERS: Final[dict[bytes, Callable[..., object]]] = {
-    b"call": LuaScript._call,
-    b"allowed": LuaScript._allowed,
-    b"used": LuaScript._note_steps,
-    b"random": LuaScript._draw,
-    b"seed": LuaScript._seed,
-    b"translate": lambda _, source: translate(source),
+    b"allowed": _Host._allowed,
+    b"compile": _Host._compile,
+    b"random": _Host._draw,
+    b"seed": _Host._seed,
+    b"free memory": lambda _: require_free_memory(2 * SCRIPT_MEMORY),
     b"sha1": lambda _, text: sha1(text).hexdigest().encode(),
-    b"bit": lambda _, name, *numbers: _operate(name, [_to_32_bits(number) for number in numbers]),
-    b"pack": lambda _, *values: _pack(*values),
+    b"bit": lambda _, name, *numbers: operate(name, numbers),
+    b"pack": lambda _, *values: pack(*values),
     b"unpack": lambda _, *values: _unpack(*values),
+    b"math": lambda _, name, *texts: getattr(portable_math, name.decode())(*map(float, texts)),
 }
 
 
-def _new_state() -> Any:
-    return lua51.LuaRuntime(
-        encoding=None,
-        register_eval=False,
-        register_builtins=False,
-        attribute_filter=_refuse,
-        max_memory=MEMORY_MAX,
-    )
+class Sandbox:
+    """Runs the scripts of one service, one at a time."""
 
+    def __init__(self) -> None:
+        self._host = _Host()
+        self._compiled = CompiledScripts()
+        self._state: Any = None
+        self._main: Any = None
+        self._loaded: set[bytes] = set()
+        """The scripts that the state has."""
 
-@cache
-def _compiled(name: str) -> bytes:
-    """A file of the folder `lua`, as bytecode: each script needs it, and this loads three times as fast."""
-    source = (files("quorate.redis.engine") / "lua" / f"{name}.lua").read_bytes()
-    compiled: bytes = _new_state().execute(b"return string.dump(assert(loadstring(..., '=sandbox')))", source)
-    return compiled
+    def compile(self, source: bytes, digest: bytes, is_library: bool, work: Work) -> tuple[bytes, bytes]:
+        """The bytecode for `run`, or else the error reply. An operation pays once for each script."""
+        compiled = self._compiled.get(digest)
+        is_paid = digest in work.paid_for
+        if compiled is None:
+            name = b"@user_function" if is_library else b"@user_script"
+            compiled = compile_script(source, name, (lambda _: None) if is_paid else work.spend)
+            self._compiled.keep(digest, compiled)
+        elif not is_paid:
+            work.spend(compiled.work)
+        work.paid_for.add(digest)
+        if compiled.bytecode:
+            return compiled.bytecode, b""
+        what = b"function" if is_library else b"script (new function)"
+        return b"", CommandError(b"ERR Error compiling %b: %b" % (what, compiled.problem)).reply
 
+    def run(
+        self,
+        surroundings: Surroundings,
+        script: tuple[bytes, bytes, bytes | None],
+        given: tuple[list[bytes], list[bytes]] | None,
+        protocol: int,
+        is_alone: bool,
+    ) -> bytes:
+        """The reply of a script: its digest, its bytecode, and the name of the function if it is a library. *given* are
+        its keys and arguments. Without them a library is only loaded, and the reply lists its functions.
 
-def _refuse(owner: object, name: object, is_setting: bool) -> object:
-    """Scripts never get an object of Python's. If one did, it could do nothing with it."""
-    raise AttributeError("scripts have no access to this")
-
-
-def _seeded(seed: int) -> int:
-    """The state of the generator that redis-server uses, `lrand48`."""
-    return (seed & 0xFFFFFFFF) << 16 | 0x330E
-
-
-def _to_32_bits(number: float) -> int:
-    """The nearest integer, modulo 2**32, signed."""
-    return _signed(round(number)) if abs(number) < 2**63 else 0
-
-
-def _signed(number: int) -> int:
-    return (number + (1 << 31) & 0xFFFFFFFF) - (1 << 31)
-
-
-def _operate(name: bytes, numbers: list[int]) -> object:
-    """An operation of the module `bit`."""
-    first, second = numbers[0], numbers[1] if len(numbers) > 1 else 0
-    bits, shift = first & 0xFFFFFFFF, second & 31
-    match name:
-        case b"tobit":
-            return first
-        case b"bnot":
-            return _signed(~first)
-        case b"bswap":
-            return _signed(int.from_bytes(bits.to_bytes(4, "little"), "big"))
-        case b"lshift":
-            return _signed(bits << shift)
-        case b"rshift":
-            return _signed(bits >> shift)
-        case b"arshift":
-            return _signed(first >> shift)
-        case b"rol":
-            return _signed(bits << shift | bits >> (32 - shift))
-        case b"ror":
-            return _signed(bits >> shift | bits << (32 - shift))
-        case b"tohex":
-            digits = second if len(numbers) > 1 else 8
-            text = f"{bits:08x}"[-min(abs(digits), 8) :] if digits else ""
-            return (text.upper() if digits < 0 else text).encode()
-    result = first
-    for number in numbers[1:]:
-        result = result & number if name == b"band" else result | number if name == b"bor" else result ^ number
-    return _signed(result)
-
-
-_FLOATS: Final = {b"f": "f", b"d": "d"}
-
-
-def _pack(option: bytes, size: float, is_big: bool, value: float) -> bytes:
-    """A number as bytes, for the modules `struct` and `cmsgpack`."""
-    if option in _FLOATS:
+        *is_alone* gives it a new state and all the memory. Raises OutOfWork and OutOfMemory."""
+        host, work, (digest, bytecode, function) = self._host, surroundings.work, script
+        keys, arguments = given or ((), ())
+        size = sum(map(len, keys)) + sum(map(len, arguments))
+        work.spend(_START + _AN_ARGUMENT * (len(keys) + len(arguments)) + _A_BYTE * size)
+        if is_alone or self._state is None:
+            self._begin_anew()
+        if size + len(bytecode) > _LONG:
+            require_free_memory(2 * SCRIPT_MEMORY + size)
+        host.surroundings, memory, garbage = surroundings, SCRIPT_MEMORY // (1 if is_alone else 2), _GARBAGE_MAX + 1
         try:
-            return struct.pack((">" if is_big else "<") + _FLOATS[option], value)
-        except OverflowError:
-            return struct.pack((">" if is_big else "<") + _FLOATS[option], float("inf") if value > 0 else float("-inf"))
-    number = int(value) if abs(value) < 2 * _LONG else -_LONG
-    return (number & (1 << 8 * int(size)) - 1).to_bytes(int(size), "big" if is_big else "little")
+            if len(keys) + len(arguments) <= _LISTED_MAX:  # quicker than two tables
+                words = (None if given is None else len(keys), *keys, *arguments)
+            else:
+                words = (self._state.table_from(keys), self._state.table_from(arguments))
+            new = None if digest in self._loaded else bytecode
+            reply, work.left, garbage = self._main(digest, new, function, protocol, work.left, memory, *words)
+            self._loaded.add(digest)
+            if host.failure is not None:
+                garbage = _GARBAGE_MAX + 1
+                raise host.failure
+            if type(reply) is int:
+                raise OutOfWork if reply == _OUT_OF_WORK else OutOfMemory
+            return reply if type(reply) is bytes else b"".join(reply.values())
+        finally:
+            host.surroundings = host.failure = host.random = None
+            if garbage > _GARBAGE_MAX:
+                self._state = self._main = None
 
-
-def _unpack(option: bytes, size: float, is_big: bool, data: bytes) -> float:
-    if option in _FLOATS:
-        number: float = struct.unpack((">" if is_big else "<") + _FLOATS[option], data)[0]
-        return number
-    is_signed = option in (b"b", b"h", b"i", b"l")
-    return float(int.from_bytes(data, "big" if is_big else "little", signed=is_signed))
+    def _begin_anew(self) -> None:
+        self._state = self._main = None
+        self._loaded.clear()
+        require_free_memory(2 * SCRIPT_MEMORY)
+        state = new_state()
+        parts = state.table_from([own_file(name, False) for name in _PARTS])
+        modules = state.table_from({name.encode(): own_file(name, True) for name in _MODULES})
+        self._main = state.execute(own_file("sandbox", False), self._host.command, self._host.answer, parts, modules)
+        self._state = state

@@ -1,4 +1,7 @@
-"""Rewrites the source of a script before Lua reads it, so that it runs safely and alike at every replica."""
+"""A lexer for the source of scripts, and what is changed with it before Lua reads them.
+
+While the state has format 2, `translate` makes a script safe. From format 3 on, `lua_bytecode` does.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +19,7 @@ _NAMED_MAX: Final = 3
 """How many named parameters may stand before `...`. Lua 5.1 reserves no room for those that a caller leaves out, and
 writes beyond its stack if there are more than its few spare places."""
 _FUNCTION: Final = re.compile(rb"\bfunction\b([\w\s.:]*\(?[\w\s,]*)(\.\.\.)?")
+ZERO_BYTE: Final = "a zero byte may stand only in a string or a comment"
 _REFUSED_ZERO: Final = re.compile(rb"(?<![0-9.eE])\0")
 """Lua refuses a zero byte here. In a number or behind a dot it takes one for whatever it looks for: `1<zero>--1` is a
 subtraction, and no comment begins."""
@@ -56,6 +60,17 @@ def _end_of_string(source: bytes, quote: bytes, place: int) -> int:
     return len(source)
 
 
+def has_misread_zero(source: bytes) -> bool:
+    """Whether Lua would take a zero byte for something else. At the very end it hides nothing."""
+    return b"\0" in source and b"\0" in _code_of(source).removesuffix(b"\0")
+
+
+def without_constant_powers(source: bytes) -> bytes:
+    """Lua would compute `2^0.5` while it compiles, with the C library. It leaves `2^"guard power"^0.5` to the guard of
+    `^`, which passes over that string."""
+    return replace_tokens(source, lambda token: b'^"guard power"^' if token == b"^" else token)
+
+
 def translate(source: bytes) -> bytes:
     """Put a function call around every computed key of a table: `t[k]` becomes `t[key(k)]`.
 
@@ -73,8 +88,8 @@ def _translate(source: bytes) -> bytes:
         return source.replace(_BYTECODE, b"\\", 1)  # no bytecode: it could do anything. This is a syntax error
     if b"..." in source and _most_named_before_dots(source) > _NAMED_MAX:
         return b'"a function with ... may have at most %d named parameters"' % _NAMED_MAX  # the syntax error quotes it
-    if b"\0" in source and b"\0" in _code_of(source).removesuffix(b"\0"):  # at the very end it hides nothing
-        return b'"a zero byte may stand only in a string or a comment"'
+    if has_misread_zero(source):
+        return b'"%b"' % ZERO_BYTE.encode()
     name = b"key"
     while name in source:  # a digest, since a script could list all numbered names
         name = b"key" + sha1(name + source).hexdigest()[:12].encode()

@@ -111,11 +111,14 @@ class Area(NamedTuple):
             return None
         return distance(self.centre, place, self.trigonometry)
 
-    def members(self, members: SortedSet) -> Iterator[tuple[float, bytes, float]]:
+    def candidates(self, members: SortedSet) -> list[range]:
+        """The ranks of the members that may be inside."""
+        return [range(*(bisect_left(members.ordered, (float(end), b"")) for end in ends)) for ends in self._ranges()]
+
+    def members(self, members: SortedSet, candidates: list[range]) -> Iterator[tuple[float, bytes, float]]:
         """The members inside: their scores, their names, and how far they are from the centre."""
-        for start, stop in self._ranges():
-            first, last = (bisect_left(members.ordered, (float(end), b"")) for end in (start, stop))
-            for score, member in members.ordered[first:last]:
+        for ranks in candidates:
+            for score, member in members.ordered[ranks.start : ranks.stop]:
                 metres = self.distance_of(place_of(score))
                 if metres is not None:
                     yield score, member, metres

@@ -15,7 +15,7 @@ from zlib import crc32
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.errors import SYNTAX, CommandError
-from quorate.redis.engine.glob import Matcher, matcher
+from quorate.redis.engine.glob import Matcher, paid_matcher
 from quorate.redis.engine.keyspace import Database
 from quorate.redis.engine.limits import LONGEST_SCAN_COUNT
 from quorate.redis.engine.reply import array, bulk, bulks, check_room, double_text
@@ -59,7 +59,7 @@ def _cursor_argument(text: bytes) -> int:
     return cursor & _LARGEST_CURSOR
 
 
-def _options(cursor: int, arguments: list[bytes], allow_type: bool = False) -> _Options:
+def _options(call: Call, cursor: int, arguments: list[bytes], allow_type: bool = False) -> _Options:
     options = _Options(cursor)
     for name, value in zip(arguments[::2], [*arguments[1::2], None], strict=False):
         match name.upper(), value:
@@ -69,7 +69,7 @@ def _options(cursor: int, arguments: list[bytes], allow_type: bool = False) -> _
                     raise CommandError(SYNTAX)
                 options = options._replace(wanted=min(count, LONGEST_SCAN_COUNT))
             case b"MATCH", bytes():
-                options = options._replace(matches=None if value == b"*" else matcher(value))
+                options = options._replace(matches=None if value == b"*" else paid_matcher(value, call.work))
             case b"TYPE", bytes() if allow_type:
                 options = options._replace(type_name=value.lower())
             case _:
@@ -86,14 +86,14 @@ def keys(call: Call, arguments: list[bytes]) -> bytes:
     database, pattern = call.database, arguments[1]
     database.settle()
     if pattern != b"*":
-        return bulks(database.visible(database.table.select(matcher(pattern))))
+        return bulks(database.visible(database.table.select(paid_matcher(pattern, call.work))))
     check_room(database.count()[0])
     return bulks(database.visible(list(database.table)))
 
 
 def scan(call: Call, arguments: list[bytes]) -> bytes:
     """SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]"""
-    options = _options(_cursor_argument(arguments[1]), arguments[2:], allow_type=True)
+    options = _options(call, _cursor_argument(arguments[1]), arguments[2:], allow_type=True)
     database = call.database
     database.settle()
     cursor, found = database.table.scan(options.cursor, options.wanted)
@@ -135,7 +135,7 @@ def hscan(call: Call, arguments: list[bytes]) -> bytes:
     value = call.database.read(arguments[1], dict)
     if value is None:
         return _step(0, [])
-    options = _options(cursor, arguments[3:])
+    options = _options(call, cursor, arguments[3:])
     start, stop = _backward(len(value), _wanted(call, len(value), options, _STEPS_OF_A_HASH), options)
     fields = between(value, start, stop)
     return _step(start, [part for field in options.selected(fields) for part in (field, value[field])])
@@ -147,7 +147,7 @@ def sscan(call: Call, arguments: list[bytes]) -> bytes:
     value = call.database.read(arguments[1], MemberSet)
     if value is None:
         return _step(0, [])
-    options = _options(cursor, arguments[3:])
+    options = _options(call, cursor, arguments[3:])
     start, stop = _backward(len(value), options.wanted, options)
     return _step(start, options.selected(value.members[start:stop]))
 
@@ -158,7 +158,7 @@ def zscan(call: Call, arguments: list[bytes]) -> bytes:
     value = call.database.read(arguments[1], SortedSet)
     if value is None:
         return _step(0, [])
-    options = _options(cursor, arguments[3:])
+    options = _options(call, cursor, arguments[3:])
     cursor, members = 0, value.ordered
     if call.keyspace.clock.state_format >= 2 and len(members) > _GIVEN_WHOLE:
         cursor, members = _by_checksum(members, _wanted(call, len(members), options, _STEPS_OF_A_SORTED_SET), options)

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from hashlib import sha1
-from typing import TYPE_CHECKING
 
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.errors import (
@@ -13,21 +12,14 @@ from quorate.redis.engine.errors import (
     unknown_subcommand,
     wrong_arity,
 )
-from quorate.redis.engine.limits import SCRIPT_STEPS_A_START, SCRIPT_STEPS_AN_OPERATION
 from quorate.redis.engine.memory import OUT_OF_MEMORY
 from quorate.redis.engine.numbers import parse_integer
-from quorate.redis.engine.reply import OK, RESP2, RESP3, array, bulk, integer, lines
-from quorate.redis.engine.streams import reading_of
+from quorate.redis.engine.reply import OK, array, bulk, integer, lines
+from quorate.redis.engine.script_runs import Script, check_script, run_script
 
-if TYPE_CHECKING:
-    from quorate.redis.engine.lua_script import LuaScript
-
-NOT_IN_SCRIPTS = frozenset(
-    {
-        *("blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"),
-        *("config", "eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "function", "script"),
-    }
-)
+_A_HASHED_BYTE = 2
+_KEEPING = 200_000
+"""The work of finding the digest of a script, and of making room for a new one."""
 _NO_SCRIPT = "NOSCRIPT No matching script. Please use EVAL."
 _FLAGS = {b"allow-cross-slot-keys", b"allow-oom", b"allow-stale", b"no-cluster", b"no-writes"}
 _HELP = (
@@ -77,9 +69,8 @@ def script(call: Call, arguments: list[bytes]) -> bytes:
             call.keyspace.scripts.clear()
             return OK
         case b"load" if len(rest) == 1:
-            body = split_head(rest[0])[0]
-            problem = run_lua(call, False, lambda lua: lua.check(body))
-            return problem or bulk(call.keyspace.scripts.add(rest[0]))
+            problem = check_script(call, Script(split_head(rest[0])[0], _digest_of(call, rest[0])))
+            return problem or bulk(_keep(call, rest[0]))
         case b"kill" if not rest:
             raise CommandError("NOTBUSY No scripts in execution right now.")
         case b"debug":
@@ -96,14 +87,25 @@ def _run(call: Call, arguments: list[bytes], source: bytes | None, *, may_write:
     if source is None:
         raise CommandError(_NO_SCRIPT)
     body, flags = split_head(source)
-    digest = sha1(source).hexdigest().encode()
+    digest = _digest_of(call, source) if source is arguments[1] else arguments[1].lower()
+    call.work.spend(len(source))
     may_write = may_write and b"no-writes" not in flags
     if source.startswith(b"#!"):
         check_memory(call, flags)
-    reply = run_lua(call, may_write, lambda lua: lua.evaluate(body, digest, keys, rest, call.dialect.version))
-    if is_new and not reply.startswith(b"-ERR Error compiling script"):
-        call.keyspace.scripts.add(source)
+    reply = run_script(call, Script(body, digest), (keys, rest), may_write)
+    if is_new and not reply.startswith(b"-ERR Error compiling script") and call.keyspace.scripts.get(digest) is None:
+        _keep(call, source)
     return reply
+
+
+def _digest_of(call: Call, source: bytes) -> bytes:
+    call.work.spend(_A_HASHED_BYTE * len(source))
+    return sha1(source).hexdigest().encode()
+
+
+def _keep(call: Call, source: bytes) -> bytes:
+    call.work.owe(_KEEPING)
+    return call.keyspace.scripts.add(source)
 
 
 def keys_and_arguments(arguments: list[bytes], not_a_number: str) -> tuple[list[bytes], list[bytes]]:
@@ -129,28 +131,6 @@ def check_memory(call: Call, flags: Collection[bytes]) -> None:
         raise CommandError(OUT_OF_MEMORY)
 
 
-def run_lua(call: Call, may_write: bool, run: Callable[[LuaScript], bytes]) -> bytes:
-    """The reply of a script or function, which *run* starts."""
-    # Only who runs scripts pays for the import of Lua.
-    from quorate.redis.engine.lua_script import LuaScript
-
-    inside = _Inside(call, may_write)
-    if call.script_steps <= 0:
-        raise CommandError(
-            f"ERR the scripts before this one needed {SCRIPT_STEPS_AN_OPERATION} steps: send fewer at once"
-        )
-    lua = LuaScript(inside.execute, inside.is_allowed)
-    database, dialect, room = call.database, call.dialect, call.room
-    is_old = call.keyspace.clock.state_format < 2
-    call.room = call.limits.largest_reply  # what commands reply goes to the script, not to a client
-    call.room = call.room if is_old else max(call.room, call.longest_string)
-    try:
-        return run(lua)
-    finally:
-        call.script_steps -= lua.used + SCRIPT_STEPS_A_START
-        call.database, call.dialect, call.room = database, dialect, room
-
-
 def split_head(source: bytes) -> tuple[bytes, set[bytes]]:
     """A script without its first line, if that is `#!lua flags=...`, and the flags."""
     if not source.startswith(b"#!"):
@@ -170,48 +150,6 @@ def split_head(source: bytes) -> tuple[bytes, set[bytes]]:
     for flag in sorted(flags - _FLAGS):
         raise CommandError(b"ERR Unexpected flag in script shebang: " + flag)
     return line_end + body, flags
-
-
-class _Inside:
-    """What a script may do."""
-
-    def __init__(self, call: Call, may_write: bool) -> None:
-        self._call = call
-        self._may_write = may_write
-
-    def execute(self, protocol: int, words: list[bytes]) -> bytes:
-        """The reply to a command of the script."""
-        self._call.dialect = RESP3 if protocol == 3 else RESP2
-        try:
-            command = self._find(words)
-            if not self._may_write and Kind.WRITE in command.kind:
-                raise CommandError("ERR Write commands are not allowed from read-only scripts.")
-            return self._call.interpreter.run(self._call, words)
-        except CommandError as error:
-            return error.reply
-
-    def is_allowed(self, words: list[bytes]) -> bool | None:
-        """Whether the client may run a command; None: there is none of this name."""
-        command = self._call.interpreter.find(self._call, words[0])
-        if command is None:
-            return None
-        try:
-            self._call.interpreter.check(self._call, command, words)
-        except CommandError:
-            return False
-        return True
-
-    def _find(self, words: list[bytes]) -> Command:
-        command = self._call.interpreter.find(self._call, words[0])
-        if command is None:
-            raise CommandError("ERR Unknown Redis command called from script")
-        if not command.accepts(len(words)):
-            raise CommandError("ERR Wrong number of args calling Redis command from script")
-        if command.name in NOT_IN_SCRIPTS:
-            raise CommandError("ERR This Redis command is not allowed from script")
-        if command.name in ("xread", "xreadgroup") and reading_of(words).milliseconds is not None:
-            raise CommandError(f"ERR {command.name} command is not allowed with BLOCK option from scripts")
-        return command
 
 
 COMMANDS: list[Command] = [

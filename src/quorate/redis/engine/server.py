@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.errors import SYNTAX, CommandError, unknown_subcommand, wrong_arity
-from quorate.redis.engine.glob import matcher
+from quorate.redis.engine.glob import paid_matcher
 from quorate.redis.engine.keys import database_argument
 from quorate.redis.engine.operation import DATABASES
 from quorate.redis.engine.reply import EMPTY_ARRAY, OK, ZERO, array, bulk, bulks, integer
@@ -88,7 +88,7 @@ def config(call: Call, arguments: list[bytes]) -> bytes:
         raise unknown_subcommand("config", arguments[1])
     if len(arguments) < 3:
         raise wrong_arity("config|get")
-    patterns = [matcher(pattern.lower()) for pattern in arguments[2:]]
+    patterns = [paid_matcher(pattern.lower(), call.work) for pattern in arguments[2:]]
     settings = _SETTINGS | {_LONGEST_ARGUMENT: b"%d" % call.limits.longest_argument}
     if call.keyspace.clock.state_format >= 2:
         settings |= call.keyspace.settings.texts()

@@ -12,23 +12,19 @@ from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
 from quorate.messages.tree import Path
 from quorate.redis.engine.catalogue import command_for, command_named
-from quorate.redis.engine.command import Call, Command, Kind
+from quorate.redis.engine.command import Call, Kind
 from quorate.redis.engine.errors import (
-    ARGUMENT_TOO_LARGE,
-    REPLY_HAS_NO_ROOM,
-    REPLY_TOO_LARGE,
     CommandError,
     NeedsOrder,
     string_too_long,
-    unknown_command,
 )
 from quorate.redis.engine.hot import ALL, Begun, new_hot_commands
+from quorate.redis.engine.interpreter import Interpreter, is_query, run_pipeline, run_transaction
 from quorate.redis.engine.keyspace import Keyspace
 from quorate.redis.engine.limits import (
     AROUND_A_STRING,
     EXPIRED_KEYS_A_COMMAND,
     EXPIRED_KEYS_A_STEP,
-    LONGEST_NUMBER,
     LONGEST_STRING,
     Limits,
     limits_for,
@@ -54,17 +50,17 @@ from quorate.redis.engine.operation import (
     encode_versions,
 )
 from quorate.redis.engine.parser import CommandParser
-from quorate.redis.engine.permission import check_command, check_keys
+from quorate.redis.engine.permission import check_keys
 from quorate.redis.engine.pieces import Fetch, Forget, Generous, Piece, Whole, decode_part, is_part
 from quorate.redis.engine.reply import room_for
 from quorate.redis.engine.stream import ZERO, Stream, text_of
 from quorate.redis.engine.turns import answer_turn, take_in_turn
+from quorate.redis.engine.work import cost_of_arguments
 from quorate.state import HASHED_A_CALL
 
 _MICROSECONDS = 1000
 _ASKED = ("execute", "query", "only_reads")
 """The methods whose work the compiled part does."""
-_TOO_LARGE = REPLY_TOO_LARGE.encode()
 
 
 class RedisService:
@@ -78,6 +74,7 @@ class RedisService:
         self._limits = limits or Limits()
         self._keyspace = Keyspace()
         self._parser = CommandParser()
+        self._interpreter = Interpreter()
         is_changed = any(getattr(type(self), name) is not getattr(RedisService, name) for name in _ASKED)
         self.compiled = None if is_changed else new_hot_commands(self._keyspace, self._limits, self.go_on)
         """Executes ordinary operations, also for compiled rules, which need no Python then. None: it is not there, or a
@@ -93,7 +90,7 @@ class RedisService:
     @classmethod
     def for_settings(cls, settings: Settings) -> Self:
         """A service whose replies the cluster can carry, and which tells its clients these limits."""
-        return cls(limits_for(settings.request_bytes_max, settings.reply_bytes_max))
+        return cls(limits_for(settings.request_bytes_max, settings.reply_bytes_max, settings.operation_work_ms))
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Execute an operation. If the bytes are none, the result is an error reply."""
@@ -164,8 +161,9 @@ class RedisService:
                 check_keys((watched.key for watched in decoded.watched), context.prefixes)
                 return self._transaction(decoded, call, commands)
             if waiting is not None and len(commands) == 1:
-                return take_in_turn(call, waiting, commands[0], lambda: b"".join(_run(call, commands, False)))
-            return replies + b"".join(_run(call, commands[done:], len(decoded.commands) > LONGEST_STRING))
+                return take_in_turn(call, waiting, commands[0], lambda: run_pipeline(call, commands, False))
+            call.work.owe(len(replies) + sum(map(cost_of_arguments, commands[:done])))
+            return replies + run_pipeline(call, commands[done:], len(decoded.commands) > LONGEST_STRING, done)
         except MalformedMessage as error:
             return CommandError(f"ERR {error}").reply
         except CommandError as error:
@@ -200,10 +198,10 @@ class RedisService:
                 return None
             if isinstance(decoded, Question):
                 return self._answer(decoded, context.prefixes)
-            if isinstance(decoded, Transaction | Track | Waiting | Leave) or not all(map(_is_query, commands)):
+            if isinstance(decoded, Transaction | Track | Waiting | Leave) or not all(map(is_query, commands)):
                 return None
             call = self._call(decoded, context, 0, b"", self._limits)
-            return b"".join(_run(call, commands, len(decoded.commands) > LONGEST_STRING))
+            return run_pipeline(call, commands, len(decoded.commands) > LONGEST_STRING)
         except (MalformedMessage, CommandError, NeedsOrder):
             return None
         finally:
@@ -232,7 +230,7 @@ class RedisService:
         if isinstance(decoded, Waiting | Leave) and state_format >= 3:
             return False  # they change who is served first
         self._looked_at = operation, decoded, commands
-        return all(map(_is_query, commands)) or not any(map(_may_write, commands))
+        return all(map(is_query, commands)) or not any(map(_may_write, commands))
 
     def only_reads_in(self, operation: bytes, state_format: int) -> bool:
         """`only_reads`, as all replicas decide it while the state has this format. Older replicas do not know the newer
@@ -286,7 +284,9 @@ class RedisService:
     def _call(
         self, operation: Pipeline | Transaction, context: Context, microseconds: int, seed: bytes, limits: Limits
     ) -> Call:
-        return Call(self._keyspace, limits, operation, microseconds, seed, context.prefixes, _INTERPRETER)
+        return Call(
+            self._keyspace, limits, operation, microseconds, seed, context.prefixes, self._interpreter, context.client
+        )
 
     def _leave(self, operation: Leave, prefixes: tuple[bytes, ...]) -> bytes:
         check_keys(operation.keys, prefixes)
@@ -323,64 +323,7 @@ class RedisService:
         watcher = self._keyspace.clock.watcher
         if watcher is not None:
             watcher.begin_transaction(_names_of(commands))
-        return b"*%d\r\n" % len(commands) + b"".join(_run(call, commands, len(operation.commands) > LONGEST_STRING))
-
-
-def _run(call: Call, commands: list[list[bytes]], may_be_large: bool) -> list[bytes]:
-    """Run commands and collect their replies.
-
-    Once the replies are too large, the remaining commands are refused and not run. A command that changes something is
-    refused too if its reply has no room (`Call.check_room`). Numbers and ids are so short that they always have room.
-    Only if a script was run, or a command that only reads, an error takes the place of a reply that is too large.
-
-    *may_be_large* says whether an argument may be too large, and has to be checked.
-    """
-    replies = []
-    always = 0 if call.keyspace.clock.state_format < 2 else LONGEST_NUMBER
-    for arguments in commands:
-        try:
-            if call.room <= 0:
-                raise CommandError(REPLY_TOO_LARGE)
-            if may_be_large and max(map(len, arguments)) > call.longest_string:
-                is_old = call.keyspace.clock.state_format < 2
-                raise CommandError(ARGUMENT_TOO_LARGE) if is_old else string_too_long(call.longest_string)
-            reply = _run_one(call, arguments)
-            call.room -= len(reply)
-            if call.room < 0 and len(reply) > always:
-                is_harmless = call.keyspace.clock.state_format >= 2 and _is_query(arguments)
-                raise CommandError(REPLY_TOO_LARGE if is_harmless else REPLY_HAS_NO_ROOM)
-        except CommandError as error:
-            if error.text == _TOO_LARGE and call.keyspace.clock.state_format >= 2:
-                call.room = 0  # so a gateway can send this command and all after it once more (`pieces.Generous`)
-            reply = error.reply
-        replies.append(reply)
-    return replies
-
-
-def _run_one(call: Call, arguments: list[bytes]) -> bytes:
-    command = command_for(arguments)
-    if command.state_format > call.keyspace.clock.state_format:
-        raise unknown_command(arguments)
-    if call.prefixes:
-        check_command(command, arguments, call.prefixes)
-    watcher = call.keyspace.clock.watcher
-    return command.handler(call, arguments) if watcher is None else watcher.run(call, command, arguments)
-
-
-class _Interpreter:
-    """Satisfies `command.Interpreter`."""
-
-    def find(self, call: Call, name: bytes) -> Command | None:
-        return command_named(name)
-
-    def check(self, call: Call, command: Command, arguments: list[bytes]) -> None:
-        check_command(command, arguments, call.prefixes)
-
-    def run(self, call: Call, arguments: list[bytes]) -> bytes:
-        return _run_one(call, arguments)
-
-
-_INTERPRETER = _Interpreter()
+        return b"*%d\r\n" % len(commands) + run_transaction(call, commands, len(operation.commands) > LONGEST_STRING)
 
 
 def _names_of(commands: list[list[bytes]]) -> Iterator[str]:
@@ -402,10 +345,3 @@ def _may_write_in_first_format(arguments: list[bytes]) -> bool:
     if command is None or command.state_format > 1 or not command.accepts(len(arguments)):
         return False
     return Kind.WRITE in command.kind
-
-
-def _is_query(arguments: list[bytes]) -> bool:
-    try:
-        return command_for(arguments).is_query
-    except CommandError:
-        return True  # the error is the answer, and it changes nothing

@@ -158,11 +158,10 @@ def sintercard(call: Call, arguments: list[bytes]) -> bytes:
         raise CommandError("ERR Number of keys can't be greater than number of args")
     keys, rest = arguments[2 : 2 + number], arguments[2 + number :]
     limit = 0
-    while rest:
-        if rest[0].upper() != b"LIMIT" or len(rest) < 2:
+    for place in range(0, len(rest), 2):
+        if rest[place].upper() != b"LIMIT" or place + 1 == len(rest):
             raise CommandError(SYNTAX)
-        limit = positive_argument(rest[1], "ERR LIMIT can't be negative")
-        rest = rest[2:]
+        limit = positive_argument(rest[place + 1], "ERR LIMIT can't be negative")
     found = len(_intersection([_read(call, key) for key in keys]))
     return integer(min(found, limit) if limit else found)
 

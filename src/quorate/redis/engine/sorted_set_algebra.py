@@ -98,9 +98,10 @@ def _parse(call: Call, command: str, arguments: list[bytes], allowed: frozenset[
     scores = {key: _input(call, key) for key in dict.fromkeys(keys)}
     inputs = [scores[key] for key in keys]
     weights, aggregate, with_scores, limit = [1.0] * number, _AGGREGATES[b"SUM"], False, 0
-    rest = arguments[1 + number :]
-    while rest:
-        option, values = rest[0].upper(), rest[1:]
+    place = 1 + number
+    while place < len(arguments):
+        option = arguments[place].upper()
+        values = arguments[place + 1 : place + 1 + (number if option == b"WEIGHTS" else 1)]
         if option not in allowed:
             raise CommandError(SYNTAX)
         taken = 1
@@ -116,7 +117,7 @@ def _parse(call: Call, command: str, arguments: list[bytes], allowed: frozenset[
                 limit = positive_argument(values[0], "ERR LIMIT can't be negative")
             case _:
                 raise CommandError(SYNTAX)
-        rest = values[taken:]
+        place += 1 + taken
     return _Request(inputs, weights, aggregate, with_scores, limit)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from math import isinf, isnan
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import ONE_KEY, Call, Command, Handler, Kind
@@ -14,6 +14,11 @@ from quorate.redis.engine.numbers import parse_double_loosely
 from quorate.redis.engine.reply import array, bulk, integer
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.values import MemberSet
+from quorate.redis.engine.work import A_NEW_BYTE
+
+_A_LOOK: Final = 600
+_A_SORTED_BYTE: Final = 4
+"""The work that `costs` cannot know beforehand."""
 
 
 class _Request(NamedTuple):
@@ -83,6 +88,7 @@ def _elements(call: Call, key: bytes) -> tuple[list[bytes], bool]:
 
 def _look_up(call: Call, pattern: bytes, element: bytes) -> bytes | None:
     """The value that a pattern of BY or GET names for an element, such as `weight_*` or `user_*->name`."""
+    call.work.spend(_A_LOOK + len(pattern) + len(element))
     if pattern == b"#":
         return element
     before, star, after = pattern.partition(b"*")
@@ -93,6 +99,7 @@ def _look_up(call: Call, pattern: bytes, element: bytes) -> bytes | None:
         rest, field = after, b""
     entry = call.database.find(before + element + rest)
     value: Any = None if entry is None else entry.value
+    call.work.spend(len(value) if isinstance(value, bytes) else 0)
     if field:
         return value.get(field) if isinstance(value, dict) else None
     return value if isinstance(value, bytes) else None
@@ -101,6 +108,7 @@ def _look_up(call: Call, pattern: bytes, element: bytes) -> bytes | None:
 def _order(call: Call, request: _Request, elements: list[bytes]) -> Callable[[bytes], Any]:
     """What the elements are sorted by. Equal numbers are followed by the elements themselves."""
     weights = {each: each if request.by is None else _look_up(call, request.by, each) for each in elements}
+    call.work.spend(_A_SORTED_BYTE * sum(len(weights[each] or b"") for each in elements))
     if request.is_text:
         return lambda element: (weights[element] is not None, weights[element] or b"")
     scores = {element: _score(weight) for element, weight in weights.items()}
@@ -112,6 +120,11 @@ def _score(weight: bytes | None) -> float:
     if score is None or isnan(score) or (isinf(score) and b"inf" not in (weight or b"").lower()):
         raise CommandError("ERR One or more scores can't be converted into double")
     return score
+
+
+def _to_store(call: Call, value: bytes) -> bytes:
+    call.work.spend(A_NEW_BYTE * len(value))
+    return value
 
 
 def _sort(may_store: bool) -> Handler:
@@ -130,7 +143,7 @@ def _sort(may_store: bool) -> Handler:
         found = (_look_up(call, pattern, element) for element in chosen for pattern in request.get or [b"#"])
         if request.target is None:
             return array(call.dialect.null if value is None else bulk(value) for value in found)
-        stored = deque(value or b"" for value in found)
+        stored = deque(_to_store(call, value or b"") for value in found)
         if stored:
             call.database.put(request.target, stored)
         elif call.database.find(request.target) is not None:

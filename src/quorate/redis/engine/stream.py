@@ -145,6 +145,10 @@ class Stream:
             del self.entries[identity]
         del self.ids[:count]
 
+    def count_before(self, identity: Identity) -> int:
+        """How many entries are older."""
+        return bisect_left(self.ids, identity)
+
     def between(self, start: Identity, end: Identity, count: int | None = None) -> list[Identity]:
         """The ids from *start* to *end*, both included. With a count, only the first ones."""
         first, stop = self._places(start, end)

@@ -102,8 +102,7 @@ class _Trimming(NamedTuple):
         if self.longest is not None:
             count = len(stream) - self.longest
         else:
-            before = preceding(self.oldest or ZERO)
-            count = 0 if before is None else len(stream.between(ZERO, before))
+            count = stream.count_before(self.oldest or ZERO)
         if self.is_rough and (count < len(stream) or 0 < self.limit < count):
             count = min(count, self.limit or count) // _TRIMMED_AT_ONCE * _TRIMMED_AT_ONCE
         return max(count, 0)

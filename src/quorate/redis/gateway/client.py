@@ -13,7 +13,7 @@ from quorate.errors import RequestFailed, RequestTimeout
 from quorate.gateways.ports import Invoker
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import Place, is_nothing
-from quorate.redis.gateway.connection import OUTPUT_BYTES_MAX, TOO_LARGE, Connection
+from quorate.redis.gateway.connection import NO_WORK_LEFT, OUTPUT_BYTES_MAX, TOO_LARGE, Connection
 from quorate.redis.gateway.express import PLAIN_ANSWERS, Express
 from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.pause import Pause
@@ -306,7 +306,7 @@ class Client(asyncio.Protocol):
                 self._submit(operation, is_undoing=True)
             return
         if result is not None:
-            if result.endswith(TOO_LARGE) and (operation := self._connection.ask_for_large_replies(result)):
+            if result.endswith((TOO_LARGE, NO_WORK_LEFT)) and (operation := self._connection.go_on(result)):
                 if self._submit(operation) is None:
                     self._advance()
                 return

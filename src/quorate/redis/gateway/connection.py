@@ -27,6 +27,7 @@ from quorate.redis.engine.operation import (
     encode_command,
     encode_operation,
 )
+from quorate.redis.engine.work import POSTPONED
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import BLOCKING, Place, Taking, is_nothing, taking_of
 from quorate.redis.gateway.commands import (
@@ -76,6 +77,7 @@ OUTPUT_BYTES_MAX: Final = 1 << 20
 """How much the gateway answers by itself before it waits until the client reads."""
 
 TOO_LARGE: Final = replies.error(REPLY_TOO_LARGE.encode())
+NO_WORK_LEFT: Final = replies.error(POSTPONED.encode())
 """The reply to a command if its own reply has no room."""
 _TOO_OLD: Final = replies.error(
     b"ERR quorate: the replicated state has an old format, in which this is not possible: run `quorate upgrade`"
@@ -196,25 +198,23 @@ class Connection:
         commands = map(split_arguments, split_commands(self._transaction or self._unanswered))
         return next(filter(None, (self._roster.refusal(self.session, words) for words in commands)), None)
 
-    def ask_for_large_replies(self, result: bytes) -> bytes | None:
-        """A reply of a pipeline is too large for one message. From that command on, nothing was executed. Returns the
-        operation that executes the rest, with room for large replies. None: there was room already."""
-        if (
-            self.is_generous
-            or not self._limits.are_pieces_known
-            or self._finish is not None
-            or self._taking is not None
-        ):
+    def go_on(self, result: bytes) -> bytes | None:
+        """A pipeline has used up its budget of work, or a reply is too large for one message. From that command on,
+        nothing was executed. Returns the operation that executes the rest, with room for large replies if that was
+        lacking. None: that would not help."""
+        lacks_room = result.endswith(TOO_LARGE)
+        has_all_room = self.is_generous or not self._limits.are_pieces_known
+        if (lacks_room and has_all_room) or self._finish is not None or self._taking is not None:
             return None
         commands, start = split_commands(self._unanswered), 0
         for number in range(len(commands)):
             end = replies.end_of_reply(result, start)
-            if result[start:end] == TOO_LARGE:
+            if result[start:end] == (TOO_LARGE if lacks_room else NO_WORK_LEFT) and (lacks_room or number):
                 if number:
                     self._unanswered = b"".join(commands[:number])
                     self.receive_result(result[:start])
                 operation = self._start_pipeline(b"".join(commands[number:]))
-                self.is_generous = True
+                self.is_generous = lacks_room
                 return operation
             start = end
         return None

@@ -1,0 +1,329 @@
+"""What each command costs, in the units of `work`, besides its arguments and the bytes of its reply.
+
+A cost is charged before the command runs, so a refusal changes nothing. Only a reply, whose size has a limit of its
+own, is charged afterwards. A command that is not in the table pays for all elements and bytes of the keys that it
+names, as often as it names them. SORT, the searches for places, patterns and scripts pay as they go.
+
+The compiled commands (`hot`) must cost nothing here, as long as they meet no long string.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from itertools import chain
+from typing import Any, Final, NamedTuple
+
+from quorate.redis.engine.catalogue import command_for
+from quorate.redis.engine.command import Call, Kind
+from quorate.redis.engine.limits import LONGEST_SCAN_COUNT, MOST_RANDOM_ELEMENTS
+from quorate.redis.engine.numbers import parse_integer
+from quorate.redis.engine.permission import keys_of
+from quorate.redis.engine.sorted_set import SortedSet
+from quorate.redis.engine.stream import Stream
+from quorate.redis.engine.values import MemberSet
+from quorate.redis.engine.work import A_NEW_BYTE
+
+Amounts = Callable[[Call, list[bytes]], Iterable[int]]
+"""Gives the parts of a cost. Each is charged before the next is computed, so computing a cost is paid for too."""
+
+
+class Cost(NamedTuple):
+    """A row of the table."""
+
+    before: Amounts | None = None
+    a_line: int = 0
+    """For each line of a reply that has elements."""
+    owed: Amounts | None = None
+    """Charged behind the command. It is for commands that must work on data of any size."""
+
+
+def _value(call: Call, key: bytes) -> Any:
+    entry = call.database.table.get(key)
+    return b"" if entry is None else entry.value
+
+
+def _values(call: Call, arguments: list[bytes]) -> Iterator[Any]:
+    return (_value(call, key) for key in keys_of(command_for(arguments), arguments))
+
+
+def _count(value: Any) -> int:
+    return 0 if type(value) is bytes else len(value)
+
+
+def _length(value: Any) -> int:
+    return len(value) if type(value) is bytes else 0
+
+
+def _bytes_in(value: Any) -> int:
+    match value:
+        case bytes():
+            return len(value)
+        case dict():
+            return sum(map(len, value)) + sum(map(len, value.values()))
+        case MemberSet():
+            return sum(map(len, value.members))
+        case SortedSet():
+            return sum(map(len, value.scores))
+        case Stream():
+            return sum(map(len, chain.from_iterable(value.entries.values())))
+    return sum(map(len, value))
+
+
+def _number(arguments: list[bytes], place: int) -> int:
+    return (parse_integer(arguments[place]) or 0) if place < len(arguments) else 0
+
+
+def _everything(an_element: int) -> Amounts:
+    def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
+        a_byte = A_NEW_BYTE if Kind.WRITE in command_for(arguments).kind else 1
+        for value in _values(call, arguments):
+            yield an_element * _count(value)
+            yield a_byte * _bytes_in(value)
+
+    return amounts
+
+
+def _flat(work: int, an_argument: int = 0, a_byte: int = 0) -> Amounts:
+    return lambda _, arguments: (work + an_argument * len(arguments) + a_byte * sum(map(len, arguments)),)
+
+
+def _elements(work: int) -> Amounts:
+    """So much for each element of the first key."""
+    return lambda call, arguments: (work * _count(_value(call, arguments[1])),)
+
+
+def _looks(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    """Several keys may be long strings, or one again and again."""
+    return map(call.database.cost_of_look, arguments[1:]) if len(arguments) > 2 else iter(())
+
+
+def _scanned_string(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    yield 3 * _length(_value(call, arguments[1]))
+
+
+def _rewritten(end: Callable[[list[bytes]], int]) -> Amounts:
+    """A string is copied, and grows up to *end*. Beyond the longest string the command fails by itself."""
+
+    def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
+        length, wanted = _length(_value(call, arguments[1])), end(arguments)
+        yield 2 * length + (A_NEW_BYTE * (wanted - length) if length < wanted <= call.longest_string else 0)
+
+    return amounts
+
+
+def _end_of_fields(arguments: list[bytes]) -> int:
+    written = (at for at in range(2, len(arguments) - 3) if arguments[at].upper() in (b"SET", b"INCRBY"))
+    bits = ((arguments[at + 2].removeprefix(b"#"), arguments[at + 2][:1], arguments[at + 1][1:]) for at in written)
+    ends = (_number([place], 0) * (_number([size], 0) if mark == b"#" else 1) for place, mark, size in bits)
+    return max(ends, default=0) // 8
+
+
+def _both(one: Amounts, other: Amounts) -> Amounts:
+    return lambda call, arguments: chain(one(call, arguments), other(call, arguments))
+
+
+def _bitop(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    longest = 0
+    for key in arguments[3:]:
+        longest = max(longest, length := _length(_value(call, key)))
+        yield length
+    yield longest * (2 * (len(arguments) - 3) + A_NEW_BYTE)
+
+
+def _common_text(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    one, other = (min(_length(_value(call, key)), 1 << 20) for key in arguments[1:3])
+    yield min(one * other, 1 << 27) + 300 * (one + other) + min(one, other, 256) * (20_000 + other)
+
+
+def _long_double(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    """Numbers with thousands of digits are possible, by their exponent too."""
+    text = arguments[-1]
+    yield 50_000 + (1_000_000 if len(text) > 40 or b"e" in text.lower() else 0)
+
+
+def _walk(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    """A place in a list is reached from the nearer end."""
+    count, place = _count(_value(call, arguments[1])), abs(_number(arguments, 2))
+    yield 8 * max(min(place, count - place), 0)
+
+
+def _search(an_element: int) -> Amounts:
+    def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
+        yield (an_element + max(map(len, arguments[2:])) // 8) * _count(_value(call, arguments[1]))
+
+    return amounts
+
+
+def _shift(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    """Each member of a sorted set, or entry of a stream, that comes or goes shifts those behind it."""
+    yield (len(arguments) - 1) * (700 + _count(_value(call, arguments[1])) // 32)
+
+
+def _append_entry(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    yield 5000 + (0 if arguments[2] == b"*" else _count(_value(call, arguments[1])) // 16)
+
+
+def _picks(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    value, wanted = _value(call, arguments[1]), _number(arguments, 2)
+    picks = min(wanted, _count(value)) if wanted >= 0 else -wanted * (-wanted <= MOST_RANDOM_ELEMENTS)
+    yield 3000 + 800 * picks + (_count(value) * (100 if len(arguments) > 2 else 5) if type(value) is dict else 0)
+
+
+def _intersection(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    """Each member of the smallest input is looked up in the others. A set becomes a sorted set first."""
+    name, smallest = command_for(arguments).name, None
+    for value in (_value(call, key) for key in _inputs(arguments)):
+        yield _length(value) + (60 * len(value) if name[0] == "z" and type(value) is MemberSet else 0)
+        smallest = value if smallest is None or _count(value) < _count(smallest) else smallest
+    yield from _looked_up(smallest or b"", arguments)
+
+
+def _difference(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    for value in (_value(call, key) for key in _inputs(arguments)):
+        yield _length(value) + (60 * len(value) if arguments[0][:1] in b"zZ" and type(value) is MemberSet else 0)
+    yield from _looked_up(_value(call, next(iter(_inputs(arguments)), b"")), arguments)
+
+
+def _inputs(arguments: list[bytes]) -> list[bytes]:
+    command = command_for(arguments)
+    return keys_of(command, arguments)[Kind.WRITE in command.kind :]
+
+
+def _looked_up(members: Any, arguments: list[bytes]) -> Iterator[int]:
+    yield _count(members) * (1200 + 100 * len(arguments))
+    yield _bytes_in(members) * (A_NEW_BYTE + len(arguments) // 8)
+
+
+def _groups(call: Call, key: bytes) -> dict[bytes, Any]:
+    value = _value(call, key)
+    return value.groups if type(value) is Stream else {}
+
+
+def _pending(call: Call, key: bytes, name: bytes) -> int:
+    """The entries that a group waits for are sorted whenever they are looked through."""
+    group = _groups(call, key).get(name)
+    return 5000 + (0 if group is None else 400 * len(group.pending))
+
+
+def _read_group(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    keys = keys_of(command_for(arguments), arguments)
+    yield 10_000 * len(keys) + 50 * len(keys) ** 2
+    for key, after in zip(keys, arguments[len(arguments) - len(keys) :], strict=True):
+        yield call.database.cost_of_look(key)
+        if after != b">" or len(keys) > len(set(keys)):
+            yield sum(1 + 400 * len(group.pending) for group in _groups(call, key).values())
+
+
+def _change_group(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    yield _pending(call, *arguments[2:4]) if len(arguments) > 3 and arguments[1].lower() == b"delconsumer" else 5000
+
+
+def _describe_stream(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    is_detailed = len(arguments) > 3
+    for group in _groups(call, arguments[2]).values() if len(arguments) > 2 else ():
+        yield 500 + is_detailed * len(group.pending) * (400 + 40 * len(group.consumers))
+
+
+def _look_at_keys(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    """Keys that have expired and are not removed yet have to be passed over."""
+    keyspace = call.keyspace
+    yield 5000 + (50 * sum(len(each.deadlines) for each in keyspace.databases) if keyspace.deadlines.is_behind else 0)
+
+
+def _scan(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    wanted = max((_number(arguments, at) for at in range(2, len(arguments))), default=0)
+    yield 10_000 + 1000 * min(max(wanted, 0), LONGEST_SCAN_COUNT, len(call.database.table))
+
+
+def _all_keys(work: int) -> Amounts:
+    return lambda call, _: (work * len(call.database.table),)
+
+
+def _samples(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    yield 50_000 + sum(5000 * min(len(database.table), 256) for database in call.keyspace.databases)
+
+
+def _all_deadlines(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    yield 20_000 + 300 * sum(len(database.deadlines) for database in call.keyspace.databases)
+
+
+def _all_databases(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    yield 50_000 + 2000 * sum(len(database.table) for database in call.keyspace.databases)
+
+
+def _first_key(an_element: int, a_byte: int) -> Amounts:
+    def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
+        value = _value(call, arguments[1])
+        yield 30_000 + an_element * _count(value) + a_byte * _bytes_in(value)
+
+    return amounts
+
+
+def _rows(names: str, cost: Cost) -> dict[str, Cost]:
+    return dict.fromkeys(names.split(), cost)
+
+
+_LINE: Final = 150
+BY_DEFAULT: Final = Cost(_everything(1000), _LINE)
+COSTS: Final[dict[str, Cost]] = {
+    **_rows("decr decrby get getdel getex getrange getset incr incrby mget mset psetex set setex setnx", Cost()),
+    **_rows("strlen substr getbit move rename renamenx swapdb type persist ttl pttl expiretime pexpiretime", Cost()),
+    **_rows("expire pexpire expireat pexpireat echo ping role select time xlen xsetid", Cost()),
+    **_rows("hdel hexists hget hincrby hlen hmget hmset hset hsetnx hstrlen llen lmove lpush lpushx ltrim", Cost()),
+    **_rows("rpoplpush rpush rpushx sadd scard sismember smismember smove srem zcard zmscore zscore", Cost()),
+    **_rows("eval eval_ro evalsha evalsha_ro fcall fcall_ro", Cost()),
+    **_rows("del unlink exists touch msetnx", Cost(_looks)),
+    **_rows("lpop rpop smembers sscan", Cost(a_line=_LINE)),
+    **_rows("publish spublish", Cost(_flat(5000))),
+    "append": Cost(_rewritten(lambda _: 0)),
+    "setrange": Cost(_rewritten(lambda arguments: _number(arguments, 2))),
+    "setbit": Cost(_rewritten(lambda arguments: _number(arguments, 2) // 8)),
+    "bitfield": Cost(_both(_flat(0, 2000), _rewritten(_end_of_fields))),
+    "bitfield_ro": Cost(_flat(0, 1500)),
+    **_rows("bitcount bitpos", Cost(_scanned_string)),
+    "bitop": Cost(_bitop),
+    "lcs": Cost(_common_text, 5 * _LINE),
+    **_rows("incrbyfloat hincrbyfloat", Cost(_long_double)),
+    **_rows("hgetall hkeys hvals hscan", Cost(_elements(10), _LINE)),
+    **_rows("hrandfield spop srandmember zrandmember", Cost(_picks, _LINE)),
+    **_rows("lindex lset lrange", Cost(_walk, _LINE // 2)),
+    **_rows("linsert lpos", Cost(_search(40), _LINE)),
+    "lrem": Cost(_search(80)),
+    **_rows("blmove brpoplpush blpop brpop bzpopmax bzpopmin", Cost(_flat(30_000))),
+    **_rows("blmpop bzmpop lmpop zmpop", Cost(_flat(30_000), 2 * _LINE)),
+    **_rows("sinter sintercard sinterstore zinter zintercard zinterstore", Cost(_intersection, _LINE)),
+    **_rows("sdiff sdiffstore zdiff zdiffstore", Cost(_difference, _LINE)),
+    **_rows("sunion sunionstore copy", Cost(_everything(300), _LINE)),
+    **_rows("zadd zincrby zrem zpopmax zpopmin zremrangebylex zremrangebyrank zremrangebyscore", Cost(_shift, _LINE)),
+    **_rows("zcount zlexcount zrank zrevrank zrange zrangebylex zrangebyscore", Cost(_flat(5000), _LINE)),
+    **_rows("zrevrange zrevrangebylex zrevrangebyscore", Cost(_flat(5000), _LINE)),
+    "zrangestore": Cost(_flat(5000), owed=_first_key(1000, A_NEW_BYTE)),
+    "zscan": Cost(_elements(100), _LINE),
+    "geoadd": Cost(_both(_flat(0, 2000), _shift)),
+    **_rows("geodist geohash geopos", Cost(_flat(0, 20_000))),
+    **_rows("georadius georadius_ro georadiusbymember georadiusbymember_ro", Cost(_flat(50_000), _LINE)),
+    **_rows("geosearch geosearchstore", Cost(_flat(50_000), _LINE)),
+    **_rows("sort sort_ro", Cost(_first_key(2000, 4), _LINE)),
+    "pfadd": Cost(_flat(20_000, 3000, 100)),
+    **_rows("pfcount pfmerge", Cost(_flat(0, 500_000))),
+    "xadd": Cost(_append_entry),
+    **_rows("xdel xtrim", Cost(_shift)),
+    **_rows("xrange xrevrange", Cost(_flat(5000), 2 * _LINE)),
+    "xread": Cost(_both(_flat(5000, 1000), _looks), 2 * _LINE),
+    "xreadgroup": Cost(_read_group, 3 * _LINE),
+    **_rows("xack xclaim", Cost(_flat(5000, 2000), 2 * _LINE)),
+    **_rows("xautoclaim xpending", Cost(lambda call, arguments: (_pending(call, *arguments[1:3]),), 3 * _LINE)),
+    "xgroup": Cost(_change_group),
+    "xinfo": Cost(_describe_stream, 3 * _LINE),
+    **_rows("dbsize randomkey", Cost(_look_at_keys)),
+    "keys": Cost(_both(_look_at_keys, _all_keys(50)), _LINE),
+    "scan": Cost(_both(_look_at_keys, _scan), _LINE),
+    **_rows("info memory", Cost(_both(_look_at_keys, _samples))),
+    **_rows("flushall flushdb", Cost(owed=_all_deadlines)),
+    "config|set": Cost(owed=_all_databases),
+    **_rows("dump restore", Cost(owed=_first_key(2000, A_NEW_BYTE))),
+    **_rows("command config object script", Cost(_flat(50_000, 1000), 2 * _LINE)),
+    **_rows("function function|help function|kill", Cost()),
+    **_rows("function|delete function|dump function|flush function|list", Cost(_flat(5_000_000), _LINE)),
+    **_rows("function|load function|restore function|stats", Cost(_flat(5_000_000, 0, 20))),
+}

@@ -1,0 +1,148 @@
+"""Runs the commands of an operation, and holds them to its limits: the room for replies, and the budget of work."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cached_property
+from typing import TYPE_CHECKING, Final
+
+from quorate.redis.engine.catalogue import command_for, command_named
+from quorate.redis.engine.command import Call, Command
+from quorate.redis.engine.costs import BY_DEFAULT, COSTS
+from quorate.redis.engine.errors import (
+    ARGUMENT_TOO_LARGE,
+    REPLY_HAS_NO_ROOM,
+    REPLY_TOO_LARGE,
+    CommandError,
+    string_too_long,
+    unknown_command,
+)
+from quorate.redis.engine.limits import LONGEST_NUMBER
+from quorate.redis.engine.permission import check_command
+from quorate.redis.engine.work import A_COMMAND, AN_ARGUMENT, POSTPONED, OutOfWork, too_much_work
+
+if TYPE_CHECKING:
+    from quorate.redis.engine.lua_script import Sandbox
+
+_TOO_LARGE: Final = REPLY_TOO_LARGE.encode()
+_POSTPONED: Final = CommandError(POSTPONED).reply
+_AGGREGATES: Final = b"*%~"
+_A_REFUSED_REPLY: Final = 200_000_000
+"""The work of building a reply until it turns out too large."""
+_A_WATCHED_ARGUMENT: Final = 1000
+"""More work for each argument while somebody wants to know what changes."""
+
+
+def run_pipeline(call: Call, commands: list[list[bytes]], may_be_large: bool, done: int = 0) -> bytes:
+    """The replies to the commands of a pipeline, which come behind so many that are *done*.
+
+    A command that the budget does not cover changes nothing, and neither do those behind it. A gateway sends them
+    again, so that they begin an operation of their own. Only the first one is refused for good."""
+    replies: list[bytes] = []
+    try:
+        for reply in _replies(call, commands, may_be_large):
+            replies.append(reply)
+    except OutOfWork:
+        if not (done or replies):
+            what = "script" if commands[0][0].lower().startswith((b"eval", b"fcall")) else "command"
+            replies.append(CommandError("ERR " + too_much_work(what, call.limits.work)).reply)
+        replies += [_POSTPONED] * (len(commands) - len(replies))
+    return b"".join(replies)
+
+
+def run_transaction(call: Call, commands: list[list[bytes]], may_be_large: bool) -> bytes:
+    """The replies to the commands of a transaction. If the budget does not cover them all, it raises CommandError and
+    has changed nothing."""
+    replies = _replies(call, commands, may_be_large)
+    try:
+        return call.keyspace.atomically(b"".join, replies) if call.is_counted else b"".join(replies)
+    except OutOfWork:
+        reason = too_much_work("transaction", call.limits.work)
+        raise CommandError(f"EXECABORT Transaction discarded because {reason}") from None
+
+
+def _replies(call: Call, commands: list[list[bytes]], may_be_large: bool) -> Iterator[bytes]:
+    """Run commands and give their replies.
+
+    Once the replies are too large, the remaining commands are refused and not run. A command that changes something is
+    refused too if its reply has no room (`Call.check_room`). Numbers and ids are so short that they always have room.
+    Only if a script was run, or a command that only reads, an error takes the place of a reply that is too large.
+
+    *may_be_large* says whether an argument may be too large, and has to be checked.
+    """
+    always = 0 if call.keyspace.clock.state_format < 2 else LONGEST_NUMBER
+    for arguments in commands:
+        try:
+            if call.room <= 0:
+                raise CommandError(REPLY_TOO_LARGE)
+            if may_be_large and max(map(len, arguments)) > call.longest_string:
+                is_old = call.keyspace.clock.state_format < 2
+                raise CommandError(ARGUMENT_TOO_LARGE) if is_old else string_too_long(call.longest_string)
+            reply = _run_one(call, command_for(arguments), arguments)
+            call.room -= len(reply)
+            if call.room < 0 and len(reply) > always:
+                is_harmless = call.keyspace.clock.state_format >= 2 and is_query(arguments)
+                raise CommandError(REPLY_TOO_LARGE if is_harmless else REPLY_HAS_NO_ROOM)
+        except CommandError as error:
+            if error.text == _TOO_LARGE and call.keyspace.clock.state_format >= 2:
+                call.room = 0  # so a gateway can send this command and all after it once more (`pieces.Generous`)
+            reply = error.reply
+        yield reply
+
+
+def _run_one(call: Call, command: Command, arguments: list[bytes]) -> bytes:
+    clock = call.keyspace.clock
+    if command.state_format > clock.state_format:
+        raise unknown_command(arguments)
+    if call.prefixes:
+        check_command(command, arguments, call.prefixes)
+    work, watcher, reply = call.work, clock.watcher, b""
+    if not call.is_counted:
+        return command.handler(call, arguments) if watcher is None else watcher.run(call, command, arguments)
+    before, a_line, owed = COSTS.get(command.name, BY_DEFAULT)
+    an_argument = AN_ARGUMENT if watcher is None else AN_ARGUMENT + _A_WATCHED_ARGUMENT
+    work.spend(A_COMMAND + an_argument * len(arguments) + sum(map(len, arguments)))
+    if before is not None:
+        for amount in before(call, arguments):
+            work.spend(amount)
+    try:
+        reply = command.handler(call, arguments) if watcher is None else watcher.run(call, command, arguments)
+    except CommandError as error:
+        work.owe(_A_REFUSED_REPLY if error.text == _TOO_LARGE else 0)
+        raise
+    finally:
+        work.left -= len(reply)
+        if work.looked_at:
+            work.owe(max(work.looked_at - len(reply), 0))  # a string that is in the reply is paid for once
+            work.looked_at = 0
+    if a_line and reply[0] in _AGGREGATES:
+        work.owe(a_line * reply.count(b"\r\n"))
+    if owed is not None:
+        work.owe(sum(owed(call, arguments)))
+    return reply
+
+
+class Interpreter:
+    """Satisfies `command.Interpreter`."""
+
+    find = staticmethod(command_named)
+    run = staticmethod(_run_one)
+
+    def check(self, call: Call, command: Command, arguments: list[bytes]) -> None:
+        """Raise CommandError unless the client may run the command."""
+        check_command(command, arguments, call.prefixes)
+
+    @cached_property
+    def sandbox(self) -> Sandbox:
+        """Where scripts run. Only who runs them pays for the import of Lua."""
+        from quorate.redis.engine.lua_script import Sandbox
+
+        return Sandbox()
+
+
+def is_query(arguments: list[bytes]) -> bool:
+    """Whether a command can be answered without being ordered."""
+    try:
+        return command_for(arguments).is_query
+    except CommandError:
+        return True  # the error is the answer, and it changes nothing

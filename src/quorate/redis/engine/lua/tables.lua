@@ -1,0 +1,112 @@
+-- The table `table`, and `unpack`. They take time with the length of a list, and charge for that.
+
+local box = ...
+local charge, check_writable, counted, for_scripts, number_of = box.charge, box.check_writable, box.counted, box.for_scripts, box.number_of
+local compare = box.guards["guard compare"]
+local concat, insert, rawget, remove, select, type, unpack = table.concat, table.insert, rawget, table.remove, select, type, unpack
+
+local MOVED = 15 -- the work of moving an element
+local PLACE_MAX = 2 ^ 29 -- Lua 5.1 counts places in 32 bits, and writes beyond its stack if that overflows
+
+local tables = { getn = table.getn, setn = table.setn }
+
+local function check_table(list)
+    if type(list) ~= "table" then
+        box.bad_argument(1, "table expected, got " .. (list == nil and "no value" or type(list)))
+    end
+end
+
+local function place_of(value, number)
+    local place = number_of(value, number)
+    if not (place > -PLACE_MAX and place < PLACE_MAX) then
+        box.bad_argument(number, "position out of bounds")
+    end
+    return place - place % (place < 0 and -1 or 1)
+end
+
+function box.charged.table.concat(list, separator, first, last)
+    check_table(list)
+    separator = separator == nil and "" or box.text_of(separator, 2)
+    first, last = first == nil and 1 or place_of(first, 3), last == nil and #list or place_of(last, 4)
+    local size = 0
+    for index = first, last do
+        local value = rawget(list, index)
+        if value == nil then
+            break
+        end
+        size = size + #separator + (type(value) == "string" and #value or 24)
+    end
+    box.reserve(3 * size, 2) -- Lua joins the pieces several times
+    return concat(list, separator, first, last)
+end
+tables.concat = for_scripts(box.charged.table.concat, "concat")
+
+tables.insert = for_scripts(function(list, ...)
+    check_table(list)
+    check_writable(list)
+    if select("#", ...) == 2 then
+        local moved = #list - place_of((...), 2) -- also elements that do not exist
+        charge(moved > 0 and moved * MOVED or 0)
+    end
+    return insert(list, ...)
+end, "insert")
+
+tables.remove = for_scripts(function(list, place)
+    check_table(list)
+    check_writable(list)
+    place = place == nil and #list or place_of(place, 2)
+    charge(place > 0 and place < #list and (#list - place) * MOVED or 0)
+    return remove(list, place)
+end, "remove")
+
+local function is_less(one, other)
+    compare(one, other)
+    return one < other
+end
+
+-- What Lua's own functions call has to be written in Lua, or their loops would not be counted.
+local function in_lua(callback)
+    if type(callback) ~= "function" then
+        box.bad_argument(2, "function expected, got " .. (callback == nil and "no value" or type(callback)))
+    end
+    return function(one, other)
+        charge(50)
+        return (callback(one, other))
+    end
+end
+
+tables.sort = for_scripts(function(list, is_before)
+    check_table(list)
+    check_writable(list)
+    table.sort(list, is_before == nil and is_less or in_lua(is_before))
+end, "sort")
+
+for _, name in ipairs({ "foreach", "foreachi" }) do
+    tables[name] = for_scripts(function(list, callback)
+        check_table(list)
+        return table[name](box.shown_by(list), in_lua(callback))
+    end, name)
+end
+
+tables.maxn = for_scripts(function(list)
+    check_table(list)
+    local most = 0
+    for key in next, list do
+        most = type(key) == "number" and key > most and key or most
+    end
+    return most
+end, "maxn")
+
+function box.charged.unpack(list, first, last)
+    check_table(list)
+    if first == nil and last == nil then
+        return counted(unpack(list)) -- each argument takes the room of a result
+    end
+    first, last = first == nil and 1 or number_of(first, 2), last == nil and #list or number_of(last, 3)
+    if not (first > -PLACE_MAX and first < PLACE_MAX and last > -PLACE_MAX and last < PLACE_MAX) then
+        error("too many results to unpack", 0)
+    end
+    return counted(unpack(list, first, last))
+end
+
+box.globals.table, box.globals.unpack = box.read_only(tables, true), for_scripts(box.charged.unpack, "unpack")

@@ -1,0 +1,73 @@
+"""The budget of work. It bounds the time and the memory that one operation takes, alike at all replicas.
+
+Work is counted, never timed. A unit is worth about a nanosecond, and `costs` says what each command needs. Before
+format 3 of the state nothing is counted.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+A_MILLISECOND: Final = 1_000_000
+A_COMMAND: Final = 1500
+AN_ARGUMENT: Final = 300
+"""What every command costs, besides one unit for each byte of its arguments and of its reply."""
+A_NEW_BYTE: Final = 8
+"""What a byte costs that a command adds to the data and that no client has sent. So the budget bounds memory too."""
+LONG_STRING: Final = 64 << 10
+"""To look at a key that holds a longer string costs a unit for each byte, since the compiled table copies it."""
+UNLIMITED: Final = 1 << 200
+
+POSTPONED: Final = (
+    "TRYAGAIN not executed: the commands before this one have used up operation_work_ms, ask for less at once"
+)
+"""A gateway sends such a command again. Its compiled part knows by the last words, as with `REPLY_TOO_LARGE`."""
+
+
+class OutOfWork(Exception):
+    """The budget does not cover what was about to be done. It is no CommandError, since no script may catch it."""
+
+
+class OutOfMemory(Exception):
+    """A script needs more memory than it was given."""
+
+
+def too_much_work(what: str, budget: int) -> str:
+    """The error for a command, script or transaction that needs more than a whole budget."""
+    return (
+        f"the {what} needs more work than operation_work_ms = {budget // A_MILLISECOND} allows, and has changed "
+        "nothing. Do less at once, or raise that setting of the cluster"
+    )
+
+
+def cost_of_arguments(arguments: list[bytes]) -> int:
+    """What any command with these arguments costs at least."""
+    return A_COMMAND + AN_ARGUMENT * len(arguments) + sum(map(len, arguments))
+
+
+class Work:
+    """What the present operation may still do."""
+
+    __slots__ = ("left", "looked_at", "paid_for")
+
+    def __init__(self) -> None:
+        self.paid_for: set[bytes] = set()
+        """The digests of the scripts whose compilation the operation has paid for."""
+        self.left = UNLIMITED
+        self.looked_at = 0
+        """The bytes of the long strings that the present command has looked at."""
+
+    def begin(self, budget: int) -> None:
+        """Another operation begins."""
+        self.left, self.looked_at = budget, 0
+        self.paid_for.clear()
+
+    def spend(self, work: int) -> None:
+        """Pay for work before it is done, and before the command changes anything. Raises OutOfWork."""
+        self.left -= work
+        if self.left < 0:
+            raise OutOfWork
+
+    def owe(self, work: int) -> None:
+        """Pay for work that is done in any case. If it was too much, the next command is refused."""
+        self.left -= work

@@ -1,0 +1,312 @@
+"""The budget of work bounds every operation, and what it ends has changed nothing."""
+
+from __future__ import annotations
+
+import gc
+import time
+from functools import cache
+from random import Random
+
+import msgspec
+import pytest
+
+from quorate.config import ClusterConfiguration, Member, Settings
+from quorate.folder import render_configuration
+from quorate.redis.engine import RedisService, Transaction, encode_operation
+from quorate.redis.engine.catalogue import COMMANDS
+from quorate.redis.engine.costs import BY_DEFAULT, COSTS
+from quorate.redis.engine.limits import Limits
+from quorate.redis.engine.work import POSTPONED
+from services.redis.conftest import Subject, command
+from services.redis.random_commands import TEMPLATES, random_command
+
+MB = 1 << 20
+BUDGET = 10_000_000
+SLOWER_MAX = 12
+"""No unit of work may take so many times as long as one of a script that sets keys."""
+AGAIN = b"-%b\r\n" % POSTPONED.encode()
+ENDLESS = " while true do end"
+
+
+def with_budget(subject, budget=BUDGET):
+    """A service with the same state and a smaller budget."""
+    subject.service._limits = Limits(work=budget)
+    subject.service.execute = lambda operation, context: subject.service.go_on(operation, context, None)
+    return subject
+
+
+def transact(subject, commands):
+    subject.asked += 1
+    return subject.service.execute(encode_operation(Transaction(0, 2, commands, [])), subject.context())
+
+
+def measure(subject, commands):
+    """The processor time of an operation, the work that it was charged, and its reply."""
+    gc.disable()
+    try:
+        start = time.process_time()
+        reply = subject.run(commands)
+        seconds = time.process_time() - start
+    finally:
+        gc.enable()
+    charged = BUDGET - min(subject.service._keyspace.work.left, 0 if b"operation_work_ms" in reply else BUDGET)
+    return seconds, BUDGET if b"needs more work" in reply else charged, reply
+
+
+@cache
+def seconds_of_a_unit():
+    subject, script = with_budget(Subject()), command("EVAL", "for i = 1, 1e9 do redis.call('set', i, i) end", 0)
+    return sorted(measure(subject, script)[0] for _ in range(5))[2] / BUDGET
+
+
+def too_slow(subject, commands):
+    """How many times slower than it should be the operation is, if that is too much twice."""
+    for _ in range(2):
+        seconds, charged, _ = measure(subject, commands)
+        subject.service.revert()
+        slower = seconds / seconds_of_a_unit() / (charged + BUDGET // 10)
+        if slower < SLOWER_MAX:
+            return None
+    return round(slower)
+
+
+@pytest.fixture(scope="module")
+def large():
+    subject, count = Subject(), 10_000
+    subject.ask("SETRANGE", "text", 2 * MB, "1")
+    subject.ask("SET", "word", "ab" * 500)
+    subject.ask("RPUSH", "list", *range(count))
+    subject.ask("RPUSH", "names", *["text"] * 300)
+    subject.ask("SADD", "set", *range(count))
+    subject.ask("HSET", "hash", *range(2 * count))
+    subject.ask("ZADD", "zset", *range(2 * count))
+    subject.ask("PFADD", "hll", *range(100))
+    subject.ask("MSET", *range(2 * count))
+    subject.run(b"".join(command("XADD", "stream", "*", "f", number) for number in range(count)))
+    subject.ask("XGROUP", "CREATE", "stream", "g", 0)
+    subject.ask("XREADGROUP", "GROUP", "g", "c", "STREAMS", "stream", ">")
+    subject.checkpoint(1)
+    return with_budget(subject)
+
+
+KEYS = {"string": "text", "bitmap": "text", "list": "list", "set": "set", "hash": "hash", "geo": "zset"}
+KEYS |= {"sorted-set": "zset", "stream": "stream", "hyperloglog": "hll", "generic": "text"}
+HEAVY = """
+    BITCOUNT text | BITPOS text 1 | SETBIT text 1 1 | SETBIT new 500000000 1 | SETRANGE new 60000000 x | APPEND text x
+    BITOP OR new *text | BITFIELD_RO text *GET,u8,0 | BITFIELD text *SET,u8,0,1 | BITFIELD new SET u8 #60000000 1
+    LCS word word | LCS word text IDX | INCRBYFLOAT n 1e-4000 | HINCRBYFLOAT hash 0 1e4000 | GETRANGE text 0 1
+    ZUNION 1000 *set | ZINTER 1000 *zset | ZDIFF 1000 *set | ZUNIONSTORE new 1000 *zset | ZINTERCARD 1000 *set
+    SINTERCARD 1000 *set | ZUNION 1 new *WITHSCORES | SINTERCARD 1 new *LIMIT,1 | ZRANGESTORE new zset 0 -1
+    SORT names BY no GET ** STORE new | SORT names BY ** ALPHA | SORT list *GET,# | SORT list LIMIT 0 1
+    KEYS +[^a] | KEYS +[\0-~] | KEYS **x | SCAN 0 COUNT 9999 MATCH x | ZSCAN zset 0 | HSCAN hash 5000 | CONFIG GET *x
+    LRANGE list 0 -1 | LRANGE list 5000 5000 | LINSERT list BEFORE x y | LREM list 1 1 | LPOS list x | LINDEX list 5000
+    SRANDMEMBER set -100000 | HRANDFIELD hash 1 | ZRANDMEMBER zset 5000 WITHSCORES | ZRANGE zset 0 -1 WITHSCORES
+    ZADD zset +1 x | ZADD zset +1x x | ZRANGEBYSCORE zset +1x 1 | GEOPOS zset *2 | GEOHASH zset *2 | GEOADD new *1,1,x
+    GEOSEARCH zset FROMLONLAT 0 0 BYRADIUS 30000 km WITHCOORD | GEOSEARCH new FROMLONLAT 0 0 BYBOX 1 1 m *ASC
+    XRANGE stream - + | XPENDING stream g | XAUTOCLAIM stream g c 0 0 COUNT 1 | XINFO STREAM stream FULL
+    XINFO CONSUMERS stream g | XREADGROUP GROUP g c COUNT 1 STREAMS stream 0 | XREAD COUNT 1 STREAMS *stream *0
+    XREADGROUP GROUP g c STREAMS *stream *> | XCLAIM stream g c 0 *1-1 | XTRIM stream MINID ~ 9999999999999 LIMIT 1
+    DUMP list | DUMP stream | DUMP text | COPY zset new REPLACE | MEMORY STATS | COMMAND DOCS
+    PFADD hll +x | BLPOP new 1
+"""
+"""`*a,b` is a thousand times the words a and b, `+a` one word of three thousand a, and `**` a star."""
+
+
+def words_of(line):
+    for word in line.split():
+        if word.startswith("**"):
+            yield word[1:]
+        elif word.startswith("*"):
+            yield from word[1:].split(",") * 1000
+        else:
+            yield "1" * 3000 + "x" if word == "+1x" else word[1:] * 3000 if word[0] == "+" and word != "+" else word
+
+
+def test_no_command_takes_much_longer_than_it_is_charged(large):
+    """Each command of the table with its largest key, once and a thousand times, and what else is known to be heavy."""
+    cases = [list(words_of(line)) for line in HEAVY.replace("\n", "|").split("|") if line.strip()]
+    for name, row in COMMANDS.items():
+        key = KEYS.get(large.ask("COMMAND", "DOCS", name).split(b"\r\n")[-2].decode(), "text")
+        cases += [
+            [name, key, *["1"] * row.arity][: abs(row.arity)] if row.arity > 0 else [name, key, "1", "1"][: -row.arity]
+        ]
+        cases += [[name, *[key] * 1001]] if row.arity < 0 else []
+    slow = {}
+    for words in cases:
+        if slower := too_slow(large, command(*words) * (5 if len(words) > 100 else 100)):
+            slow[" ".join(words)[:50]] = slower
+    assert slow == {}
+
+
+def test_the_table_of_costs_names_only_commands_and_the_default_pays_for_everything(large):
+    names = {*COMMANDS, *(row.name for each in COMMANDS.values() for row in (each.subcommands or {}).values())}
+    assert set(COSTS) <= names
+    assert COSTS.get("zunion", BY_DEFAULT) is BY_DEFAULT
+    assert b"operation_work_ms = 10 " in large.ask("ZUNION", 2, "set", "set")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "SETRANGE new 60000000 x",
+        "SETBIT new 500000000 1",
+        "BITFIELD new SET u8 #60000000 1",
+        "SORT names BY no GET ** STORE new",
+        "BITOP NOT new text",
+        "COPY text new",
+    ],
+)
+def test_bytes_are_charged_before_they_are_made(large, line):
+    assert large.ask(*words_of(line)).startswith(b"-ERR the command needs more work than operation_work_ms")
+    assert large.ask("EXISTS", "new") == b":0\r\n"
+
+
+VALUES = """
+    local long, zeros, list = string.rep('1', 1e5), string.rep('\\0', 1e5), {}
+    for i = 1, 4000 do list[i] = i % 2 == 0 and 'x' or 1 end
+    local longs, json = {long, long, long, long}, '["' .. long .. '"]'
+"""
+ARGUMENTS = ["long", "zeros, zeros", "long, long, long", "list", "longs", "list, 1, 1", "unpack(list)", "1e300, 1e-300"]
+CODE = [
+    *(
+        "local x = long .. long",
+        "local x = zeros < zeros",
+        "local x = long + 1",
+        "local x = -long",
+        "local x = 0.3 ^ 0.7",
+    ),
+    *("for i = long, 1 do end", "local x = long .. 1 .. 2 .. 3 .. long", "cjson.decode(json)", "table.sort(longs)"),
+    *("(function(...) while true do type(...) end end)(unpack(list))", "string.find(long, '.-.-x')", "error(long)"),
+    *(
+        "string.find(long, string.rep('1', 200) .. 'x', 1, true)",
+        "string.gsub(long, '.+', '%0%0%0')",
+        "redis.call('echo', long)",
+    ),
+    *("loadstring(string.rep('a or ', 9000))", "table.insert({}, -1e8, 1)", "string.format('%99.99f', 1e308)"),
+    *(
+        "coroutine.wrap(function() for i = 1, 400 do end end)()",
+        "table.foreachi(list, rawequal)",
+        "string.rep('', 1e9)",
+    ),
+]
+
+
+def test_no_function_of_lua_takes_much_longer_than_it_is_charged():
+    subject = with_budget(Subject())
+    listing = """local names = {}
+        for name, value in pairs(_G) do names[#names + 1] = type(value) == 'function' and name or nil end
+        for name in string.gmatch('string table math coroutine redis cjson cmsgpack struct bit', '%a+') do
+            for field, value in pairs(_G[name]) do
+                names[#names + 1] = type(value) == 'function' and name .. '.' .. field or nil
+            end
+        end
+        return table.concat(names, ' ')"""
+    names = subject.ask("EVAL", listing, 0).split(b"\r\n")[1].decode().split()
+    assert len(names) > 110
+    loops = [f"pcall(function() {code} end)" for code in CODE]
+    loops += [" ".join(f"pcall({name}, {each})" for each in ARGUMENTS) for name in names]
+    slow = {loop[:60]: too_slow(subject, command("EVAL", f"{VALUES} while true do {loop} end", 0)) for loop in loops}
+    assert {loop: slower for loop, slower in slow.items() if slower} == {}
+
+
+def random_commands(random, count):
+    """Of all families, with what changes more than keys."""
+    others = [["PUBLISH", "c", "m"], ["SWAPDB", "0", "1"], ["FLUSHDB"], ["SELECT", "1"], ["PEXPIRE", "a", "1"]]
+    family = random.choice(sorted(TEMPLATES))
+    return [
+        random.choice(others) if random.random() < 0.04 else random_command(random.choice, family) for _ in range(count)
+    ]
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_script_or_transaction_that_is_ended_changes_nothing(seed):
+    """The judge is a service that gets only a PING instead."""
+    random, both = Random(seed), [with_budget(Subject(), 5_000_000), with_budget(Subject(), 5_000_000)]
+    settings = [("maxmemory", "1gb", "maxmemory-policy", "allkeys-lfu"), ("notify-keyspace-events", "KEA")]
+    for subject in both if seed < 2 else ():
+        subject.ask("CONFIG", "SET", *settings[seed])
+    for number in range(1, 100):
+        commands = random_commands(random, 30)
+        for subject in both:
+            subject.run(b"".join(command(*words) for words in commands[:15]))
+            subject.time += 2000
+            if number % 3 == 0:
+                subject.checkpoint(2 * number)
+        if number % 2:
+            script = "local at = 1 while ARGV[at] do redis.pcall(unpack(ARGV, at + 1, at + ARGV[at])) "
+            script += "at = at + 1 + ARGV[at] end string.rep('x', 1e7)"
+            reply = both[0].ask("EVAL", script, 0, *(word for words in commands[15:] for word in (len(words), *words)))
+            both[1].ask("PING")
+            assert reply.startswith(b"-ERR the script needs more work than operation_work_ms = 5 "), reply
+        else:
+            commands += [["CONFIG", "SET", "maxmemory", "2gb"], ["EVAL", "redis.call('incr', 'n')", "0"]]
+            reply = transact(
+                both[0], b"".join(command(*words) for words in [*commands[15:], ["SETBIT", "b", 9 * MB, 1]])
+            )
+            transact(both[1], command("PING") * len(commands[14:]))
+            assert reply.startswith(b"-EXECABORT Transaction discarded because the transaction needs more work"), reply
+        assert both[0].checkpoint(2 * number + 1) == both[1].checkpoint(2 * number + 1), commands[15:]
+        assert both[0].service.next_deadline() == both[1].service.next_deadline()
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_commands_do_the_same_while_they_can_be_undone(seed):
+    random, both = Random(seed), [Subject(), Subject()]
+    for _ in range(150):
+        commands = b"".join(command(*words) for words in random_commands(random, 20))
+        assert transact(both[0], commands) == b"*20\r\n" + both[1].run(commands)
+    assert both[0].checkpoint(1) == both[1].checkpoint(1)
+
+
+def test_a_script_that_fails_by_itself_keeps_its_changes_as_in_redis(oracle, subject):
+    for words in (("EVAL", "redis.call('set', 'a', 1) error('own')", 0), ("GET", "a")):
+        assert subject.ask(*words) == oracle.ask(*words)
+
+
+def test_the_rest_of_a_pipeline_is_postponed_and_only_its_first_command_is_refused():
+    subject = with_budget(Subject())
+    endless, count = command("EVAL", "redis.call('incr', 'n')" + ENDLESS, 0), command("INCR", "n")
+    assert subject.run(count + endless + count) == b":1\r\n" + AGAIN * 2
+    refusal, rest = subject.run(endless + count).split(b"\r\n", 1)
+    assert (refusal[:31], rest) == (b"-ERR the script needs more work", AGAIN)
+    assert subject.run(count) == b":2\r\n"
+
+
+def test_the_budget_is_a_setting_and_older_formats_have_none():
+    for state_format, reply in (
+        (2, b":1000001\r\n"),
+        (3, b"-ERR the command needs more work than operation_work_ms = 1 "),
+    ):
+        subject = Subject(state_format=state_format)
+        subject.service = RedisService.for_settings(Settings(operation_work_ms=1))
+        assert subject.ask("SETRANGE", "a", 1_000_000, "x").startswith(reply)
+
+
+@pytest.mark.parametrize("count", [10_000, pytest.param(100_000, marks=pytest.mark.long)])
+def test_the_default_budget_lets_everyday_scripts_through(subject, count):
+    def run(script, *arguments):
+        return subject.ask("EVAL", script, 0, *arguments)
+
+    assert run("for i = 1, ARGV[1] do redis.call('SET', 'c:' .. i, i) end return 1", count) == b":1\r\n"
+    delete = "local all = redis.call('KEYS', 'c:*') for _, key in ipairs(all) do redis.call('DEL', key) end return #all"
+    assert run(delete) == b":%d\r\n" % count
+    subject.ask("RPUSH", "l", *range(count))
+    move = """local all = redis.call('LRANGE', 'l', 0, -1) redis.call('DEL', 'l')
+        for _, job in ipairs(all) do redis.call('RPUSH', 'to', job) end return #all"""
+    assert run(move) == subject.ask("LLEN", "to") == b":%d\r\n" % count
+    subject.ask("SET", "large", bytes(2 * MB))
+    assert (
+        run("local v = redis.call('GET', 'large') for i = 1, 1000 do redis.call('INCR', 'n') end return #v")
+        == b":2097152\r\n"
+    )
+    assert run("return #cjson.decode(ARGV[1])", str(list(range(30_000)))) == b":30000\r\n"
+    assert run("return redis.call('RPUSH', 'u', unpack(ARGV))", *range(7999)) == b":7999\r\n"
+
+
+@pytest.mark.parametrize(("state_format", "work", "is_stated"), [(2, 1000, False), (2, 500, True), (3, 1000, True)])
+def test_the_files_of_an_older_cluster_name_the_setting_only_if_it_was_changed(state_format, work, is_stated):
+    """Older versions refuse a setting that they do not know, and a cluster's fingerprint has to stay."""
+    members, settings = (Member("127.0.0.1", 1, "0" * 64),), Settings(operation_work_ms=work)
+    configuration = ClusterConfiguration("0" * 32, "0" * 32, "redis", members, (), settings, state_format=state_format)
+    assert ("operation_work_ms" in render_configuration(configuration)) == is_stated
+    assert configuration.as_json() == msgspec.json.encode(configuration).replace(b',"operation_work_ms":1000', b"")
