@@ -106,3 +106,18 @@ def test_a_burst_reaches_its_subscriber_and_disturbs_no_other(shared_cluster: An
         transaction.publish("quiet", "hello").execute()
         assert [busy.get_message(timeout=120)["data"] for _ in texts] == texts
         assert quiet.get_message(timeout=120)["data"] == b"hello"
+
+
+def test_scripts_are_undone_postponed_and_denied(shared_cluster: Any, helpers: Any) -> None:
+    cluster, client = str(shared_cluster.directory), redis.Redis(port=shared_cluster.redis_port)
+    with client.pipeline(transaction=False) as pipeline:
+        pipeline.incr("runs").eval("redis.call('incr', 'runs') string.rep('x', 1e9)", 0).incr("runs")
+        first, refusal, last = pipeline.execute(raise_on_error=False)
+    assert (first, "operation_work_ms" in str(refusal), last) == (1, True, 2)
+
+    denied = helpers.quorate("redis", "scripts", cluster, "--deny", "client", "--json")
+    assert {row["name"]: row["may_run_scripts"] for row in json.loads(denied.stdout)}["client"] is False, denied.stderr
+    with pytest.raises(redis.exceptions.NoPermissionError):
+        client.eval("return 1", 0)
+    assert helpers.quorate("redis", "scripts", cluster, "--allow", "client").returncode == 0
+    assert client.eval("return redis.call('del', 'runs')", 0) == 1

@@ -211,7 +211,7 @@ def revoke(directory: Path, name_or_key: str, timeout: float) -> None:
     """
 
     async def find_and_revoke(access: Administration) -> tuple[AccessRow, int]:
-        row = _find(await access.rows(), name_or_key)
+        row = find_client(await access.rows(), name_or_key)
         return row, await access.revoke(row.grant.public_key)
 
     row, number = _administer(directory, timeout, find_and_revoke)
@@ -219,7 +219,7 @@ def revoke(directory: Path, name_or_key: str, timeout: float) -> None:
     say(f"{row.grant.name}, key {key}…, is shut out since sequence number {number}")
 
 
-def _find(rows: list[AccessRow], name_or_key: str) -> AccessRow:
+def find_client(rows: list[AccessRow], name_or_key: str) -> AccessRow:
     """The client with this name that is not revoked. If there is none, the one whose key begins with it."""
     found = [row for row in rows if row.grant.name == name_or_key and not row.revoked_at]
     if not found and len(name_or_key) >= KEY_DIGITS:

@@ -17,6 +17,7 @@ from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 from quorate.backup.place import put_in_place, refuse_existing
 from quorate.cli.output import print_json, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.redis_scripts import scripts
 from quorate.client.aio import connect
 from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, QuorateError
@@ -37,12 +38,15 @@ _HOW_TO_SKIP: Final = "With --skip-unsupported, everything else is copied"
 
 @click.group()
 def redis() -> None:
-    """Migrate data: import it from a Redis server or an RDB file, or export it to one.
+    """Migrate data: import it from a Redis server or an RDB file, or export it to one. Say who may run scripts.
 
     \b
     Example:  quorate redis import redis://localhost:6379 quorate-data
               quorate redis export dump.rdb quorate-data
     """
+
+
+redis.add_command(scripts)
 
 
 def _options(command: Callable[..., None]) -> Callable[..., None]:

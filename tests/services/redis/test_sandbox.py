@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from random import Random
 
+import msgspec
 import pytest
 from lupa import lua51
 
 from quorate.redis.engine import lua_script
 from quorate.redis.engine.catalogue import COMMANDS
+from quorate.redis.engine.script_access import ScriptAccess, decode_denied
 from quorate.redis.engine.script_runs import NOT_IN_SCRIPTS
 from services.redis.conftest import Subject, command
 from services.redis.random_scripts import pure_script
@@ -129,3 +131,26 @@ def test_the_limit_of_memory_does_not_depend_on_earlier_scripts(monkeypatch):
 def test_scripts_call_no_command_whose_subcommands_have_rows_of_their_own():
     """`script_runs` does not look for these."""
     assert {name for name, row in COMMANDS.items() if row.subcommands} <= NOT_IN_SCRIPTS
+
+
+def test_an_administrator_denies_scripts_to_a_client(subject):
+    library = "#!lua name=%s\nredis.register_function('f', function() return 1 end)"
+    subject.ask("FUNCTION", "LOAD", library % "one")
+    digest, client = subject.ask("SCRIPT", "LOAD", "return 1").split()[1], subject.context().client
+
+    def change(target, is_denied, **rights):
+        operation = msgspec.msgpack.encode(ScriptAccess(client, is_denied))
+        return target.service.execute(operation, target.context()._replace(**rights))
+
+    assert change(subject, True).startswith(b"-NOPERM")
+    assert change(subject, True, is_administrator=True, state_format=2).startswith(b"-ERR not a Redis operation")
+    assert decode_denied(change(subject, True, is_administrator=True)) == [client]
+    restarted = subject.successor()
+    for words in (
+        *((name, "return 1", 0) for name in ("EVAL", "EVAL_RO")),
+        *((name, digest, 0) for name in ("EVALSHA", "EVALSHA_RO")),
+        *(("FCALL", "f", 0), ("SCRIPT", "LOAD", "return 2"), ("FUNCTION", "LOAD", library % "two")),
+    ):
+        assert restarted.ask(*words).startswith(b"-NOPERM"), words
+    assert decode_denied(change(restarted, False, is_administrator=True)) == []
+    assert restarted.ask("FCALL", "f", 0) == b":1\r\n"

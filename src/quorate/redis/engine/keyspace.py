@@ -21,6 +21,7 @@ from quorate.redis.engine.pieces import Pieces
 from quorate.redis.engine.publications import Publications
 from quorate.redis.engine.recording import recording
 from quorate.redis.engine.removals import Removals
+from quorate.redis.engine.script_access import DeniedClients
 from quorate.redis.engine.script_cache import ScriptCache
 from quorate.redis.engine.settings import EVENTS, LONGEST, SharedSettings
 from quorate.redis.engine.values import Entry, EntryCodec
@@ -379,6 +380,7 @@ class Keyspace:
         """Whatever a command changes in `whole`, it changes through this."""
         self._removals = Removals(whole)
         self.scripts = ScriptCache(whole)
+        self.denied_scripts = DeniedClients(whole)
         self._messages: Table[Any] = Table(PlainCodec(), prefix=(DATABASES + 2,))
         self.publications = Publications(whole, self.journal.around(self._messages), self.clock)
         self.changes = Changes(whole)

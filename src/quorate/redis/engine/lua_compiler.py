@@ -53,7 +53,7 @@ def _refuse(owner: object, name: object, is_setting: bool) -> object:
 
 def _dump(source: bytes, name: bytes) -> tuple[bytes, bytes]:
     """The bytecode, or what is wrong. A new state has the same room for nested expressions every time."""
-    require_free_memory((1 << 20) + 100 * len(source))
+    require_free_memory((1 << 20) + 16 * len(source))
     bytecode, problem = new_state().execute(_DUMP, source, name)
     if problem == b"not enough memory":
         raise MemoryError("a script cannot be compiled")

@@ -14,6 +14,8 @@ from collections.abc import Callable
 from hashlib import sha1
 from typing import Any, Final, Protocol
 
+from lupa import lua51
+
 from quorate.redis.engine import portable_math
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.free_memory import require_free_memory
@@ -170,10 +172,7 @@ class Sandbox:
             require_free_memory(2 * SCRIPT_MEMORY + size)
         host.surroundings, memory, garbage = surroundings, SCRIPT_MEMORY // (1 if is_alone else 2), _GARBAGE_MAX + 1
         try:
-            if len(keys) + len(arguments) <= _LISTED_MAX:  # quicker than two tables
-                words = (None if given is None else len(keys), *keys, *arguments)
-            else:
-                words = (self._state.table_from(keys), self._state.table_from(arguments))
+            words = () if given is None else self._words(*given)
             new = None if digest in self._loaded else bytecode
             reply, work.left, garbage = self._main(digest, new, function, protocol, work.left, memory, *words)
             self._loaded.add(digest)
@@ -183,10 +182,19 @@ class Sandbox:
             if type(reply) is int:
                 raise OutOfWork if reply == _OUT_OF_WORK else OutOfMemory
             return reply if type(reply) is bytes else b"".join(reply.values())
+        except lua51.LuaError as error:
+            if "not enough memory" in str(error):  # a script's own errors never get here
+                raise MemoryError("a script cannot be run") from error
+            raise
         finally:
             host.surroundings = host.failure = host.random = None
             if garbage > _GARBAGE_MAX:
                 self._state = self._main = None
+
+    def _words(self, keys: list[bytes], arguments: list[bytes]) -> tuple[object, ...]:
+        if len(keys) + len(arguments) <= _LISTED_MAX:  # quicker than two tables
+            return len(keys), *keys, *arguments
+        return self._state.table_from(keys), self._state.table_from(arguments)
 
     def _begin_anew(self) -> None:
         self._state = self._main = None

@@ -44,6 +44,7 @@ def check_script(call: Call, script: Script) -> bytes:
     """The error reply to a source that is no Lua; empty if there is nothing wrong with it."""
     if not call.is_counted:
         return _run_old(call, False, lambda lua: lua.check(script.source))
+    call.keyspace.denied_scripts.check(call.client)
     return call.interpreter.sandbox.compile(script.source, script.digest, False, call.work)[1]
 
 
@@ -58,6 +59,7 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
         if function is None:
             return _run_old(call, may_write, lambda lua: lua.evaluate(source, digest, *given, protocol))
         return _run_old(call, may_write, lambda lua: lua.call(source, function, *given, protocol))
+    call.keyspace.denied_scripts.check(call.client)
     sandbox = call.interpreter.sandbox
     bytecode, problem = sandbox.compile(source, digest, function is not None, work)
     if problem:

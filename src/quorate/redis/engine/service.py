@@ -53,6 +53,7 @@ from quorate.redis.engine.parser import CommandParser
 from quorate.redis.engine.permission import check_keys
 from quorate.redis.engine.pieces import Fetch, Forget, Generous, Piece, Whole, decode_part, is_part
 from quorate.redis.engine.reply import room_for
+from quorate.redis.engine.script_access import is_script_access
 from quorate.redis.engine.stream import ZERO, Stream, text_of
 from quorate.redis.engine.turns import answer_turn, take_in_turn
 from quorate.redis.engine.work import cost_of_arguments
@@ -142,6 +143,8 @@ class RedisService:
             return replies
         source = b""
         try:
+            if is_script_access(operation) and context.state_format >= 3:
+                return self._keyspace.denied_scripts.execute(operation, context)
             source, decoded = decode_sourced(operation, context.state_format)
             operation = b""  # a large one is not needed in memory twice
             if isinstance(decoded, Question):
@@ -235,6 +238,8 @@ class RedisService:
     def only_reads_in(self, operation: bytes, state_format: int) -> bool:
         """`only_reads`, as all replicas decide it while the state has this format. Older replicas do not know the newer
         commands. There the answer is an error, which changes nothing."""
+        if state_format >= 3 and is_script_access(operation):
+            return False
         if state_format >= 2:
             return self.only_reads(operation, state_format)
         try:
@@ -304,9 +309,12 @@ class RedisService:
         check_keys(keys, prefixes)
         if isinstance(question, Turn):
             return answer_turn(self._keyspace, question)
+        named = dict.fromkeys(question.keys)  # each look may copy a long string
         if isinstance(question, Tails):
-            return encode_tails([self._tail(database, key) for database, key in question.keys])
-        return encode_versions([self._version(database, key) for database, key in question.keys])
+            tails = {each: self._tail(*each) for each in named}
+            return encode_tails([tails[each] for each in question.keys])
+        versions = {each: self._version(*each) for each in named}
+        return encode_versions([versions[each] for each in question.keys])
 
     def _tail(self, database: int, key: bytes) -> bytes:
         entry = self._keyspace.databases[database].find(key)
@@ -317,7 +325,7 @@ class RedisService:
         return self._keyspace.databases[database].version(key)
 
     def _transaction(self, operation: Transaction, call: Call, commands: list[list[bytes]]) -> bytes:
-        for watched in operation.watched:
+        for watched in dict.fromkeys(operation.watched):
             if self._version(watched.database, watched.key) != watched.version:
                 return call.dialect.null_array
         watcher = self._keyspace.clock.watcher

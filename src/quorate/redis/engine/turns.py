@@ -48,7 +48,7 @@ def answer_turn(keyspace: Keyspace, question: Turn) -> bytes:
     """Whether there is something for the first client of a line."""
     database = keyspace.databases[question.database]
     kind = SortedSet if question.are_sorted else deque
-    for key in question.keys:
+    for key in dict.fromkeys(question.keys):
         entry = database.find(key)
         if entry is not None and isinstance(entry.value, kind):
             turn = question.line, question.since
