@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from hashlib import sha256
 
+import pytest
+
 from core.group import Group
 from quorate.config import Settings
 from quorate.core.access import AccessTable
@@ -124,6 +126,19 @@ def test_time_2_a_due_tick_waits_for_what_is_in_flight_and_nobody_spins() -> Non
     deadline = group.replicas[0].next_deadline()
     assert deadline is not None
     assert deadline > group.now
+
+
+@pytest.mark.parametrize("is_dead", [True, False])
+def test_timer_11_a_primary_that_orders_no_tick_is_left_although_no_client_waits(is_dead: bool) -> None:
+    group, services = clockworks()
+    group.open_session()
+    group.reaches = lambda sender, receiver, message: not is_dead or 0 not in (sender, receiver)
+    for service in services:
+        service.wanted = group.wall + SECOND
+    group.advance(5900)
+    assert [group.core(number).view for number in (1, 2, 3)] == [0] * 3, "its clock may be five seconds behind"
+    group.advance(3000)
+    assert [(group.core(number).view, len(services[number].ticks)) for number in (1, 2, 3)] == [(int(is_dead), 1)] * 3
 
 
 HOUR = 3600 * SECOND

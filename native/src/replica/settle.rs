@@ -89,7 +89,7 @@ impl Replica {
         Ok(others.into_iter().flatten().chain(parked).chain([timers.status_due]).min())
     }
 
-    fn tick_rests_until(&self, py: Python<'_>) -> PyResult<i64> {
+    pub fn tick_rests_until(&self, py: Python<'_>) -> PyResult<i64> {
         Ok(number!(self.python.objects.guard.bind(py), tick_rests_until))
     }
 

@@ -136,7 +136,7 @@ impl Replica {
 
     /// `timers.restate`: what the view-change timer has to run for (TIMER-1).
     pub fn restate(&mut self, py: Python<'_>) -> Turn<()> {
-        let pending = self.what_waits();
+        let pending = self.what_waits(py)?;
         let (now, worked_until) = (self.state.now, self.state.pace.worked_until);
         let timers = &mut self.state.timers;
         if pending != timers.timed {
@@ -153,18 +153,22 @@ impl Replica {
     }
 
     /// `timers.what_waits`.
-    fn what_waits(&self) -> Timed {
+    fn what_waits(&mut self, py: Python<'_>) -> PyResult<Timed> {
         let state = &self.state;
         if let Some(turn) = state.waiting.places.turn() {
-            return Timed::Client(turn);
+            return Ok(Timed::Client(turn));
         }
         let parked = state.parked.last().copied().unwrap_or(0);
         let highest = parked.max(state.log.highest_proposed).max(state.awaited);
-        if highest > state.last_executed {
-            Timed::Number(state.last_executed + 1)
-        } else {
-            Timed::Nothing
-        }
+        let next = state.last_executed + 1;
+        Ok(if highest >= next || self.is_tick_overdue(py)? { Timed::Number(next) } else { Timed::Nothing })
+    }
+
+    /// `timers.is_tick_overdue`.
+    fn is_tick_overdue(&mut self, py: Python<'_>) -> PyResult<bool> {
+        let slowest = self.state.wall.saturating_sub(self.python.settings.clock_skew);
+        let is_passed = self.service_deadline(py)?.is_some_and(|tick| tick <= slowest);
+        Ok(is_passed && self.state.now >= self.tick_rests_until(py)?)
     }
 
     /// `timers.rings_at`.

@@ -16,6 +16,8 @@ TIMER-8  A replica that lags behind f + 1 others gives the primary another timeo
 TIMER-9  A replica that worked for so long that it heard nobody does not count that time. It gives the others as much
          again.
 TIMER-10 The primary has more time while many mebibytes of requests wait.
+TIMER-11 The timer also runs for a tick that is overdue (TIME-2). Else the service's timers would never run under a dead
+         primary while no client asks for anything.
 """
 
 from __future__ import annotations
@@ -174,7 +176,7 @@ def catches_up(core: Core) -> bool:
 
 def what_waits(core: Core) -> object:
     """What the timer runs for: the client whose turn it is; or the next number, if that or a later one is proposed, or
-    if a replica's recovery point lies above it (REC-4, P19); or None."""
+    if a replica's recovery point lies above it (REC-4, P19), or if a tick is overdue; or None."""
     turn = core.waiting.turn()
     if turn is not None:
         return turn
@@ -182,7 +184,14 @@ def what_waits(core: Core) -> object:
         return core.last_executed + 1
     if core.tables.recoveries.awaited(core.settings) > core.last_executed:
         return core.last_executed + 1
-    return None
+    return core.last_executed + 1 if is_tick_overdue(core) else None
+
+
+def is_tick_overdue(core: Core) -> bool:
+    """TIMER-11: whether the service's deadline has passed even by the slowest clock that a correct primary may have."""
+    tick = guard.next_deadline(core)
+    is_passed = tick is not None and tick + core.settings.clock_skew_ms * MILLISECOND <= core.wall
+    return is_passed and core.now >= core.guard.tick_rests_until
 
 
 def expired(core: Core) -> str | None:
