@@ -119,7 +119,7 @@ class OperationFailed(RequestFailed):
 
 class MethodFailed(OperationFailed):
     """A method of a replicated object raised an exception of a class that this program does not have. The message has
-    its name and its text. Built-in exceptions, and those of the object's own module, are raised as they are.
+    its name and its text. Exceptions of a class that it has imported are raised as they are.
 
     Executed: It ran, but was rolled back: a method that raises changes nothing.
 

@@ -112,7 +112,7 @@ def _of_other_class(value: Any) -> Any:
         return value
     parts = parts_of(value)
     if parts is None:
-        return value
+        return _without_sets(dict(value)) if isinstance(value, dict) else value
     return _without_sets(parts.base[0] if parts.base else dict(plain(parts)))
 
 
@@ -120,8 +120,8 @@ def _has_loose_set(value: Any) -> bool:
     """Whether there is a set in it whose order differs from process to process."""
     if isinstance(value, set | frozenset):
         return not all(type(part) in (int, float, bool) for part in value)
-    if type(value) in (list, tuple, dict):
-        return any(map(_has_loose_set, value.items() if type(value) is dict else value))
+    if isinstance(value, list | tuple | dict):
+        return any(map(_has_loose_set, value.items() if isinstance(value, dict) else value))
     parts = None if type(value) in PLAIN or isinstance(value, Enum | BaseException) else parts_of(value)
     return parts is not None and _has_loose_set([parts.attributes, *parts.base])
 

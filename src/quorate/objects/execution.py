@@ -156,21 +156,18 @@ class Execution:
 
     def _store(self, owners: codec.Owners | None) -> None:
         """Write the objects of a call. Another one than that of the call stays unmade while it is not changed."""
-        rows, all_used = self._rows, [used for used in self._used.values() if self._is_to_be_stored(used)]
+        rows, all_used = self._rows, list(self._used.values())
         replacements = [used.loaded.take_replacements() for used in all_used]
         for used, entries in zip(all_used, replacements, strict=True):
             used.loaded.fill(entries)
         for used in all_used:
-            rows.put(used.loaded.key, used.loaded.row(owners))
-            for container in used.loaded.attached.values():
+            row, containers = used.loaded.row(owners), used.loaded.attached.values()
+            for container in containers:
                 container.flush(owners)
-            if used.is_new:
-                Names(rows, used.loaded.stored.name).add(used.name)
-
-    def _is_to_be_stored(self, used: _Used) -> bool:
-        if used.as_it_was is None or not used.is_new or any(used.loaded.attached.values()):
-            return True
-        return used.loaded.row(is_stored=False) != used.as_it_was
+            if not used.is_new or row != used.as_it_was or any(containers):
+                rows.put(used.loaded.key, row)
+                if used.is_new:
+                    Names(rows, used.loaded.stored.name).add(used.name)
 
     def _fields(self, stored: StoredClass, name: str, has_types: bool) -> Any:
         self._used = {}

@@ -122,10 +122,10 @@ class Method:
                 f"{self.title} returned a {name}, which cannot travel: return plain data ({error})"
             ) from None
 
-    def read_result(self, written: msgspec.Raw, scope: Scope) -> Any:
+    def read_result(self, written: msgspec.Raw, scope: Scope, *, has_types: bool) -> Any:
         """The result that travelled. The items of a `Queue[Job]` may be from older clients, or from programs whose
         class has another name: they are converted to `Job`."""
-        result = codec.read(written, scope)
+        result = codec.read(written, scope) if has_types else self.returns.read_format_2(written)
         return self.returns.adapt(result) if self._is_generic else result
 
     def refuse_change(self) -> NoReturn:

@@ -89,7 +89,7 @@ class Pending(Generic[_Result]):
 
     def _result(self, written: msgspec.Raw, has_types: bool) -> Any:
         kind, method = self.kind, self.method
-        result = method.read_result(written, self._opened.scope) if has_types else method.returns.read_format_2(written)
+        result = method.read_result(written, self._opened.scope, has_types=has_types)
         if kind is None or method.name != FIELDS:
             return result
         fields = result if has_types else in_format_2(kind).read(result)

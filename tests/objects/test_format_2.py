@@ -1,0 +1,133 @@
+"""Clusters, data and clients from before state format 3, as commit af37676 has them (`objects.shop`)."""
+
+import lzma
+import subprocess
+import sys
+from contextlib import suppress
+from decimal import Decimal
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+import quorate
+from objects import shop
+from objects.conftest import Replica
+from objects.shop import Shop, Till
+from quorate.core.ports import Context
+from quorate.objects.calls import decode_answer
+from quorate.services.objects import VERSION_KEY, ObjectsService
+
+STEPS = msgspec.msgpack.decode(lzma.decompress(shop.RECORD.read_bytes()))
+VALUES = [msgspec.msgpack.decode(decode_answer(answer).values[0]) for _, answer, _ in STEPS[-len(shop.OBJECTS) :]]
+
+
+class Older(Replica):
+    state_format = 2
+
+    def __init__(self, *classes):
+        super().__init__(*classes)
+        for name in (b"used", b"asleep"):
+            self.service.table.put(b"Till/" + name, shop.OLD_TILL)
+
+    def ask(self, operation, only_reads):
+        context = Context(b"c" * 32, shop.TIME + self.number + 1, b"s" * 32, self.number + 1, (), self.state_format)
+        answer = self.service.execute(operation, context)
+        self.number += b"*3" not in operation[:8] or self.state_format > 2
+        return answer
+
+    def raise_format(self):
+        """A real cluster has the version of its classes in its state."""
+        table, self.state_format = self.service.table, 3
+        self.service = ObjectsService(self.kinds, SimpleNamespace(present="first", kinds=lambda _: self.kinds))
+        for key in table:
+            self.service.table.put(key, table.get(key))
+        self.service.table.put(VERSION_KEY, "first")
+        return self
+
+
+def replayed():
+    replica = Older(Shop, Till)
+    for operation, _, _ in STEPS:
+        replica.ask(operation, False)
+    return replica
+
+
+def values_in(replica):
+    return [replica.open(cls, name).everything() for cls, name in shop.OBJECTS]
+
+
+def run_calls(replica):
+    for call in shop.calls(replica):
+        with suppress(shop.Closed, KeyError, TypeError):
+            call()
+
+
+def test_every_answer_and_digest_is_that_of_an_older_replica():
+    replica = Older(Shop, Till)
+    for number, (operation, answer, digest) in enumerate(STEPS, start=1):
+        assert replica.ask(operation, False) == answer
+        assert replica.service.checkpoint(number) == digest
+
+
+def test_a_newer_client_does_what_an_older_one_did():
+    replica = Older(Shop, Till)
+    run_calls(replica)
+    assert values_in(replica) == VALUES
+    assert replica.service.checkpoint(1) == STEPS[-1][2]
+
+
+def test_objects_have_the_same_values_after_the_format_is_raised():
+    replica = replayed().raise_format()
+    assert values_in(replica) == VALUES
+    assert VALUES[-2:] == ["(501, ['old'])", "(500, ['old'])"], "one was migrated before, and one is now"
+    assert values_in(replica) == VALUES
+
+
+@pytest.mark.parametrize("client", ["older", "newer"])
+def test_a_version_goes_on_after_the_format_is_raised_as_it_would_have(client):
+    """It stores dictionaries for dataclasses, one value in two rows, and deletes from a Map in a loop."""
+    stays, raised = replayed(), replayed().raise_format()
+    for replica in (stays, raised):
+        if client == "newer":
+            run_calls(replica)
+        for operation, _, _ in STEPS if client == "older" else ():
+            replica.ask(operation, False)
+    expected = [text.replace("[]])", "[('base', 3)]])") for text in values_in(stays)]  # objects that were made again
+    assert [one in pair for one, *pair in zip(values_in(raised), values_in(stays), expected, strict=True)] == [True] * 5
+
+
+def test_the_items_of_ready_made_classes_get_their_types_back():
+    replica = Older(quorate.Dict)
+    lines = replica.open(quorate.Dict[tuple[Decimal, int], shop.Line], "lines")
+    lines.set((Decimal("1.50"), 2), shop.Line(Decimal(3), {"a"}))
+    lines = replica.raise_format().open(quorate.Dict[tuple[Decimal, int], shop.Line], "lines")
+    for _ in range(101):  # then the client tries types again
+        assert lines.get((Decimal("1.50"), 2)) == shop.Line(Decimal(3), {"a"})
+    lines.set((Decimal("1.50"), 2), shop.Line(Decimal(4)))
+    assert lines.items() == [((Decimal("1.50"), 2), shop.Line(Decimal(4)))]
+
+
+@quorate.replicated
+class Alarm:
+    def set(self) -> None:
+        quorate.call_later(1, self.set)
+
+
+def test_what_came_later_names_the_remedy():
+    with pytest.raises(NotImplementedError, match="run `quorate upgrade`"):
+        Older(Alarm).open(Alarm, "a").set()
+
+
+def test_sets_in_all_classes_are_written_alike_by_every_process():
+    code = """
+import collections, typing
+from quorate.objects.calls import encode
+names = set("abcdefg")
+class Names(list): pass
+class Roles(frozenset): pass
+User = typing.NamedTuple("User", [("roles", set)])
+print(encode([User(names), Names([names]), Roles(names), collections.OrderedDict(a=User(names))]).hex())
+"""
+    run = [sys.executable, "-c", code]
+    assert len({subprocess.check_output(run, env={"PYTHONHASHSEED": seed}) for seed in "123"}) == 1

@@ -1,0 +1,281 @@
+"""Upgrades keep data: each migration runs once for each object and entry, whatever happens in between."""
+
+import shutil
+import sys
+import textwrap
+from decimal import Decimal
+
+import msgspec
+import pytest
+
+from objects.conftest import Replica
+from quorate.core.ports import Context
+from quorate.errors import NotReady
+from quorate.lab.sim.disk import leaves_of
+from quorate.objects.calls import Call, decode_answer, encode
+from quorate.objects.classes import SWITCH
+from quorate.objects.opened import call_of_service
+from quorate.services.loading import load_service
+from quorate.services.versions import folder_of, stage
+
+HEAD = """
+import quorate
+from dataclasses import dataclass, field
+from decimal import Decimal
+
+@dataclass
+class Entry:
+    text: str
+
+@quorate.replicated
+class Account:
+    def do(self, code: str) -> None:
+        exec(code)
+
+    @quorate.reads
+    def show(self, code: str) -> str:
+        return repr(eval(code))
+"""
+EUROS = 'euros: int = 0\nowner: str = ""'
+CENTS = 'cents: int = 0\nowner: str = ""\ndef upgrade(self, old): self.cents = 100 * old["euros"]'
+AMOUNT = (
+    'amount: Decimal = Decimal(0)\nowner: str = ""\ndef upgrade(self, old): self.amount = Decimal(old["cents"]) / 100'
+)
+
+
+class Bank(Replica):
+    """One replica's service, and the folder that it is started in."""
+
+    def __init__(self, path, body):
+        super().__init__()
+        self.path = path
+        self.write(body)
+        self.service = load_service(path.stem)
+
+    def write(self, body, head=HEAD):
+        self.path.write_text(head + textwrap.indent(body, "    ") + "\n")
+        return stage(self.path)
+
+    def ask(self, operation, only_reads):
+        if SWITCH.encode() not in operation:
+            return super().ask(operation, only_reads)
+        return self.service.execute(operation, Context(b"c" * 32, self.time, b"", 1, is_administrator=True))
+
+    def switch(self, body, head=HEAD):
+        self.together(call_of_service(self, SWITCH, (self.write(body, head),)))
+
+    def restart(self):
+        self.number += 1
+        leaves = leaves_of(self.service, self.number, self.service.checkpoint(self.number))
+        self.service = load_service(self.path.stem)
+        self.service.install(self.number, leaves)
+
+    def __getitem__(self, name):
+        return self.open(sys.modules[self.path.stem].Account, name)
+
+
+@pytest.fixture
+def bank_of(tmp_path, monkeypatch, request):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    return lambda body: Bank(tmp_path / f"bank_{abs(hash(request.node.name))}.py", body)
+
+
+@pytest.fixture
+def bank(bank_of):
+    bank = bank_of(EUROS)
+    for name in "abc":
+        bank[name].do("self.euros, self.owner = 5, 'alice'")
+    return bank
+
+
+def test_a_migration_runs_once_and_other_fields_stay(bank):
+    body = EUROS + "\nentries: list[Entry] = []\ndef upgrade(self, old): self.euros *= 100"
+    bank.switch(body)
+    bank["a"].do("self.euros += 1; self.entries.append(Entry('x'))")
+    for later in (
+        body + "  # a comment",
+        body + "\nfrozen: bool = False",
+        EUROS + "\nentries: list[Entry] = []\nx: int = 0",
+    ):
+        bank.restart()
+        bank.switch(later)
+        assert bank["a"].show("self.euros, self.owner, self.entries") == "(501, 'alice', [Entry(text='x')])"
+    assert bank["b"].show("self.euros") == "500", "it slept until the migration was gone from the file"
+    assert bank["new"].show("self.euros") == "0"
+
+
+def test_an_object_goes_through_all_migrations_that_it_has_missed(bank):
+    bank.switch(CENTS)
+    bank["a"].do("self.cents += 1")
+    bank["new"].do("self.cents = 7")
+    bank.switch(AMOUNT)
+    bank.restart()
+    assert [Decimal(bank[name].show("float(self.amount)")) for name in ("a", "b", "new")] == [
+        *map(Decimal, ("5.01", "5", "0.07"))
+    ]
+
+
+def test_a_read_that_migrates_is_ordered_once(bank):
+    bank.switch(CENTS.replace('100 * old["euros"]', "quorate.random().randrange(10**9)"))
+    bank["new"].do("pass")
+    bank.asked.clear()
+    assert bank["a"].show("self.cents") == bank["a"].show("self.cents")
+    assert bank.asked == ["ordered", "read"]
+
+
+def test_a_migration_that_raises_loses_nothing_and_can_be_corrected(bank):
+    bank["b"].do("self.euros = 0")
+    bank.switch(CENTS.replace("100 *", "2500 //"))
+    assert bank["a"].show("self.cents") == "500"
+    with pytest.raises(ZeroDivisionError):
+        bank["b"].show("self.cents")
+    with pytest.raises(ValueError, match="has changed, and the fields have not") as refusal:
+        bank.switch(CENTS)
+    label = str(refusal.value).split("`")[1]
+    bank.switch(CENTS.replace("def upgrade", f"{label}\ndef upgrade"))
+    assert [bank[name].show("self.cents") for name in "abc"] == ["500", "0", "500"]
+
+
+def test_a_named_migration_runs_although_the_fields_stay(bank):
+    for name in ("double", "double", "again"):
+        bank.switch(f'{EUROS}\n@quorate.migration("{name}")\ndef upgrade(self, old): self.euros *= 2  # {bank.number}')
+        bank["a"].do("pass")
+    assert [bank[name].show("self.euros") for name in "ab"] == ["20", "20"]
+
+
+def test_going_back_to_the_version_before_a_migration(bank):
+    bank.switch(CENTS)
+    bank["a"].do("self.cents += 1")
+    bank.switch(EUROS)
+    bank["b"].do("self.euros += 1")
+    bank["new"].do("self.euros = 2")
+    with pytest.raises(TypeError, match="migrated by a later version of Account"):
+        bank["a"].show("self.euros")
+    bank.switch(CENTS)
+    assert [bank[name].show("self.cents") for name in ("a", "b", "c", "new")] == ["501", "600", "500", "200"]
+
+
+def test_a_field_that_was_renamed_without_a_migration_is_not_lost(bank):
+    bank.switch('cents: int = 0\nowner: str = ""')
+    bank["a"].do("self.owner = 'bob'")
+    bank.switch(CENTS)
+    assert bank["a"].show("self.cents, self.owner") == "(500, 'bob')"
+
+
+def test_a_field_of_another_type_that_the_migration_forgets_is_not_reset(bank):
+    bank.switch("euros: int = 0\nowner: Entry | None = None\ndef upgrade(self, old): self.euros += 1")
+    with pytest.raises(TypeError, match=r"`upgrade` has to set Account\.owner"):
+        bank["a"].show("self.euros")
+    bank.switch(EUROS)
+    assert bank["a"].show("self.euros, self.owner") == "(5, 'alice')"
+
+
+@pytest.mark.parametrize(
+    ("before", "value", "after", "expected"),
+    [
+        ("int = 0", "5", "Decimal = Decimal(0)", "Decimal('5')"),
+        ("list[int] = []", "[1, 1]", "set[int] = set()", "{1}"),
+        ("set[str] = set()", "set('cab')", "list[str] = []", "['a', 'b', 'c']"),
+        ("dict[str, int] = {}", "{'a': 1}", "quorate.Map[str, int] = quorate.Map()", "{'a': 1}"),
+        ("list[dict] = []", "[{'text': 'x'}]", "list[Entry] = field(default_factory=list)", "[Entry(text='x')]"),
+        ("int = 100", "100", "int = 5000", "100"),
+        ("float = 0", "0", "float = 0\nfrozen: bool = False", "0"),
+    ],
+)
+def test_a_field_keeps_its_value_when_its_declaration_changes(bank_of, before, value, after, expected):
+    bank = bank_of(f"x: {before}")
+    bank["a"].do(f"self.x = {value}")
+    bank.switch(f"x: {after}")
+    assert bank["a"].show("self.x") == expected
+    bank["a"].do("pass")
+    assert bank["a"].show("self.x") == expected
+
+
+def test_dataclasses_may_gain_fields_and_change_their_names(bank_of):
+    body = "x: list[Entry] = []\nm: quorate.Map[int, Entry] = quorate.Map()"
+    bank = bank_of(body)
+    bank["a"].do("self.x.append(Entry('x')); self.m[1] = Entry('m')")
+    bank.switch(
+        body.replace("Entry", "Line"), HEAD.replace("Entry:\n    text: str", "Line:\n    text: str\n    n: int = 7")
+    )
+    assert bank["a"].show("self.x, self.m") == "([Line(text='x', n=7)], {1: Line(text='m', n=7)})"
+
+
+@pytest.mark.parametrize(("declared", "empty"), [("Map[int, {}]", "Map()"), ("Log[{}]", "Log()")])
+def test_entries_are_migrated_once_each(bank_of, declared, empty):
+    def body(cls, migration=""):
+        method = f"\n@staticmethod\ndef upgrade_x(old): return {migration}" if migration else ""
+        return f"x: quorate.{declared.format(cls)} = quorate.{empty}{method}"
+
+    bank = bank_of(body("int"))
+    bank["a"].do("self.x = dict(enumerate([1, 2, 3]))" if "Map" in declared else "self.x = [1, 2, 3]")
+    bank.switch(body("list[int]"))
+    with pytest.raises(TypeError, match=r"static method `def upgrade_x\(old\)`"):
+        bank["a"].show("self.x[0]")
+    bank.switch(body("list[int]", "[old * 10]"))
+    bank["a"].do("self.x[0].append(0); self.x[1] = [7]")
+    bank.switch(body("Entry", "Entry(str(old))"))
+    bank.restart()
+    for _ in range(2):
+        assert bank["a"].show("self.x[0].text, self.x[1].text, self.x[2].text") == "('[10, 0]', '[7]', '[30]')"
+        bank["a"].do("self.x[2]")
+
+
+def test_a_container_may_be_renamed_and_get_other_keys(bank_of):
+    bank = bank_of("m: quorate.Map[int, Entry] = quorate.Map()")
+    bank["a"].do("self.m[12345] = Entry('x')")
+    with pytest.raises(ValueError, match="give the field a new name"):
+        bank.switch("m: quorate.Log[Entry] = quorate.Log()")
+    copy = "self.n = {str(key): value for key, value in old['m'].items()}"
+    bank.switch(f"n: quorate.Map[str, Entry] = quorate.Map()\ndef upgrade(self, old): {copy}")
+    assert bank["a"].show("self.n") == "{'12345': Entry(text='x')}"
+    assert not [key for key in bank.service.table if key.endswith(encode(12345))]
+
+
+def test_a_replica_that_lacks_the_version_of_a_migration_gives_no_result(bank, tmp_path):
+    bank.switch(CENTS)
+    kept = folder_of(bank.path) / f"{stage(bank.path)}.py"
+    bank.switch(AMOUNT)
+    shutil.move(kept, tmp_path / "away")
+    bank.restart()
+    catching = "try: quorate.open_object(Account, 'a')\nexcept Exception: pass"
+    with pytest.raises(NotReady, match=f"version {kept.stem} of .* is not here"):
+        bank["new"].do(catching)
+    shutil.move(tmp_path / "away", kept)
+    assert bank["a"].show("int(self.amount)") == "5"
+
+
+def test_arguments_keep_their_meaning_for_clients_of_an_earlier_version(bank_of):
+    bank = bank_of("def pay(self, amount: int, fee: int = 0) -> str: return f'{amount} {fee}'")
+    earlier = bank["a"]
+    bank.switch("def pay(self, amount: int, tip: int = 0, fee: int = 0) -> str: return f'{amount} {tip} {fee}'")
+    assert [earlier.pay(5, fee=2), earlier.pay(5, 2)] == ["5 0 2", "5 0 2"]
+    by_position = bank.ask(encode([Call("Account", "a", "pay", msgspec.Raw(encode([5, 2])))]), False)
+    assert msgspec.msgpack.decode(decode_answer(by_position).values[0]) == "5 0 2"
+    bank.switch("def pay(self, cents: int) -> None: ...")
+    with pytest.raises(TypeError, match="Unexpected keyword argument 'amount'"):
+        earlier.pay(5)
+
+
+def test_a_timer_calls_the_version_that_is_in_force_when_it_is_due(bank):
+    bank["a"].do("quorate.call_later(1, self.do, 'self.cents += 1')")
+    bank.switch(CENTS)
+    bank.restart()
+    bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
+    assert bank["a"].show("self.cents") == "501"
+
+
+def test_a_class_keeps_its_objects_when_a_namesake_is_added(bank_of, tmp_path):
+    order = "import quorate\n@quorate.replicated\nclass Order:\n    n: int = 0\n    def add(self) -> str:\n"
+    for name in ("billing", "shipping"):
+        (tmp_path / f"{name}.py").write_text(f"{order}        self.n += 1\n        return f'{name} {{self.n}}'\n")
+    bank = bank_of("pass")
+    bank.switch("pass", "from billing import Order as Bill\n" + HEAD)
+    bank["a"].do("pass")
+    assert bank.open(sys.modules["billing"].Order, "x").add() == "billing 1"
+    bank.switch("pass", "from billing import Order as Bill\nfrom shipping import Order\n" + HEAD)
+    bank.restart()
+    bank["a"].do("pass")
+    orders = [bank.open(sys.modules[name].Order, "x") for name in ("billing", "shipping")]
+    assert [order.add() for order in orders] == ["billing 2", "shipping 1"]
