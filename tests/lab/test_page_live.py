@@ -17,15 +17,18 @@ def do(page, replica, deed):
 
 
 def send_until(page, words):
-    """Send a request, and wait for a picture whose captions have these words."""
+    """Send a request, and wait for a picture whose captions have these words. Returns them all."""
     page.get_by_role("button", name="Send a request").click()
     wait = """async (words) => {
       for (let tries = 0; tries < 1200; tries++) {
-        if (lab.player.told.some(({ text }) => text.includes(words))) return true;
+        const told = lab.player.told.map(({ text }) => text).join(" ");
+        if (told.includes(words)) return told;
         await new Promise((resolve) => setTimeout(resolve, 100));
       }
     }"""
-    assert page.evaluate(wait, words), words
+    told = page.evaluate(wait, words)
+    assert told, words
+    return told
 
 
 def test_the_live_page_is_true_and_usable(running):
@@ -47,7 +50,8 @@ def test_the_live_page_is_true_and_usable(running):
 
         do(page, (primary + 1) % 4, "Lose its connections")
         expect(page.locator("#notice")).to_contain_text("is faulty already")
-        send_until(page, "sends NEW-VIEW")
+        told = send_until(page, "sends NEW-VIEW")
+        assert "has committed" not in told, "columns of several numbers would put effects before their causes"
         send_until(page, "Pre-prepare: replica")
         expect(page.locator("#notice")).to_contain_text("is faulty already")
         page.get_by_role("button", name="Dismiss").click()

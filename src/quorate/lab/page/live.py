@@ -35,7 +35,7 @@ NUMBERS_A_SECOND: Final = 2
 EVENTS_MAX: Final = 10_000
 EPISODE_LINES_MAX: Final = 1_500
 MARGIN: Final = 50_000
-"""So much time around a change of the leader belongs to it, in microseconds."""
+"""So much time around a view change belongs to it, in microseconds."""
 VIEWS_MAX: Final = 100
 PATIENCE: Final = 5_000_000
 """When the page has not asked for so long, in microseconds, nobody asks the replicas."""
@@ -201,14 +201,15 @@ class LiveCluster:
         head, troubles, events = self._find(after)
         start = events[0]["t"] if events else now()
         until = events[-1]["t"] if events else after
+        # A new primary proposes before the backups have entered its view, and that is the next episode.
+        seen = next((event["t"] for event in events if event.get("e") == "entered-view"), until)
         present = {"view": self._view_at(now()), "troubles": [{**trouble, "t": 0} for trouble in troubles]}
-        earlier = [trouble for trouble in troubles if trouble["t"] <= until]
-        shown = [{**trouble, "t": max(start, trouble["t"])} for trouble in earlier] + events
+        shown = [{**trouble, "t": max(start, min(until, trouble["t"]))} for trouble in troubles] + events
         for event in shown:
             event["t"] -= start
             if event.get("at"):
                 event["at"] = [arrival - start for arrival in event["at"]]
-        return [{**head, "until": until, "present": present}, *shown, {"k": "end", "t": until - start}]
+        return [{**head, "until": seen, "present": present}, *shown, {"k": "end", "t": until - start}]
 
     def newest(self, after: int) -> tuple[Line, list[Line], list[Line]]:
         """The header, what is wrong with replicas, and the newest episode after a moment."""
@@ -217,11 +218,13 @@ class LiveCluster:
             return self._find(after)
 
     def _find(self, after: int) -> tuple[Line, list[Line], list[Line]]:
-        events = self._change_of_leader(after) or self._life_of_a_number(after)
+        if (events := self._view_change(after)) is None:
+            events = self._life_of_a_number(after)
         events.sort(key=lambda event: event["t"])
         sizes = ("live", len(self._places), self._interval, self._has_values)
         more: dict[str, Any] = {"answers": self._answers, "rate": self._rate, "number": self._highest}
-        more["view"] = self._view_at(events[0]["t"] - 1 if events else now())
+        begin = next((event["t"] for event in events if event.get("m") != "REQUEST"), now())  # a request may be older
+        more["view"] = self._view_at(begin - 1)
         return header(*sizes, **more), list(self._troubles()), events
 
     def _troubles(self) -> Iterator[Line]:
@@ -258,15 +261,19 @@ class LiveCluster:
         heard = [place.heard_at for place in self._places if place.trouble is None or place.trouble[0] not in silent]
         return min(heard, default=0) - SETTLED
 
-    def _change_of_leader(self, after: int) -> list[Line]:
-        """The newest change of the leader that nobody has shown yet, and what happens around it."""
-        entered = [event for event in self._events if event.get("e") == "entered-view" and event["t"] > after]
-        if not entered or entered[-1]["t"] > self._settled():
-            return []
-        view, until = entered[-1]["view"], entered[-1]["t"] + MARGIN
+    def _view_change(self, after: int) -> list[Line] | None:
+        """The newest view change that nobody has shown yet. None: there is none. Empty: it is not complete yet.
+
+        The numbers that follow it are episodes of their own."""
+        entered = [event for event in self._events if event.get("e") == "entered-view"]
+        view = max((event["view"] for event in entered), default=0)
+        times = [event["t"] for event in entered if event["view"] == view]
+        if not times or min(times) <= after:
+            return None
         asked = [event["t"] for event in self._events if event.get("e") == "view-change" and event["view"] == view]
-        start = min([*asked, entered[-1]["t"]]) - MARGIN
-        return self._join([event for event in self._events if start <= event["t"] <= until][:EPISODE_LINES_MAX])
+        start, until = min(asked + times) - MARGIN, min(times) + MARGIN
+        events = [event for event in self._events if start <= event["t"] <= until and _is_of_view_change(event)]
+        return self._join(events[:EPISODE_LINES_MAX]) if until < self._settled() else []
 
     def _join(self, events: Sequence[Line]) -> list[Line]:
         """Give each message its arrival, as its receiver told it, and one line for each receiver."""
@@ -315,6 +322,11 @@ def decode_moment(body: bytes) -> int:
         return msgspec.json.decode(body, type=int)
     except msgspec.DecodeError as error:
         raise ConfigurationError(f"this is no time: {error}") from None
+
+
+def _is_of_view_change(event: Line) -> bool:
+    is_step = event.get("e") in ("view-change", "entered-view") or event.get("type") in ("ViewChange", "NewView")
+    return is_step or event.get("m") in ("VIEW-CHANGE", "NEW-VIEW")
 
 
 def _key(event: Line, receiver: int) -> tuple[Any, ...]:

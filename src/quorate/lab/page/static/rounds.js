@@ -29,7 +29,9 @@ function propose(run, flight, number, digest) {
   const key = `${view}:${number}`;
   if (!run.slots.has(key)) {
     const isCarried = flight.m === "NEW-VIEW";
-    const isOld = isCarried && run.decided.get(number)?.t < t; // a NEW-VIEW repeats all since the last checkpoint
+    // A NEW-VIEW repeats all numbers since the last checkpoint. Most are done, and of a live cluster nothing is known.
+    const isUnknown = run.header.source === "live" && !run.batches.has(digest);
+    const isOld = isCarried && (isUnknown || run.decided.get(number)?.t < t);
     const lists = { proposals: [], requests: new Set(), replies: new Map(), ballots: [] };
     run.slots.set(key, { view, number, isCarried, isOld, times: { propose: t }, end: t, ...lists });
   }
