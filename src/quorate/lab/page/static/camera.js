@@ -10,7 +10,8 @@ export class Camera {
   constructor(run, pace, width, frame) {
     this.frame = frame;
     const units = frame ? frame[1] - frame[0] + BEFORE + AFTER : usualRound(run, pace) + 1.3;
-    this.unit = Math.max(UNIT_MIN, Math.min(frame ? 2 * UNIT_MAX : UNIT_MAX, width / units));
+    const isOnePhase = frame && frame[1] - frame[0] < 2;
+    this.unit = Math.max(UNIT_MIN, Math.min(isOnePhase ? 2 * UNIT_MAX : UNIT_MAX, width / units));
     this.seen = width / this.unit;
     this.stops = frame ? [] : this.plan(run, pace);
   }

@@ -42,15 +42,18 @@ function measure({ run, unit }, { kind }) {
   return { step, dots, hasWords, width: dots + (hasWords ? widthOf("committed", SIZE) + 24 : 28) };
 }
 
+// It stands where its votes arrive.
 function drawBallot(figure, ballot, begin) {
   const state = ballot.at(figure.now);
   if (!state.votes.length) return;
   const size = measure(figure, ballot);
-  const x = figure.x(begin) + figure.unit * 0.45,
+  const x = figure.x(begin) + Math.max(figure.unit * 0.45, figure.unit * 1.15 - size.width / 2),
     y = figure.y(ballot.by);
   const [above, below] = [y - HEIGHT - 12, y + 12];
   const places = [x, x + 8, x + 20, x + size.width + 3].map((left) => [left, above]);
-  places.splice(ballot.kind === "reply" ? 1 : 4, 0, [x, below]);
+  const hasRoomBelow = figure.y(1) - figure.y(0) >= 2 * (HEIGHT + 12); // else it would pass for the next lane's
+  if (ballot.kind === "reply") places.splice(1, 0, [x, below]);
+  else if (hasRoomBelow) places.push([x, below]);
   const box = figure.room.take(size.width, HEIGHT, places, x < 0 ? size.width / 3 : size.width);
   if (!box) return;
   const { kind, by, view, number, request } = ballot;
@@ -74,6 +77,7 @@ function drawBallot(figure, ballot, begin) {
 
 function statusOf(ballot, { count, isDone }, now) {
   if (isDone) return DONE[ballot.kind];
+  if (ballot.kind === "view-change") return `${count} for view ${ballot.view}`;
   if (count > ballot.needed) return `${count} votes`;
   return ballot.prepare && !(ballot.prepare.step?.t <= now) ? "not prepared" : `${count} of ${ballot.needed}`;
 }

@@ -19,7 +19,9 @@ function drawFlight(figure, flight) {
   const isLost = flight.arrival === null;
   const sent = pace.place(flight.t),
     landed = isLost ? sent + 1 : pace.place(flight.arrival);
-  const share = Math.min(isLost ? 0.5 : 1, (place - sent) / Math.max(0.01, landed - sent));
+  const lanes = Math.abs(figure.laneOf(flight.to) - figure.laneOf(flight.from)) || 1;
+  const reach = isLost ? 1 - 0.5 / lanes : 1; // a lost message ends just before its receiver, and on nobody's lane
+  const share = Math.min(reach, (place - sent) / Math.max(0.01, landed - sent));
   const [x1, y1] = [figure.x(flight.t), figure.y(flight.from)];
   const [x2, y2] = [x1 + (landed - sent) * unit * share, y1 + (figure.y(flight.to) - y1) * share];
   const age = place - landed;

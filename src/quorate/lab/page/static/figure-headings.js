@@ -52,9 +52,11 @@ function columns(figure, size) {
     if (t > figure.now) break;
     const x = figure.x(t) + 4,
       last = found.at(-1);
-    if (t < figure.since || x < -figure.unit / 6) continue;
+    if (t < figure.since || x < -figure.unit / 2) continue;
     const free = last ? Math.max(1, last.x) + widthOf(last.words.join(", "), size) + 8 : -Infinity;
     if (x >= free - figure.unit / 3) found.push({ t, x: Math.max(x, free), words: [text] });
+    else if (last.x < 0)
+      Object.assign(last, { t, x, words: [text] }); // one that is leaving the figure gives way
     else if (!last.words.includes(text) && last.words.length < TOGETHER_MAX) last.words.push(text);
   }
   return found;

@@ -46,9 +46,13 @@ export class Figure {
     }
   }
 
+  // All clients have one lane.
+  laneOf(node) {
+    return this.nodes.indexOf(Math.min(node, this.run.n));
+  }
+
   y(node) {
-    const place = this.nodes.indexOf(Math.min(node, this.run.n)); // all clients have one lane
-    return TOP + ((place + 0.5) * (this.height - TOP)) / this.nodes.length;
+    return TOP + ((this.laneOf(node) + 0.5) * (this.height - TOP)) / this.nodes.length;
   }
 
   x(time) {

@@ -46,8 +46,7 @@ function describeLiar(run, liar, actions) {
 
 function itemsOf({ lie, findings, seen, sequel }, { goTo, showScene }) {
   if (seen.length) return [...seen, ...(sequel ? [sequel] : [])].map(({ text }) => [text]);
-  if (findings.length)
-    return [["Nobody has noticed anything yet. ", button("Show me when", () => goTo(findings[0].t))]];
+  if (findings.length) return [["The evidence is still to come. ", button("Show me when", () => goTo(findings[0].t))]];
   const why = `It has not shown in this run. ${lie?.occasion ?? ""} `;
   if (lie && !lie.scene)
     return [[why, "The simulator has such runs: ", element("code", {}, `quorate sim --strategies ${lie.name}`)]];
