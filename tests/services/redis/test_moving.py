@@ -16,6 +16,8 @@ import pytest
 from quorate.errors import ConfigurationError
 from quorate.local.addresses import free_ports
 from quorate.redis import rdb
+from quorate.redis.engine import RedisService
+from quorate.redis.engine.limits import Limits
 from quorate.redis.migration.comparing import Comparison, compare_all
 from quorate.redis.migration.file import write_file
 from quorate.redis.migration.place import ClusterPlace, MovingFailed, refuse_old_format, sizes
@@ -274,3 +276,21 @@ def test_data_move_between_newer_servers_and_the_cluster(program: str, subject: 
             asyncio.run(scenario())
         finally:
             process.terminate()
+
+
+def test_a_batch_may_need_more_than_one_budget_of_work(oracle: Any, redis_port: int, subject: Any) -> None:
+    async def scenario() -> Comparison:
+        async with server(redis_port) as place:
+            return await move(place, ClusterPlace(Service(subject)))
+
+    subject.service = RedisService(Limits(work=1_000_000))
+    for number in range(300):
+        oracle.ask("RPUSH", number, *range(20))
+    comparison = asyncio.run(scenario())
+    assert (comparison.is_equal, comparison.keys) == (True, 300)
+
+
+def test_reading_a_sparse_counter_is_paid_for(subject: Any) -> None:
+    subject.service = RedisService(Limits(work=1_000_000))
+    subject.ask("SET", "key", b"HYLL\1" + bytes(11) + b"\x80" * 16384)
+    assert b"operation_work_ms" in subject.ask("PFADD", "key")

@@ -25,6 +25,9 @@ _SIZE: Final = len(_HEADER) + _REGISTERS * 6 // 8
 _DENSE: Final = b"HYLL\0"
 _SPARSE: Final = b"HYLL\1"
 _CORRUPTED: Final = "INVALIDOBJ Corrupted HLL object detected"
+_A_CONVERSION: Final = 200_000
+_A_RUN: Final = 300
+"""The work of reading a sparse counter."""
 _ALPHA: Final = 0.721347520444481703680
 _SEED: Final = 0xADC83B19
 _FACTOR: Final = 0xC6A4A7935BD1E995
@@ -58,6 +61,7 @@ def _read(call: Call, key: bytes) -> bytes | None:
         return value
     if not is_sparse(value) or call.keyspace.clock.state_format < 3:
         raise CommandError("WRONGTYPE Key is not a valid HyperLogLog string value.")
+    call.work.spend(_A_CONVERSION + _A_RUN * min(len(value), 2 * _REGISTERS))
     dense = dense_form(value)
     if dense is None:
         raise CommandError(_CORRUPTED)

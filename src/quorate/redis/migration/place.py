@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Any, Final, Protocol
 
 import hiredis
@@ -11,6 +12,7 @@ from quorate.errors import ConfigurationError, QuorateError, RequestFailed
 from quorate.gateways.ports import Invoker
 from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError
 from quorate.redis.engine.operation import DATABASES, Pipeline, encode_command, encode_operation
+from quorate.redis.engine.work import POSTPONED
 from quorate.redis.gateway.large import LargeInvoker
 
 Command = Sequence[bytes]
@@ -45,7 +47,14 @@ class ClusterPlace:
         """Whether it takes sparse HyperLogLogs, as it does since format 3 of the state. None: not known yet."""
 
     async def run(self, database: int, commands: Sequence[Command], *, only_reads: bool = False) -> list[Any]:
-        """See `Place.run`. All commands are one operation."""
+        """See `Place.run`. The commands are one operation, as far as its budget of work goes."""
+        replies: list[Any] = []
+        while len(replies) < len(commands):
+            first, *others = await self._run_at_once(database, commands[len(replies) :], only_reads)
+            replies += [first, *takewhile(_is_executed, others)]
+        return replies
+
+    async def _run_at_once(self, database: int, commands: Sequence[Command], only_reads: bool) -> list[Any]:
         if database >= DATABASES:
             raise MovingFailed(f"there are keys in database {database}; a cluster has databases 0 to {DATABASES - 1}")
         operation = encode_operation(Pipeline(database, 2, b"".join(map(encode_command, commands))))
@@ -59,6 +68,10 @@ class ClusterPlace:
         reader = hiredis.Reader()
         reader.feed(result)
         return [reader.gets() for _ in commands]
+
+
+def _is_executed(reply: object) -> bool:
+    return not (isinstance(reply, hiredis.ReplyError) and str(reply) == POSTPONED)
 
 
 async def ask(place: Place, *command: bytes, database: int = 0) -> Any:
