@@ -5,7 +5,7 @@ with quorate.connect_sync("quorate-data/client") as cluster:
     jobs.put("to alice")
     jobs.put("to bob")
 
-    while taken := jobs.take(seconds=30):  # the visibility timeout
+    while taken := jobs.take(seconds=30, wait=1):  # hide it for 30 seconds; stop after 1 without work
         print(f"sending {taken.item}, try {taken.tries}")
         jobs.done(taken.number)  # the acknowledgement
 

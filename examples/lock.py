@@ -17,17 +17,10 @@ class Storage:
 with quorate.connect_sync("quorate-data/client") as cluster:
     lock, storage = cluster.open(quorate.Lock, "report"), Storage()
 
-    first = lock.acquire(seconds=30)
-    if first is None:
-        raise SystemExit("somebody else holds the lock")
-    try:
+    with lock as first:  # waits for the lock, renews the lease, and releases it
         storage.write(first.token, "version 1")
         print("free while it is held:", lock.acquire(seconds=30) is not None)
-        print("renewed:", lock.renew(first.token, seconds=30) is not None)
-    finally:
-        print("released:", lock.release(first.token))
 
-    if second := lock.acquire(seconds=30):  # the next holder gets a larger token
+    with lock.hold(seconds=10, wait=60) as second:  # the next holder gets a larger token
         storage.write(second.token, "version 2")
         storage.write(first.token, "a late write of the first holder")
-        lock.release(second.token)

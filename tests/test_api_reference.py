@@ -32,7 +32,8 @@ def test_the_page_is_up_to_date() -> None:
 def test_every_public_name_and_every_method_of_a_ready_made_class_is_there() -> None:
     assert [name for name in quorate.__all__ if not section(name)] == []
     for kind in kinds_in(vars(batteries)).values():
-        assert set(re.findall(r"^- `(\w+)\(", section(kind.cls.__name__), re.MULTILINE)) == set(kind.methods)
+        named = {name for name in kind.methods if not name.startswith("__")}
+        assert set(re.findall(r"^- `(\w+)\(", section(kind.cls.__name__), re.MULTILINE)) == named
 
 
 def test_every_error_that_a_client_makes_is_in_the_table_of_retries() -> None:

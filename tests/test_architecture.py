@@ -119,7 +119,8 @@ MAY_IMPORT: dict[str, set[str]] = {
         ),
     },
     "__main__": {"cli"},
-    "batteries": set(),  # they use the public interface alone: `import quorate`
+    "blocking": {"client", "errors", "objects"},
+    "batteries": {"blocking", "objects"},
     "testing": {"batteries", "client", "core", "errors", "messages", "objects", "services"},
     "pytest_plugin": {"testing"},
     "former_places": set(),

@@ -42,7 +42,7 @@ A call that you cancel, or interrupt with Ctrl-C, is like one that timed out.
 SECTIONS: Final = {
     "Connecting": ("connect_sync", "connect", "timeout", "Client", "AsyncClient", "call", "aio"),
     "Ready-made classes": (
-        *("Lock", "Semaphore", "batteries.Grant", "Election", "batteries.Leader"),
+        *("Lock", "Semaphore", "batteries.Grant", "blocking.Leased", "blocking.Held", "Election", "batteries.Leader"),
         *("Queue", "batteries.Taken", "Dict", "Set", "Counter"),
     ),
     "Replicated classes": (
@@ -59,7 +59,7 @@ NOTES: Final = {
     "atomic. Leases and timeouts expire by the agreed time of the replicas, so the clocks of the clients do not matter."
 }
 INTERNAL: Final = {
-    "Client": {"ask", "ask_later"},
+    "Client": {"ask", "ask_later", "next_answer"},
     "AsyncClient": {"ask", "ask_later", "next_answer", "fetch_backup", "again", "let_go"},
     "LocalCluster": {"ask", "ask_later", "clock"},
     "Map": {"attach"},

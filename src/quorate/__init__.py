@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from quorate.errors import (
         ClusterUnreachable,
         ConfigurationError,
+        LeaseLost,
         MethodFailed,
         OperationFailed,
         PermissionDenied,
@@ -67,6 +68,7 @@ __all__ = [
     "Counter",
     "Dict",
     "Election",
+    "LeaseLost",
     "Lock",
     "Log",
     "Map",

@@ -1,22 +1,32 @@
 """Replicated classes that come with Quorate: `Dict`, `Set`, `Counter`, `Lock`, `Semaphore`, `Election` and `Queue`.
 
-Every service with replicated classes has them. `quorate up --service objects` serves them alone. They use the public
-interface only, so each of them is also an example.
+Every service with replicated classes has them. `quorate up --service objects` serves them alone. What waits, and what
+renews a lease, runs in the client: see `quorate.blocking`.
 
     with quorate.connect_sync("quorate-data/client") as cluster:
         prices = cluster.open(quorate.Dict[str, int], "prices")
         prices.set("apples", 5)
 
-Leases and visibility timeouts expire by the agreed time of the replicas. The clocks of the clients do not matter.
+Leases and visibility timeouts expire by the agreed time of the replicas. The clocks of the clients do not matter. A
+timer ends each of them, so that watches hear of it. A timer may run late, so methods that grant or confirm something
+look at the time themselves.
+
+While a cluster has state format 1 or 2, `objects.format_2.batteries` runs in place of the classes with timers. So what
+it has stored has no timer, and gets one with the first call that may change it. `Dict`, `Set` and `Counter` run in all
+formats: a new field or public method in them would be answered differently by older replicas.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Generic, TypeVar
 
 import quorate
+from quorate.blocking import Leased, Steps, in_steps, or_else, sent_as, span_of, waits
+from quorate.objects.classes import Token
+from quorate.objects.opened import method_of, watched_as
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -25,7 +35,10 @@ T = TypeVar("T")
 
 @quorate.replicated
 class Dict(Generic[K, V]):
-    """A dictionary of any size, in insertion order. Open it with its types: `quorate.Dict[str, int]`."""
+    """A dictionary of any size, in insertion order. Open it with its types: `quorate.Dict[str, int]`.
+
+    `d[key]`, `d[key] = value`, `del d[key]`, `key in d`, `len(d)` and `for key in d` work as with a `dict`. Each is one
+    call, so `d[key] += 1` is not atomic. Iteration gets all keys at once: they have to fit into one reply."""
 
     entries: quorate.Map[K, V] = quorate.Map()
 
@@ -63,10 +76,63 @@ class Dict(Generic[K, V]):
         """How many keys there are."""
         return len(self.entries)
 
+    # Formats 1 and 2 have no special methods. The steps above each one make it of the methods that they do have.
+
+    def _found(self, key: K) -> Steps[list[V]]:
+        value = yield quorate.call(self.get, key)
+        if value is not None or not method_of(self.set).types["value"].fits(None):
+            return [] if value is None else [value]
+        return [value for other, value in (yield quorate.call(self.items)) if other == key]
+
+    def _get_item(self, key: K) -> Steps[V]:
+        for value in (yield from self._found(key)):
+            return value
+        raise KeyError(key)
+
+    def _has(self, key: K) -> Steps[bool]:
+        return bool((yield from self._found(key)))
+
+    def _keys(self) -> Steps[list[K]]:
+        return [key for key, _ in (yield quorate.call(self.items))]
+
+    def _delete_item(self, key: K) -> Steps[None]:
+        if not (yield quorate.call(self.delete, key)):
+            raise KeyError(key)
+
+    @or_else(_get_item)
+    @quorate.reads
+    def __getitem__(self, key: K) -> V:
+        return self.entries[key]
+
+    @sent_as(set)
+    def __setitem__(self, key: K, value: V) -> None:
+        self.entries[key] = value
+
+    @in_steps(_delete_item)
+    def __delitem__(self, key: K) -> None:
+        del self.entries[key]
+
+    @or_else(_has)
+    @quorate.reads
+    def __contains__(self, key: K) -> bool:
+        return key in self.entries
+
+    @or_else(_keys)
+    @quorate.reads
+    def __iter__(self) -> Iterator[K]:
+        return iter(self.entries)
+
+    @sent_as(size)
+    @quorate.reads
+    def __len__(self) -> int:
+        return len(self.entries)
+
 
 @quorate.replicated
 class Set(Generic[T]):
-    """A set of any size, in insertion order. Open it with its type: `quorate.Set[str]`."""
+    """A set of any size, in insertion order. Open it with its type: `quorate.Set[str]`.
+
+    `item in s`, `len(s)` and `for item in s` work as with a `set`."""
 
     entries: quorate.Map[T, bool] = quorate.Map()
 
@@ -94,6 +160,21 @@ class Set(Generic[T]):
     @quorate.reads
     def size(self) -> int:
         """How many items there are."""
+        return len(self.entries)
+
+    @sent_as(has)
+    @quorate.reads
+    def __contains__(self, item: T) -> bool:
+        return item in self.entries
+
+    @sent_as(items)
+    @quorate.reads
+    def __iter__(self) -> Iterator[T]:
+        return iter(self.entries)
+
+    @sent_as(size)
+    @quorate.reads
+    def __len__(self) -> int:
         return len(self.entries)
 
 
@@ -129,59 +210,89 @@ def _is_from_before_a_restore(token: int) -> bool:
     return token < quorate.next_token(0)
 
 
+def _moved(timer: int, when: datetime | None, method: Callable[[], None]) -> int:
+    """The timer that replaces *timer*; 0: none."""
+    if timer:
+        quorate.cancel_call(timer)
+    return 0 if when is None else quorate.call_at(when, method)
+
+
 @quorate.replicated
-class Lock:
+class Lock(Leased):
     """A distributed lock. It is a lease: it expires unless it is renewed. Each grant has a fencing token. **The
     protected resource must reject tokens below the highest that it has seen.**
 
     Otherwise this can happen: a client gets the lock and stands still for a minute. Its lease expires, another client
     gets the lock, and then the first one wakes up and writes too.
 
+    `with lock as held:` and `async with lock as held:` are short for `lock.hold()`.
+
     A grant from before a restore keeps others out until it is released or expires, but counts as expired."""
 
-    token: int = 0
+    token: Token = 0
     until: datetime | None = None
+    timer: int = 0
 
-    def acquire(self, seconds: float) -> Grant | None:
-        """Take the lock for *seconds*. Returns None at once if it is held, also by the same client: it neither blocks
-        nor is reentrant.
+    @waits()
+    def acquire(self, seconds: float, *, wait: float | None = 0) -> Grant | None:
+        """Take the lock for *seconds*. If it is held, also by the same client, wait for it up to *wait* seconds (None:
+        for ever), and then return None. Those who wait are served in no particular order.
 
         If the call times out, the lock may be held with a token that nobody knows. It is free again when that lease
         expires."""
-        if self.until is not None and quorate.now() < self.until:
+        until = quorate.now() + span_of(seconds)
+        if self._is_held():
+            if not self.timer:
+                self._end_at(self.until)
             return None
         self.token = quorate.next_token(self.token)
-        self.until = quorate.now() + timedelta(seconds=seconds)
-        return Grant(self.token, self.until)
+        self._end_at(until)
+        return Grant(self.token, until)
 
     def renew(self, token: int, seconds: float) -> Grant | None:
         """Extend the lease to *seconds* from now. The token stays the same. Returns None if the lease has expired or
         was released."""
-        if token != self.token or self.until is None or quorate.now() >= self.until:
+        until = quorate.now() + span_of(seconds)
+        if token != self.token or not self._is_held() or _is_from_before_a_restore(token):
             return None
-        if _is_from_before_a_restore(token):
-            return None
-        self.until = quorate.now() + timedelta(seconds=seconds)
-        return Grant(token, self.until)
+        self._end_at(until)
+        return Grant(token, until)
 
     def release(self, token: int) -> bool:
         """Release the lock. Returns whether it was still held with this token.
 
         Example: `lock.release(grant.token)`"""
-        is_held = token == self.token and self.until is not None and quorate.now() < self.until
+        is_held = token == self.token and self._is_held()
         if is_held:
-            self.until = None
+            self._end_at(None)
         return is_held and not _is_from_before_a_restore(token)
+
+    @quorate.reads
+    def available(self) -> int:
+        """1 if the lock is free, and 0 if it is held."""
+        return 0 if self.timer or self._is_held() else 1
+
+    def _is_held(self) -> bool:
+        return self.until is not None and quorate.now() < self.until
+
+    def _end_at(self, until: datetime | None) -> None:
+        self.until, self.timer = until, _moved(self.timer, until, self._expire)
+
+    def _expire(self) -> None:
+        self.until, self.timer = None, 0
 
 
 @quorate.replicated
-class Semaphore:
+class Semaphore(Leased):
     """A counting semaphore. It has one permit until `resize` is called. Each permit is a lease with a fencing token, as
-    in `Lock`, but cannot be renewed."""
+    in `Lock`.
+
+    `with semaphore as held:` and `async with semaphore as held:` are short for `semaphore.hold()`."""
 
     places: int = 1
-    token: int = 0
+    token: Token = 0
     taken: dict[int, datetime] = {}  # noqa: RUF012 - each object gets its own
+    timer: int = 0
 
     def resize(self, places: int) -> None:
         """Set the number of permits to *places*. Permits that are held stay valid. Raises ValueError below 1.
@@ -191,19 +302,48 @@ class Semaphore:
             raise ValueError("a semaphore has at least one place")
         self.places = places
 
-    def acquire(self, seconds: float) -> Grant | None:
-        """Take a permit for *seconds*. Returns None at once if all are held: it does not block."""
-        self.taken = {token: until for token, until in self.taken.items() if quorate.now() < until}
-        if len(self.taken) >= self.places:
+    @waits()
+    def acquire(self, seconds: float, *, wait: float | None = 0) -> Grant | None:
+        """Take a permit for *seconds*. If all are held, wait for one up to *wait* seconds (None: for ever), and then
+        return None."""
+        until = quorate.now() + span_of(seconds)
+        if len(self._held()) >= self.places:
+            if not self.timer:
+                self._expire()
             return None
         self.token = quorate.next_token(self.token)
-        self.taken[self.token] = quorate.now() + timedelta(seconds=seconds)
-        return Grant(self.token, self.taken[self.token])
+        self.taken[self.token] = until
+        self._expire()
+        return Grant(self.token, until)
+
+    def renew(self, token: int, seconds: float) -> Grant | None:
+        """Extend the lease of a permit to *seconds* from now. Returns None if it has expired or was released."""
+        until = quorate.now() + span_of(seconds)
+        if token not in self._held() or _is_from_before_a_restore(token):
+            return None
+        self.taken[token] = until
+        self._expire()
+        return Grant(token, until)
 
     def release(self, token: int) -> bool:
         """Release a permit. Returns whether it was still held with this token."""
         until = self.taken.pop(token, None)
+        if until is not None:
+            self._expire()
         return until is not None and quorate.now() < until and not _is_from_before_a_restore(token)
+
+    @quorate.reads
+    def available(self) -> int:
+        """How many permits are free."""
+        return max(0, self.places - len(self.taken if self.timer else self._held()))
+
+    def _held(self) -> dict[int, datetime]:
+        return {token: until for token, until in self.taken.items() if quorate.now() < until}
+
+    def _expire(self) -> None:
+        """Drop the permits whose time is up, and set the timer for the next one."""
+        self.taken = self._held()
+        self.timer = _moved(self.timer, min(self.taken.values(), default=None), self._expire)
 
 
 @dataclass(frozen=True)
@@ -221,45 +361,59 @@ class Leader:
 @quorate.replicated
 class Election:
     """Leader election: there is at most one leader at a time. Leadership is a lease. The leader renews it by calling
-    `stand` again before it expires, for example after each third of it."""
+    `stand` again before it expires, for example after each third of it.
+
+    `cluster.watch(election)` yields its field `leader`, which is None once the lease has ended."""
 
     leader: Leader | None = None
-    terms: int = 0
+    terms: Token = 0
+    timer: int = 0
 
     def stand(self, name: str, seconds: float) -> Leader:
         """Make *name* the leader for *seconds*, or renew its lease, unless another one leads. Returns the present
         leader: compare its name with yours. Each candidate needs a name of its own."""
-        now = quorate.now()
-        if self.leader is not None and now < self.leader.until and _is_from_before_a_restore(self.terms):
+        until, present = quorate.now() + span_of(seconds), self._present()
+        if present is None or _is_from_before_a_restore(self.terms):
             self.terms = quorate.next_token(self.terms)
-            self.leader = Leader(self.leader.name, self.terms, self.leader.until)
-        if self.leader is None or now >= self.leader.until:
-            self.terms = quorate.next_token(self.terms)
-        elif self.leader.name != name:
-            return self.leader
-        self.leader = Leader(name, self.terms, now + timedelta(seconds=seconds))
-        return self.leader
+        if present is not None and present.name != name:
+            name, until = present.name, present.until
+        leader = Leader(name, self.terms, until)
+        if leader != self.leader or not self.timer:
+            self.leader, self.timer = leader, _moved(self.timer, until, self._expire)
+        return leader
 
     def resign(self, name: str) -> bool:
         """Give up the leadership. Returns whether *name* was the leader."""
-        is_leader = self.leader is not None and self.leader.name == name and quorate.now() < self.leader.until
-        if is_leader:
-            self.leader = None
-        return is_leader and not _is_from_before_a_restore(self.terms)
+        present = self._present()
+        if present is None or present.name != name:
+            return False
+        self._expire()
+        return not _is_from_before_a_restore(self.terms)
+
+    def _present(self) -> Leader | None:
+        return self.leader if self.leader is not None and quorate.now() < self.leader.until else None
+
+    def _expire(self) -> None:
+        self.leader, self.timer = None, _moved(self.timer, None, self._expire)
 
 
 @dataclass
 class Taken(Generic[T]):
-    """An item that was taken from a `Queue`."""
+    """A delivery of an item of a `Queue`."""
 
     number: int
-    """What `put` returned. Pass it to `done`."""
+    """The number of this delivery. Pass it to `done`. In an item's first delivery it equals `id`."""
     item: T
     """The item itself."""
     tries: int
     """How often it was taken, this time included."""
     until: datetime
     """When its visibility timeout expires, in the agreed time of the replicas."""
+    id: int = 0
+    """What `put` returned. It is the same in all deliveries of the item, so use it to recognise a repetition."""
+
+    def __post_init__(self) -> None:
+        self.id = self.id or self.number  # formats 1 and 2 have one number for both
 
 
 @quorate.replicated
@@ -268,68 +422,116 @@ class Queue(Generic[T]):
 
     An item that is taken is hidden for a visibility timeout. Unless `done` acknowledges it in that time, it goes back
     to the end of the queue. After five deliveries (`tries_max`) it becomes a dead letter instead: see `failed` and
-    `retry`."""
+    `retry`. `len(queue)` is its `size`."""
 
     tries_max: int = 5
-    numbers: int = 0
+    numbers: Token = 0
     waiting: quorate.Map[int, tuple[T, int]] = quorate.Map()
     hidden: quorate.Map[int, Taken[T]] = quorate.Map()
+    """By the number of the delivery, as `timers`. The other maps are by the id of the item."""
+    timers: quorate.Map[int, int] = quorate.Map()
     aside: quorate.Map[int, T] = quorate.Map()
+    retried: quorate.Map[int, bool] = quorate.Map()
+    """Waiting items that were delivered before, although their tries are 0."""
+    returned: int = 0
     returns: datetime | None = None
+    """Only formats 1 and 2 set it: then the hidden items have no timers."""
 
     def put(self, item: T) -> int:
-        """Add an item at the end. Returns its number, which no other item had, not even before a restore."""
-        self.numbers = quorate.next_token(self.numbers)
-        self.waiting[self.numbers] = (item, 0)
-        return self.numbers
+        """Add an item at the end. Returns its id, which no other item had, not even before a restore or a `delete`."""
+        number = self._next_number()
+        self.waiting[number] = (item, 0)
+        return number
 
-    def take(self, seconds: float) -> Taken[T] | None:
-        """Take the first waiting item, with a visibility timeout of *seconds*. Returns None at once if none waits: it
-        does not block. Call `done` with the item's number when the work is finished."""
-        self._bring_back()
-        for number, (item, tries) in self.waiting.items():
-            del self.waiting[number]
-            until = quorate.now() + timedelta(seconds=seconds)
-            taken = self.hidden[number] = Taken(number, item, tries + 1, until)
-            self.returns = until if self.returns is None else min(self.returns, until)
-            return taken
-        return None
+    @waits(otherwise="size")
+    def take(self, seconds: float, *, wait: float | None = 0) -> Taken[T] | None:
+        """Take the first waiting item, with a visibility timeout of *seconds*. If there is none, wait for one up to
+        *wait* seconds (None: for ever), and then return None. Call `done` with the delivery's number when the work is
+        finished."""
+        until = quorate.now() + span_of(seconds)
+        self._catch_up()
+        item_id = next(iter(self.waiting), None)
+        if item_id is None:
+            return None
+        item, tries = self.waiting.pop(item_id)
+        number = self._next_number() if self.retried.pop(item_id, False) or tries else item_id
+        taken = self.hidden[number] = Taken(number, item, tries + 1, until, item_id)
+        self.timers[number] = quorate.call_at(until, self._bring_back, number)
+        return taken
 
     def done(self, number: int) -> bool:
-        """Acknowledge an item, which removes it. Returns False if it is not taken at present, for example because its
-        visibility timeout has expired. If another worker has taken it since, it is acknowledged all the same."""
-        self._bring_back()
-        return self.hidden.pop(number, None) is not None
+        """Acknowledge a delivery, which removes its item. Returns False if its visibility timeout has expired, or it
+        was acknowledged before. A later delivery of the same item has another number, and is not affected."""
+        self._catch_up()
+        if number not in self.hidden or self.hidden[number].until <= quorate.now():
+            return False
+        self._end_delivery(number)
+        return True
 
     @quorate.reads
+    def size_and_returns(self) -> tuple[int, int]:
+        """The `size`, and how often a visibility timeout has expired. A watch of `size` follows both."""
+        return self.size(), self.returned
+
+    @watched_as("size_and_returns")
+    @quorate.reads
     def size(self) -> int:
-        """How many items wait or are taken. Dead letters do not count."""
+        """How many items wait or are taken. Dead letters do not count. A watch of it also yields when an item has come
+        back, although the size is the same then."""
         return len(self.waiting) + len(self.hidden)
+
+    @sent_as(size)
+    @quorate.reads
+    def __len__(self) -> int:
+        return self.size()
+
+    @quorate.reads
+    def available(self) -> int:
+        """How many items wait."""
+        return len(self.waiting) + sum(taken.tries < self.tries_max for taken in self._late_without_timer())
 
     @quorate.reads
     def failed(self) -> list[tuple[int, T]]:
-        """The dead letters, with their numbers. An item becomes one with the first `take` or `done` after its last
-        visibility timeout."""
+        """The dead letters, with their ids."""
         return list(self.aside.items())
 
     def retry(self, number: int) -> bool:
-        """Move a dead letter to the end of the queue, for five more deliveries. Returns whether there was one with this
-        number."""
+        """Move the dead letter with this id to the end of the queue, for five more deliveries. Returns whether there
+        was one."""
         if number not in self.aside:
             return False
         self.waiting[number] = (self.aside.pop(number), 0)
+        self.retried[number] = True
         return True
 
-    def _bring_back(self) -> None:
-        """Let the items wait again whose time is up."""
-        now = quorate.now()
-        if self.returns is None or now < self.returns:
-            return
-        late = [taken for taken in self.hidden.values() if taken.until <= now]
-        for taken in late:
-            del self.hidden[taken.number]
-            if taken.tries < self.tries_max:
-                self.waiting[taken.number] = (taken.item, taken.tries)
-            else:
-                self.aside[taken.number] = taken.item
-        self.returns = min((taken.until for taken in self.hidden.values()), default=None)
+    def _next_number(self) -> int:
+        self.numbers = quorate.next_token(self.numbers)
+        return self.numbers
+
+    def _end_delivery(self, number: int) -> Taken[T]:
+        quorate.cancel_call(self.timers.pop(number))
+        return self.hidden.pop(number)
+
+    def _bring_back(self, number: int) -> None:
+        """The visibility timeout of a delivery has expired."""
+        taken = self._end_delivery(number)
+        self.returned += 1
+        if taken.tries < self.tries_max:
+            self.waiting[taken.id] = (taken.item, taken.tries)
+        else:
+            self.aside[taken.id] = taken.item
+
+    def _late_without_timer(self) -> list[Taken[T]]:
+        return [] if self.returns is None else [one for one in self.hidden.values() if one.until <= quorate.now()]
+
+    def _catch_up(self) -> None:
+        """Give timers to what formats 1 and 2 have hidden, once. And let the oldest delivery not wait for its timer."""
+        if self.returns is not None:
+            for number, taken in self.hidden.items():
+                self.timers[number] = quorate.call_at(taken.until, self._bring_back, number)
+            for taken in self._late_without_timer():
+                self._bring_back(taken.number)
+            self.returns = None
+        oldest = next(iter(self.hidden.values()), None)
+        if oldest is not None and oldest.until <= quorate.now():
+            self._bring_back(oldest.number)

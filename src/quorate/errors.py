@@ -126,6 +126,16 @@ class MethodFailed(OperationFailed):
     Safe to retry: Yes. The same holds for any other exception that the method raised."""
 
 
+class LeaseLost(QuorateError):
+    """The lease of a `with lock:` block has ended before the block did, or may have. Somebody else may have held the
+    lock meanwhile.
+
+    Executed: The block has run, in part without the lock. A resource that checks the fencing token has rejected its
+    writes since the next holder's first.
+
+    Safe to retry: Only if the block is idempotent."""
+
+
 def require(condition: bool, rule: str) -> None:
     """Stop the replica if *rule* does not hold. Unlike `assert`, it also works with `python -O`."""
     if not condition:

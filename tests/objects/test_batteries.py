@@ -87,7 +87,7 @@ def test_an_item_that_is_not_done_in_time_comes_back(replica_of: Callable[..., A
     assert not queue.done(first.number), "somebody else may have it"
     for tries in range(2, 6):
         again = queue.take(10)
-        assert (again.number, again.tries) == (1, tries)
+        assert (again.id, again.tries) == (1, tries)
         replica.time += 11 * SECOND
     assert queue.take(10) is None
     assert (queue.failed(), queue.size()) == ([(1, Job("one"))], 0)

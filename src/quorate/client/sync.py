@@ -101,6 +101,15 @@ class Client:
     def _next_answer(self, operation: bytes, known: bytes | None) -> Job[bytes]:
         return self._begin(lambda client: client.next_answer(operation, known))
 
+    async def next_answer(self, operation: bytes, known: bytes | None) -> bytes:
+        """As `AsyncClient.next_answer`, for a caller in an event loop."""
+        job = self._next_answer(operation, known)
+        try:
+            await job.wait_in_task()
+        finally:
+            job.cancel()
+        return job.result()
+
     def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The answer to an operation on replicated objects."""
         return self._call(lambda client: client.ask_later(operation, only_reads, timeout))

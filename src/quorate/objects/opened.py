@@ -9,7 +9,7 @@ import builtins
 import sys
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial, wraps
 from typing import Any, Final, Generic, NamedTuple, NoReturn, ParamSpec, Protocol, TypeVar, cast, get_args, get_origin
 from weakref import WeakKeyDictionary
 
@@ -36,8 +36,12 @@ from quorate.objects.methods import Method
 _Class = TypeVar("_Class")
 _Parameters = ParamSpec("_Parameters")
 _Result = TypeVar("_Result")
+_Function = TypeVar("_Function", bound=Callable[..., Any])
 
 _OPENED: Final = "__quorate_opened__"
+_WATCHED_AS: Final = "__quorate_watched_as__"
+IN_CLIENT: Final = "__quorate_in_client__"
+"""The attribute of a method that a client does not simply send: its `InClient`."""
 _NO_CLASS: Final = "the replicas have no replicated class ;"
 """How replicas answer `WITH_TYPES` while their state has format 1 or 2."""
 _WITHOUT_TYPES: Final = 100
@@ -53,6 +57,13 @@ class Cluster(Protocol):
 
     async def ask_later(self, operation: bytes, only_reads: bool) -> bytes:
         """The answer to an operation, for asyncio."""
+
+
+class InClient(NamedTuple):
+    """What a client does in place of one call (`quorate.blocking`). Both take the opened object and the arguments."""
+
+    blocking: Callable[..., Any]
+    later: Callable[..., Awaitable[Any]]
 
 
 class _Opened(NamedTuple):
@@ -106,6 +117,42 @@ class Pending(Generic[_Result]):
         return MethodFailed(f"{self.method.title} raised {told.kind}: {', '.join(map(str, told.arguments))}")
 
 
+class _WatchedAs(Pending[Any]):
+    """A call that is watched through another one, where the replicas have that."""
+
+    def __init__(self, call: Pending[Any], other: Method) -> None:
+        super().__init__(call._opened, call.method, call._arguments)
+        self._other: Final[Pending[Any]] = Pending(call._opened, other, call._arguments)
+
+    def _written(self, has_types: bool) -> Call:
+        return self._other._written(has_types) if has_types else super()._written(has_types)
+
+    def _result(self, written: msgspec.Raw, has_types: bool) -> Any:
+        return self._other._result(written, has_types)[0] if has_types else super()._result(written, has_types)
+
+
+def watched_as(name: str) -> Callable[[_Function], _Function]:
+    """Let a watch of a method follow the method *name*, whose result is a tuple that begins with this one's. So it also
+    yields when the rest of that tuple changes."""
+
+    def mark(function: _Function) -> _Function:
+        setattr(function, _WATCHED_AS, name)
+        return function
+
+    return mark
+
+
+def cluster_of(opened: object) -> Cluster | None:
+    """The client that has opened an object; None: it is a plain one."""
+    inside = getattr(opened, "__dict__", {}).get(_OPENED)
+    return inside.cluster if isinstance(inside, _Opened) else None
+
+
+def method_of(method: Callable[..., Any]) -> Method:
+    """What is known of a method of an opened object."""
+    return method.__quorate_method__  # type: ignore[attr-defined,no-any-return]
+
+
 def open_object(cls: type[_Class], name: str, cluster: Cluster) -> _Class:
     """The object of this class and name. It need not exist: an object begins with its defaults."""
     if not isinstance(name, str) or not name or "\0" in name:
@@ -141,7 +188,8 @@ def watched_call(watched: Any) -> Pending[Any]:
     if isinstance(watched, Pending):
         if not watched.method.only_reads:
             raise TypeError(f"{watched.method.title} may change something: watch a method with `@quorate.reads`")
-        return watched
+        other = getattr(watched.method.function, _WATCHED_AS, None)
+        return watched if other is None or watched.kind is None else _WatchedAs(watched, watched.kind.methods[other])
     inside = getattr(watched, "__dict__", {}).get(_OPENED)
     if not isinstance(inside, _Opened):
         raise TypeError("watch an object that `cluster.open` returned, or a call: `quorate.call(alice.total)`")
@@ -210,13 +258,16 @@ def call(
     opened = getattr(getattr(method, "__self__", None), "__dict__", {}).get(_OPENED)
     if not isinstance(opened, _Opened):
         raise TypeError("quorate.call and quorate.aio take a method of an object that `cluster.open` returned")
-    return opened.call(method.__quorate_method__, arguments, named)  # type: ignore[attr-defined]
+    return opened.call(method_of(method), arguments, named)
 
 
 def aio(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, Awaitable[_Result]]:
     """A `def` method, to be awaited.
 
     Example: `balance = await quorate.aio(alice.deposit)(5)`"""
+    in_client, opened = getattr(method, IN_CLIENT, None), getattr(method, "__self__", None)
+    if in_client is not None and cluster_of(opened) is not None:
+        return partial(in_client.later, opened)
 
     async def later(*arguments: _Parameters.args, **named: _Parameters.kwargs) -> _Result:
         pending = call(method, *arguments, **named)
@@ -239,7 +290,7 @@ def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, 
     }
     names |= {name: property(_refuse_to_read(cls, name)) for name in kind.fields}
     if "__iter__" in remote:
-        names["__iter__"] = lambda self: iter(remote["__iter__"](self))
+        names["__iter__"] = wraps(remote["__iter__"])(lambda self: iter(remote["__iter__"](self)))
     names |= {"__repr__": _describe, "__str__": _describe, "__eq__": _is_the_same, "__hash__": _hash}
     names["__setattr__"] = _setter_of(cls, remote)
     scope = OpenScope([*with_their_fields(classes_of(given.values())), *kind.classes]) if given else kind.scope
@@ -256,6 +307,9 @@ def _remote(method: Method) -> Callable[..., Any]:
         return perform((pending,), pending.cluster.ask)[0]
 
     remote: Any = ask_later if method.is_async else ask
+    if (in_client := getattr(method.function, IN_CLIENT, None)) is not None:
+        remote = lambda self, /, *arguments, **named: in_client.blocking(self, *arguments, **named)  # noqa: E731
+        setattr(remote, IN_CLIENT, in_client)
     remote.__name__, remote.__doc__ = method.name, method.function.__doc__
     remote.__quorate_method__ = method
     return cast(Callable[..., Any], remote)

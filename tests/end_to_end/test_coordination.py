@@ -1,0 +1,116 @@
+"""The ready-made classes on a real cluster, while workers and replicas are killed."""
+
+import asyncio
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+
+import quorate
+from objects.coordination_model import Worker, judge
+from quorate.client import awaits
+from samples import short_and_long
+
+pytestmark = pytest.mark.processes
+
+HOLDER = """
+import sys, quorate
+cluster = quorate.connect_sync(sys.argv[1], wait_seconds=60)
+with cluster.open(quorate.Lock, "killed").hold(1) as held:
+    print(held.token, flush=True)
+    sys.stdin.read()
+"""
+
+
+@pytest.mark.parametrize("kills", short_and_long(1, 8))
+def test_workers_are_told_what_the_model_says_while_replicas_are_killed(start_cluster, helpers, kills):
+    cluster = start_cluster("--service", "objects", with_redis=False).wait_until_up()
+    pids, stop = cluster.pids(), threading.Event()
+
+    def work(worker):
+        while not stop.wait(0.02):
+            worker.step()
+
+    def let_them_work():
+        goal = sum(len(worker.history) for worker in workers) + 100
+        helpers.eventually(lambda: sum(len(worker.history) for worker in workers) >= goal, "more calls", 120)
+
+    with ThreadPoolExecutor() as pool, quorate.connect_sync(cluster.directory / "client", wait_seconds=60) as client:
+        workers = [Worker(client, seed, unit=0.05) for seed in range(4)]
+        running = [pool.submit(work, worker) for worker in workers]
+        try:
+            let_them_work()
+            for victim in (number % 4 for number in range(kills)):  # the primary, and then its successors
+                helpers.kill(pids[victim])
+                let_them_work()
+                pids[victim] = helpers.quorate_in_background(
+                    "replica", str(cluster.directory / f"replica-{victim}")
+                ).pid
+                helpers.eventually(lambda: all(one["reachable"] for one in cluster.status()["replicas"]), "all", 120)
+                let_them_work()
+        finally:
+            stop.set()
+        for one in running:
+            one.result(120)
+    _, seen = judge(workers, are_timers_exact=False)
+    assert {("Lock", "acquire", False), ("Queue", "take", True), ("Election", "stand", True)} <= seen
+
+
+def test_blocks_renew_and_those_who_wait_take_over(start_cluster, helpers, monkeypatch):
+    monkeypatch.setattr(awaits, "AWAIT_SECONDS", 600.0)  # so that nothing is found out by asking again
+    folder = (
+        start_cluster("--service", "objects", "--replicas", "1", with_redis=False).wait_until_up().directory / "client"
+    )
+
+    async def in_tasks(client):
+        lock, jobs = client.open(quorate.Lock, "tasks", timeout=60), client.open(quorate.Queue[str], "tasks")
+        tokens = []
+
+        async def work():
+            async with lock as held:
+                tokens.append(held.token)
+                await quorate.aio(jobs.put)("x")
+                tokens.append(held.token)
+
+        taken, *_ = await asyncio.gather(quorate.aio(jobs.take)(60, wait=60), work(), work(), work())
+        assert tokens == sorted(tokens)
+        assert await quorate.aio(jobs.done)(taken.number)
+        await client.delete(jobs) if isinstance(client, quorate.AsyncClient) else client.delete(jobs)
+
+    async def with_the_other_client():
+        async with quorate.connect(folder, wait_seconds=60) as client, asyncio.timeout(120):
+            await in_tasks(client)
+            with pytest.raises(quorate.LeaseLost):
+                await lose_after_a_renewal(client, client.open(quorate.Lock, "renewed"))
+
+    async def lose_after_a_renewal(client, lock):
+        async with lock.hold(3) as held:
+            first = held.until
+            while held.until == first:
+                await asyncio.sleep(0.05)
+            await client.delete(lock)
+
+    with quorate.connect_sync(folder, wait_seconds=60) as client:
+        lock, jobs = client.open(quorate.Lock, "killed"), client.open(quorate.Queue[str], "jobs")
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        with subprocess.Popen([sys.executable, "-c", HOLDER, str(folder)], **pipes) as holder:
+            token, watch = int(holder.stdout.readline()), client.watch(lock, timeout=60)
+            assert next(watch).until != next(watch).until, "it is renewed"
+            holder.kill()
+        with lock.hold(60, wait=60) as held:
+            assert held.token > token
+
+        with ExitStack() as stack:
+            stack.enter_context(lock)
+            with quorate.timeout(0):
+                stack.close()
+        assert lock.available() == 1, "it is released although the time for calls is up"
+
+        jobs.put("x")
+        late, owner = jobs.take(0.2), jobs.take(60, wait=60)
+        assert [jobs.done(late.number), jobs.done(owner.number), jobs.take(1, wait=0.05)] == [False, True, None]
+        asyncio.run(in_tasks(client))
+    asyncio.run(with_the_other_client())
