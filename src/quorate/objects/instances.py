@@ -62,7 +62,7 @@ class Layout:
         self.module: Final = module_of(cls)
         self.fields: Final = _fields_of(cls) or {}
         """What makes the default of each field; None: it has none."""
-        self.is_mutable: Final = base in _FILLED_BY or (base is None and not _is_frozen(cls))
+        self.is_mutable: Final = not _is_frozen(cls) if base is None else base not in (Enum, *_IMMUTABLE_BASES)
         members = {name: member for one in reversed(cls.__mro__) for name, member in vars(one).items()}
         own = {name for one in cls.__mro__ if one.__flags__ & _PLAIN_CLASS for name in vars(one)} - _NO_STATE
         self._slots: Final = sorted(name for name in own if isinstance(members[name], MemberDescriptorType))

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import dataclasses
-from datetime import date, datetime, time, timedelta
+from collections.abc import Callable
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
 from math import inf
 from typing import Any, Final
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import msgspec
 from msgspec.msgpack import Ext
@@ -19,11 +21,19 @@ from quorate.objects.instances import StandIn, parts_of
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
 """The place of such a key is its encoding."""
-_AS_MSGSPEC_WRITES_THEM: Final = frozenset({type(None), date, datetime, timedelta, UUID})
+_AS_MSGSPEC_WRITES_THEM: Final = frozenset({type(None), date, timedelta, UUID})
 _EXPONENT_MAX: Final = 4000
 _RATIO: Final = Ext(0, b"/")
 _SET: Final = Ext(0, b"{")
 _RECORD: Final = Ext(0, b".")
+_OTHER: Final = Ext(0, b"=")
+_COMPARED_BY: Final[dict[type, Callable[[Any], tuple[Any, ...]]]] = {
+    complex: lambda number: (number.real, number.imag),
+    range: lambda span: (*span[:2], *span[-1:]),
+    timezone: lambda zone: (zone.utcoffset(None),),
+    ZoneInfo: lambda zone: (zone.key,),
+    msgspec.UnsetType: lambda _: (),
+}
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 
@@ -40,10 +50,16 @@ def _normal(key: Any, room: int) -> Any:
         raise TypeError("a key is nested too deep; use a flat tuple")
     if kind in OWN_PLACE:
         return msgspec.Raw(write(key))
-    if kind in _AS_MSGSPEC_WRITES_THEM or (kind is time and key.tzinfo is None):
+    if kind in _AS_MSGSPEC_WRITES_THEM:
         return key
-    if kind in (bool, float, Decimal, Fraction):
-        return _number(key)
+    if kind is datetime or kind is time:
+        return _moment(key)
+    if kind is memoryview:
+        return bytes(key)
+    if kind in (bool, float, Decimal, Fraction) or (kind is complex and not key.imag):
+        return _number(key.real if kind is complex else key)
+    if kind in _COMPARED_BY:
+        return [_OTHER, kind.__name__, *_normal(_COMPARED_BY[kind](key), room - 1)]
     if kind is tuple or kind is list:
         return [_normal(part, room - 1) for part in key]
     if kind is frozenset or kind is set:
@@ -59,6 +75,22 @@ def _normal(key: Any, room: int) -> Any:
         return _normal(parts.base[0], room - 1)
     fields = parts.attributes or {}
     return [_RECORD, parts.name, *(_normal(fields.get(name), room - 1) for name in _compared(key, fields))]
+
+
+def _moment(moment: datetime | time) -> Any:
+    offset = moment.utcoffset()
+    if offset is None:
+        return moment.replace(tzinfo=None)
+    if isinstance(moment, time):
+        return [_OTHER, "time", datetime.combine(date.min, moment, None) - datetime.min - offset]
+    if (
+        offset != moment.replace(fold=1 - moment.fold).utcoffset()
+    ):  # while clocks change, only in its own zone (PEP 495)
+        return [_OTHER, "datetime", str(moment.tzinfo), moment.replace(tzinfo=None)]
+    try:
+        return moment.astimezone(UTC)
+    except OverflowError:
+        return [_OTHER, "datetime", moment - datetime.min.replace(tzinfo=UTC)]
 
 
 def _number(number: Any) -> Any:

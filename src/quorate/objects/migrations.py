@@ -25,6 +25,14 @@ CATALOGUE: Final = b"\0classes"
 """The key of its row."""
 
 
+class Declared(msgspec.Struct, array_like=True):
+    """A class as a version has it."""
+
+    version: str
+    level: int
+    fields: list[str]
+
+
 class Migration(msgspec.Struct, array_like=True):
     """A method `upgrade` or `upgrade_FIELD` that was in force."""
 
@@ -40,6 +48,8 @@ class Migration(msgspec.Struct, array_like=True):
     of_format_2: tuple[str, list[str] | None] | None = None
     """If it was in force under state format 2: the shape that this noted in migrated objects. And the names of their
     fields, if that shape names the user's classes, as it then differed from process to process."""
+    replaced: Declared | None = None
+    """The class that it migrates from. Objects that were not used under that version may lack some of its fields."""
 
 
 class History(msgspec.Struct, array_like=True):
@@ -56,6 +66,8 @@ class History(msgspec.Struct, array_like=True):
     containers_of_format_2: list[str] = []
     signatures: dict[str, list[list[str]]] = {}
     """The parameters that each method had, the newest first, for clients whose arguments travel by position."""
+    declared: Declared | None = None
+    """The class in the version in force."""
 
 
 class Catalogue(msgspec.Struct, array_like=True):
@@ -139,13 +151,17 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
             )
         if found is None:
             migrations.append(found := Migration(target, name, history.shapes.get(target, 0), shapes[target]))
+            found.replaced = None if target else history.declared
         if is_of_format_2 and not target:
             found.of_format_2 = shape_of(kind.hints), list(kind.fields) if _records_in(kind, kind.fields) else None
         own.append(found)
     history.level = _level_of(history, own, shapes)
     for one in own:
-        one.version, one.level, one.after = version, history.level, shapes[one.target]
-    history.shapes = shapes
+        # What `upgrade` stores has yet to go through later migrations of entries, and has their old types.
+        later = migrations[one.level : history.level] if one.version and not one.target else []
+        one.level, one.after = one.level if later else history.level, shapes[one.target]
+        one.version = one.version if any(other.before != other.after for other in later) else version
+    history.shapes, history.declared = shapes, Declared(version, history.level, list(kind.fields))
     return objections
 
 

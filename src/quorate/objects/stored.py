@@ -77,6 +77,13 @@ class Loaded:
             container.update(entries) if isinstance(container, Map) else container.extend(entries)
             self.instance.__dict__[name] = container
 
+    def stored_alone(self) -> bytes:
+        """Write its entries, where no other object is in use. Returns its row."""
+        self.fill(self.take_replacements())
+        for container in self.attached.values():
+            container.flush()
+        return self.row()
+
 
 @dataclass(frozen=True)
 class StoredClass:
@@ -115,8 +122,9 @@ class StoredClass:
         key, value = (ANY, ANY, *(self.kind.types[name].parts if name in self.kind.containers else ()))[-2:]
         has_migrations = any(one.target == name for one in self.history.migrations)
         migrate = partial(self._migrated_entry, name) if has_migrations else None
-        title, converts = f"{self.kind.cls.__name__}.{name}", self.is_lenient or self.is_migrating
-        return Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts)
+        title, is_migrating = f"{self.kind.cls.__name__}.{name}", self.is_migrating
+        converts = self.is_lenient or (is_migrating and bool(self.history.containers_of_format_2))
+        return Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts, is_migrating)
 
     def container(self, rows: Rows, key: bytes, name: str, *, is_plain: bool = False) -> Map[Any, Any] | Log[Any]:
         """A container of an object. The class may have lost the field."""
@@ -148,11 +156,11 @@ class StoredClass:
         return Loaded(self, key, kind.make(values), dict(attached), fields.lost)
 
     def _new_fields(self, names: Iterable[str]) -> dict[str, Any]:
-        values, types = self.kind.new_fields(names), self.kind.types
-        return {
-            name: value if types[name].fits(value) and not self.is_lenient else types[name].adapt(value)
-            for name, value in values.items()
-        }
+        return {name: self._converted(name, value) for name, value in self.kind.new_fields(names).items()}
+
+    def _converted(self, name: str, value: Any) -> Any:
+        declared = self.kind.types[name]
+        return value if not self.is_lenient and declared.fits(value) else declared.adapt(value)
 
     def read(self, row: bytes) -> Fields:
         """The fields of a row. One whose annotation has changed is converted, if that is possible."""
@@ -185,7 +193,7 @@ class StoredClass:
         try:
             if self.is_lenient or self.is_migrating:
                 values = codec.read(codec.write(values, self.scope), self.scope)
-                values = {name: types[name].adapt(value) for name, value in values.items()}
+                values = {name: self._converted(name, value) for name, value in values.items()}
             everything = values | {name: value for name, (_, value) in lost.items()} if lost else values
             written = codec.write(everything, self.scope, owners, f"the fields of {title}")
         except TypeError as error:
@@ -237,6 +245,9 @@ class StoredClass:
         seen: dict[str, Any] = {}
         kept = set(self.kind.containers)
         for level, migration in self.missed_by(row):
+            if migration.replaced is not None and not self._names_in(row).issuperset(migration.replaced.fields):
+                before = Migration("", "", 0, 0, migration.replaced.version, migration.replaced.level)
+                row = self.in_version(self, before, partial(StoredClass._completed, rows=rows, key=key, row=row))
             run = partial(
                 StoredClass._upgrade, rows=rows, key=key, row=row, seen=seen, migration=migration, level=level
             )
@@ -245,6 +256,16 @@ class StoredClass:
             self.container(rows, key, name).clear()
         rows.put(key, row)
         return row
+
+    def _names_in(self, row: bytes) -> set[str]:
+        if row.startswith(_ROW):
+            return set(_read_row_of_format_2(_read_row(row)[2]))
+        return {*_read_row_of_format_2(row), *self.history.containers_of_format_2}
+
+    def _completed(self, rows: Rows, key: bytes, row: bytes) -> bytes:
+        """The row with the fields that were added while the object was not used: a migration expects them."""
+        fields = self.read(row)
+        return row if fields.misfits else self._loaded(rows, key, fields).stored_alone()
 
     def _upgrade(
         self, rows: Rows, key: bytes, row: bytes, seen: dict[str, Any], migration: Migration, level: int
@@ -255,7 +276,8 @@ class StoredClass:
         seen |= old
         is_of_format_2 = migration.of_format_2 is not None  # then it began with the defaults, and may rely on that
         kept = {name: one for name, one in fields.values.items() if name in kind.containers or not is_of_format_2}
-        loaded = self._loaded(rows, key, Fields(kept, {}, {}))
+        stored = self if row.startswith(_ROW) else replace(self, is_lenient=True)  # `old` has lists for sets then
+        loaded = stored._loaded(rows, key, Fields(kept, {}, {}))
         reset = [name for name in kind.fields if name not in kept and name not in kind.containers]
         for name in _left_alone_by(
             partial(call_nested, kind.upgrades[""], loaded.instance, old), loaded.instance, reset
@@ -265,10 +287,7 @@ class StoredClass:
             elif name in fields.misfits and old[name] and not is_of_format_2:
                 title = f"{kind.cls.__name__}.{name}"
                 raise TypeError(f"`upgrade` has to set {title}: {fields.misfits[name].at(title)}")
-        loaded.fill(loaded.take_replacements())
-        for container in loaded.attached.values():
-            container.flush()
-        _, shapes, written = _read_row(loaded.row())
+        _, shapes, written = _read_row(loaded.stored_alone())
         return encode((level, shapes, written)), kind.containers
 
     def _plain_fields(self, rows: Rows, key: bytes, row: bytes) -> dict[str, Any]:

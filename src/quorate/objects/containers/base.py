@@ -6,9 +6,7 @@ entries are swept up later (`objects.rows`).
 
 from __future__ import annotations
 
-from collections.abc import (
-    Callable,
-)
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -41,6 +39,8 @@ class Contents:
     """Whether it allows what state format 2 did and a `dict` does not (`objects.migrations.Catalogue.lenient`)."""
     converts: bool = False
     """Whether values are converted to their annotation when they are stored, as state format 2 did."""
+    is_migrating: bool = False
+    """Whether those are converted that do not fit it: a migration gets values without their classes."""
     is_plain: bool = False
     """Whether values are read without their classes, for a migration."""
 
@@ -68,8 +68,9 @@ class Contents:
     def write(self, value: Any, owners: codec.Owners | None = None) -> bytes:
         """The bytes of a value. Raises TypeError if it cannot be stored, or is not what the class declares."""
         try:
-            if self.converts:
-                value = self.value.adapt(codec.read(codec.write(value, self.scope), self.scope))
+            if self.converts or self.is_migrating:
+                value = codec.read(codec.write(value, self.scope), self.scope)
+                value = self.value.adapt(value) if self.converts or not self.value.fits(value) else value
             written = codec.write(value, self.scope, owners, self.title)
             self.value.check(value)
         except Misfit as misfit:
@@ -133,7 +134,8 @@ class Container:
         if place in self._live:
             return self._live[place]
         value = self._contents.read(entry or self._known(place))
-        if type(value) not in codec.ATOMS and not self._contents.is_plain:
+        is_found_by_identity = type(value) not in codec.ATOMS or value != value  # `in` finds a NaN only so
+        if is_found_by_identity and not self._contents.is_plain:
             self._live[place] = value
         return value
 

@@ -72,7 +72,7 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
 
     def insert(self, index: SupportsIndex, item: _Item) -> None:
         """Put an item before the one at *index*."""
-        self[index:index] = [item]
+        self[operator.index(index) : index] = [item]
 
     def index(self, item: Any, start: SupportsIndex = 0, stop: SupportsIndex | None = None) -> int:
         """The index of the first item that equals *item*. Raises ValueError if there is none."""
@@ -150,6 +150,9 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
             yield self._value(places[index])
             index += 1
 
+    def __reversed__(self) -> Iterator[_Item]:
+        return self._backwards(len(self) - 1)
+
     def __add__(self, other: list[Any] | Log[Any]) -> list[Any]:
         return self.copy() + _as_list(other)  # type: ignore[no-any-return]
 
@@ -188,6 +191,11 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
     @recursive_repr("[...]")
     def __repr__(self) -> str:
         return repr(self.copy())
+
+    def _backwards(self, index: int) -> Iterator[_Item]:
+        while 0 <= index < len(places := self._places()):
+            yield self._value(places[index])
+            index -= 1
 
     def _replace_from(self, index: int, items: list[Any]) -> None:
         self._keep(self._places()[:index])

@@ -12,11 +12,13 @@ from collections.abc import (
     Iterator,
     KeysView,
     Mapping,
+    MappingView,
     MutableMapping,
     ValuesView,
 )
 from contextlib import suppress
 from reprlib import recursive_repr
+from types import MappingProxyType
 from typing import Any, Final, Generic, Self, TypeVar
 
 import msgspec
@@ -101,6 +103,18 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
     def items(self) -> ItemsView[_Key, _Value]:
         """As `dict.items`."""
         return _Items(self)
+
+    def update(self, other: Any = (), /, **named: _Value) -> None:
+        """As `dict.update`."""
+        if hasattr(other, "keys"):
+            super().update(other)
+        else:
+            for number, pair in enumerate(other):
+                if len(pair := tuple(pair)) != 2:
+                    problem = f"element #{number} has length {len(pair)}; 2 is required"
+                    raise ValueError(f"dictionary update sequence {problem}")
+                self[pair[0]] = pair[1]
+        super().update(named)  # type: ignore[arg-type]
 
     def popitem(self) -> tuple[_Key, _Value]:
         """Remove the last entry and return it."""
@@ -260,9 +274,15 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         self._rows.put(self._prefix(self._head()) + place, encode(entry))
 
 
-class _Keys(KeysView[Any]):
+class _View(MappingView):
     _mapping: Map[Any, Any]
 
+    @property
+    def mapping(self) -> Mapping[Any, Any]:
+        return MappingProxyType(self._mapping)
+
+
+class _Keys(_View, KeysView[Any]):
     def __iter__(self) -> Iterator[Any]:
         return iter(self._mapping)
 
@@ -273,9 +293,7 @@ class _Keys(KeysView[Any]):
         return f"dict_keys({list(self)})"
 
 
-class _Values(ValuesView[Any]):
-    _mapping: Map[Any, Any]
-
+class _Values(_View, ValuesView[Any]):
     def __iter__(self) -> Iterator[Any]:
         return (self._mapping._value(*found) for found in self._mapping._walk())
 
@@ -286,8 +304,9 @@ class _Values(ValuesView[Any]):
         return f"dict_values({list(self)})"
 
 
-class _Items(ItemsView[Any, Any]):
-    _mapping: Map[Any, Any]
+class _Items(_View, ItemsView[Any, Any]):
+    def __contains__(self, item: object) -> bool:
+        return isinstance(item, tuple) and len(item) == 2 and super().__contains__(item)
 
     def __iter__(self) -> Iterator[Any]:
         return map(self._item, self._mapping._walk())
