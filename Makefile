@@ -105,6 +105,10 @@ fuzz: $(VENV)/.installed-for-development  ## Ten minutes of bytes that nobody me
 	@$(BIN)/python -c 'import atheris' 2>/dev/null || $(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.[fuzz]' || true
 	cd tests && ../$(BIN)/python -m fuzz.run $(ARGS)
 
+.PHONY: like-python
+like-python: $(VENV)/.installed-for-development native  ## 20,000 generated programs in a service and in plain Python; ARGS="--first 7 --count 1" chooses.
+	cd tests && nice -n 10 ../$(BIN)/python -m objects.like_python.run $(ARGS)
+
 redis-py: $(VENV)/.installed  ## redis-py's own tests against a cluster of four, in ten minutes; ARGS="-k lock" chooses.
 	nice -n 10 $(BIN)/python tools/redis_py.py $(ARGS)
 
