@@ -151,9 +151,10 @@ class Layout:
             raise TypeError
         if base is tuple:
             value += tuple(self._defaults(list(self.fields)[len(value) :]).values())
+        new: Any = base.__new__
         if base not in _FILLED_BY:
-            return base.__new__(cls, value)
-        made = base.__new__(cls)
+            return new(cls, value)
+        made = new(cls)
         _FILLED_BY[base](made, value)
         return made
 
