@@ -15,6 +15,7 @@ from quorate.lab.sim.disk import leaves_of
 from quorate.objects.calls import Call, decode_answer, encode
 from quorate.objects.classes import SWITCH
 from quorate.objects.opened import call_of_service
+from quorate.objects.rows import GARBAGE
 from quorate.services.loading import load_service
 from quorate.services.versions import folder_of, stage
 
@@ -279,3 +280,21 @@ def test_a_class_keeps_its_objects_when_a_namesake_is_added(bank_of, tmp_path):
     bank["a"].do("pass")
     orders = [bank.open(sys.modules[name].Order, "x") for name in ("billing", "shipping")]
     assert [order.add() for order in orders] == ["billing 2", "shipping 1"]
+
+
+def test_a_restore_from_before_the_first_checkpoint_executes_as_the_replicas_did(bank_of):
+    bank = bank_of("x: float = 0")
+    bank.service.adopt(stage(bank.path))
+    bank["a"].do("self.x = 1")
+    assert bank["a"].show("self.x") == "1"
+
+
+def test_the_containers_that_a_migration_drops_are_swept_in_the_order_of_their_fields(bank_of):
+    """Not in that of a set of their names, which differs from replica to replica."""
+    names = [f"log_{number}" for number in range(8)]
+    bank = bank_of("\n".join(f"{name}: quorate.Log[int] = quorate.Log()" for name in names))
+    bank["a"].do("; ".join(f"self.{name}.extend(range(101 + {number}))" for number, name in enumerate(names)))
+    bank.switch("def upgrade(self, old): pass")
+    bank["a"].do("pass")
+    discarded = [msgspec.msgpack.decode(bank.service.table.get(GARBAGE + encode(one + 1))) for one in range(8)]
+    assert [end for _, _, end in discarded] == list(range(101, 109))

@@ -47,7 +47,7 @@ class Method:
             raise TypeError(f"{self.title}: Extra positional arguments provided")
         bound = dict(zip(self.types, arguments, strict=False))
         if named:
-            for name in bound.keys() & named.keys():
+            for name in (name for name in named if name in bound):
                 raise TypeError(f"{self.title}: Argument {name!r} given by name and position")
             bound |= named
         return bound

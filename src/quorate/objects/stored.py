@@ -7,7 +7,7 @@ A container has None for its value. A field that the class has lost stays in the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Any, Final, NamedTuple
@@ -243,7 +243,6 @@ class StoredClass:
     def migrate(self, rows: Rows, key: bytes, row: bytes) -> bytes:
         """Let an object go through the migrations that it has missed, and store it. Returns its row."""
         seen: dict[str, Any] = {}
-        kept = set(self.kind.containers)
         for level, migration in self.missed_by(row):
             if migration.replaced is not None and not self._names_in(row).issuperset(migration.replaced.fields):
                 before = Migration("", "", 0, 0, migration.replaced.version, migration.replaced.level)
@@ -252,7 +251,7 @@ class StoredClass:
                 StoredClass._upgrade, rows=rows, key=key, row=row, seen=seen, migration=migration, level=level
             )
             row, containers = self.in_version(self, migration, run)
-        for name in self.history.containers.keys() - kept - set(containers):
+        for name in (name for name in self.history.containers if name not in containers):
             self.container(rows, key, name).clear()
         rows.put(key, row)
         return row
@@ -269,7 +268,7 @@ class StoredClass:
 
     def _upgrade(
         self, rows: Rows, key: bytes, row: bytes, seen: dict[str, Any], migration: Migration, level: int
-    ) -> tuple[bytes, Iterable[str]]:
+    ) -> tuple[bytes, Collection[str]]:
         """Run this version's `upgrade`. Fields that it does not set stay, unless they are of another type by now."""
         kind, fields, old = self.kind, self.read(row), _Old(self._plain_fields(rows, key, row))
         old.earlier = dict(seen)

@@ -237,7 +237,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def _serve(self, rows: ChangedRows) -> Served:
         """The classes of the version that is in force. *rows* get the catalogue, if that is not up to date."""
         row = rows.get(CATALOGUE)
-        catalogue = Catalogue(lenient=rows.get(VERSION_KEY)) if row is None else read_catalogue(row)
+        catalogue = Catalogue(lenient=self._version_of_format_2()) if row is None else read_catalogue(row)
         if self._version is None or catalogue.version != self._version:
             catalogue, _ = updated(catalogue, self._kinds, self._version or "")
         written = encode_plain(catalogue)
@@ -247,6 +247,12 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             use = (lambda _: self._kinds) if self._versions is None else self._versions.kinds
             self._served = written, Served(self._kinds, catalogue, use)
         return self._served[1]
+
+    def _version_of_format_2(self) -> str | None:
+        """The version in force, if it has stored something before there was a catalogue. A restore names a version in
+        an empty state too."""
+        has_stored = len(self.table) > sum(key in self.table for key in (VERSION_KEY, _TOKENS))
+        return self.version_in_force if has_stored else None
 
     def _note_force(self, state_format: int) -> None:
         """Only the classes that are in force may be called directly."""
