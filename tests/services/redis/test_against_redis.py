@@ -115,3 +115,20 @@ def test_numbers_far_out_of_range_get_a_reply(oracle: Any, subject: Any) -> None
         assert subject.ask(*words) == oracle.ask(*words)
     subject.ask("ZADD", "z", "inf", "a", "-1e308", "b", "-1", "c")
     assert subject.ask("GEOPOS", "z", "a", "b", "c").startswith(b"*3")  # what they are is not defined in Redis
+
+
+def test_numbers_at_the_end_of_64_bits(oracle: Any, subject: Any) -> None:
+    """MOST is 2**63 - 1. Only the facts in XINFO that are no estimates or times are compared."""
+    story = """RPUSH l a a a | LPOS l a RANK -9223372036854775808 | LPOS l a RANK -MOST
+        LPOS l a RANK -9223372036854775808 COUNT 2
+        XADD s 1-1 f v | XSETID s 1-1 ENTRIESADDED MOST | XGROUP CREATE s g $ ENTRIESREAD MOST | XADD s MOST-MOST f v
+        XADD s MOST-* f v | XADD s 18446744073709551615-5 f v | XADD s * f v | XRANGE s (MOST-MOST + | XINFO STREAM s
+        XREADGROUP GROUP g c COUNT 1 STREAMS s > | XINFO GROUPS s | XCLAIM s g c 0 MOST-MOST RETRYCOUNT MOST
+        XREADGROUP GROUP g c STREAMS s 0 | XPENDING s g - + 1"""
+    for line in story.replace("MOST", str(2**63 - 1)).replace("\n", "|").split("|"):
+        words = line.split()
+        found, expected = (each.ask(*words) for each in (subject, oracle))
+        if words[0] == "XPENDING" or words[:2] == ["XINFO", "STREAM"]:
+            place = slice(-2, None) if words[0] == "XPENDING" else slice(expected.split().index(b"entries-added"), None)
+            found, expected = found.split()[place], expected.split()[place]
+        assert found == expected, words

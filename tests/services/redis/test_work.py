@@ -209,6 +209,14 @@ def test_no_function_of_lua_takes_much_longer_than_it_is_charged():
     assert {loop: slower for loop, slower in slow.items() if slower} == {}
 
 
+def test_long_strings_with_equal_hashes_are_charged():
+    """Lua does not hash the byte before the last. Without a charge these take time with the square of their number."""
+    script = "local long = string.rep('x', 1000) for i = 1000, 1999 do local _ = long .. %s end return 1"
+    subject = with_budget(Subject(), 50_000_000)
+    assert b"needs more work" in subject.ask("EVAL", script % "i .. '.'", 0)
+    assert subject.ask("EVAL", script % "(i % 9) .. '.'", 0) == b":1\r\n"
+
+
 def random_commands(random, count):
     """Of all families, with what changes more than keys."""
     others = [["PUBLISH", "c", "m"], ["SWAPDB", "0", "1"], ["FLUSHDB"], ["SELECT", "1"], ["PEXPIRE", "a", "1"]]

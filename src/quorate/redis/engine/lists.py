@@ -8,6 +8,7 @@ from itertools import islice
 from quorate.redis.engine.arguments import integer_argument, positive_argument, slice_of
 from quorate.redis.engine.command import TWO_KEYS, Call, Command, Handler, Kind
 from quorate.redis.engine.errors import INDEX_OUT_OF_RANGE, NO_SUCH_KEY, SYNTAX, CommandError, wrong_arity
+from quorate.redis.engine.numbers import INTEGER_MIN
 from quorate.redis.engine.reply import EMPTY_ARRAY, OK, ZERO, bulk, bulks, integer
 from quorate.redis.engine.values import List, between
 
@@ -174,6 +175,8 @@ def lpos(call: Call, arguments: list[bytes]) -> bytes:
     """LPOS key element [RANK rank] [COUNT matches] [MAXLEN length]"""
     _, key, element, *rest = arguments
     rank, count, longest = _lpos_options(rest)
+    if rank == INTEGER_MIN and call.keyspace.clock.state_format >= 3:
+        rank, count = -1, count and 0  # redis-server 7.0 cannot negate it, and then skips no match and counts none
     values = _read(call, key)
     from_tail = rank < 0
     searched = reversed(values) if from_tail else iter(values)

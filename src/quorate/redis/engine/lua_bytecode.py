@@ -120,6 +120,10 @@ class _Function:
         operands = list(range(b, c + 1))
         return [*self._call(b"join" if len(operands) <= _JOINED_MAX else b"join many", operands, c + 1), word]
 
+    def new_string(self, word: int, a: int, b: int, c: int) -> list[int]:
+        """`..` in a script, which may also have made a string that is slow to find."""
+        return [*self.concatenation(word, a, b, c), *self._call(b"made", [a])]
+
     def power(self, word: int, a: int, b: int, c: int) -> list[int]:
         """a ^ b"""
         return [*self._call(b"power", [b, c], results=1), _instruction(Op.MOVE, a, self._free)]
@@ -152,10 +156,10 @@ _COMMAND_NAMES: Final = (_text_constant(b"call"), _text_constant(b"pcall"))
 _Guards = dict[int, Callable[[_Function, int, int, int, int], list[int]]]
 _TRUSTED: Final[_Guards] = {Op.CONCAT: _Function.concatenation}
 _GUARDS: Final[_Guards] = {
-    **_TRUSTED,
     **dict.fromkeys((Op.ADD, Op.SUB, Op.MUL, Op.DIV, Op.MOD, Op.UNM), _Function.arithmetic),
     **dict.fromkeys((Op.LT, Op.LE), _Function.comparison),
     **dict.fromkeys((Op.CALL, Op.TAILCALL), _Function.call),
+    Op.CONCAT: _Function.new_string,
     Op.FORPREP: _Function.loop,
     Op.GETTABLE: _Function.field,
     Op.POW: _Function.power,

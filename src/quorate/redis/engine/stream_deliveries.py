@@ -12,7 +12,7 @@ from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.engine.reply import ZERO as NONE
 from quorate.redis.engine.reply import array, bulk, bulks, check_room, integer
 from quorate.redis.engine.stream import LAST, ZERO, Group, Identity, Pending, Stream, following, text_of
-from quorate.redis.engine.stream_groups import change_stream, find_group, now_of, see_consumer
+from quorate.redis.engine.stream_groups import change_stream, counter, find_group, now_of, see_consumer
 from quorate.redis.engine.streams import (
     Reading,
     end_argument,
@@ -165,7 +165,7 @@ def xpending(call: Call, arguments: list[bytes]) -> bytes:
         entry = group.pending[identity]
         passed = now_of(call) - entry.delivered
         if start <= identity <= end and len(replies) < count and passed >= idle:
-            parts = (bulk(text_of(identity)), bulk(entry.consumer), integer(passed), integer(entry.deliveries))
+            parts = (bulk(text_of(identity)), bulk(entry.consumer), integer(passed), counter(call, entry.deliveries))
             replies.append(array(parts))
     return array(replies)
 

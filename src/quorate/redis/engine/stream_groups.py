@@ -7,6 +7,7 @@ from typing import Final
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind, subcommand_of
 from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.numbers import INTEGER_MIN
 from quorate.redis.engine.reply import OK, ONE, integer, lines
 from quorate.redis.engine.reply import ZERO as NONE
 from quorate.redis.engine.stream import ZERO, Group, Stream
@@ -47,6 +48,12 @@ _HELP: Final = (
 def now_of(call: Call) -> int:
     """The agreed time in milliseconds."""
     return call.keyspace.clock.milliseconds
+
+
+def counter(call: Call, number: int) -> bytes:
+    """A counter that a client can set, and then raise beyond 63 bits. Redis shows it as a signed number of 64."""
+    is_wrapped = call.keyspace.clock.state_format >= 3
+    return integer((number - INTEGER_MIN) % (1 << 64) + INTEGER_MIN if is_wrapped else number)
 
 
 def change_stream(call: Call, key: bytes) -> Stream:

@@ -9,6 +9,7 @@ from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind, subcomman
 from quorate.redis.engine.errors import NO_SUCH_KEY, CommandError
 from quorate.redis.engine.reply import array, bulk, integer, lines
 from quorate.redis.engine.stream import ZERO, Group, Stream, text_of
+from quorate.redis.engine.stream_groups import counter
 from quorate.redis.engine.streams import entries_reply, entry_reply, read_stream, unknown_group
 
 _SHOWN: Final = 10
@@ -53,7 +54,7 @@ def _lag(call: Call, stream: Stream, group: Group) -> bytes:
         read = 0
     elif read is None or stream.has_gap_after(group.last):
         read = stream.read_until(group.last)
-    return call.dialect.null if read is None else integer(stream.added - read)
+    return call.dialect.null if read is None else counter(call, stream.added - read)
 
 
 def _group(call: Call, stream: Stream, name: bytes) -> dict[str, bytes]:
@@ -63,7 +64,7 @@ def _group(call: Call, stream: Stream, name: bytes) -> dict[str, bytes]:
         "consumers": integer(len(group.consumers)),
         "pending": integer(len(group.pending)),
         "last-delivered-id": bulk(text_of(group.last)),
-        "entries-read": call.dialect.null if group.read is None else integer(group.read),
+        "entries-read": call.dialect.null if group.read is None else counter(call, group.read),
         "lag": _lag(call, stream, group),
     }
 
@@ -95,7 +96,7 @@ def _stream(call: Call, stream: Stream, options: list[bytes]) -> bytes:
         "radix-tree-nodes": integer(nodes + 1),
         "last-generated-id": bulk(text_of(stream.last)),
         "max-deleted-entry-id": bulk(text_of(stream.deleted)),
-        "entries-added": integer(stream.added),
+        "entries-added": counter(call, stream.added),
         "recorded-first-entry-id": bulk(text_of(first)),
     }
     if not options:
@@ -118,22 +119,22 @@ def _full_group(call: Call, stream: Stream, name: bytes, shown: int | None) -> d
     pending = []
     for identity in group.pending_ids()[:shown]:
         entry = group.pending[identity]
-        numbers = (integer(entry.delivered), integer(entry.deliveries))
+        numbers = (integer(entry.delivered), counter(call, entry.deliveries))
         pending.append(array((bulk(text_of(identity)), bulk(entry.consumer), *numbers)))
     return {
         **{name: known[name] for name in ("name", "last-delivered-id", "entries-read", "lag")},
         "pel-count": known["pending"],
         "pending": array(pending),
-        "consumers": array(_map(call, _full_consumer(group, each, shown)) for each in sorted(group.consumers)),
+        "consumers": array(_map(call, _full_consumer(call, group, each, shown)) for each in sorted(group.consumers)),
     }
 
 
-def _full_consumer(group: Group, consumer: bytes, shown: int | None) -> dict[str, bytes]:
+def _full_consumer(call: Call, group: Group, consumer: bytes, shown: int | None) -> dict[str, bytes]:
     ids = group.pending_ids(consumer)
     pending = []
     for identity in ids[:shown]:
         entry = group.pending[identity]
-        pending.append(array((bulk(text_of(identity)), integer(entry.delivered), integer(entry.deliveries))))
+        pending.append(array((bulk(text_of(identity)), integer(entry.delivered), counter(call, entry.deliveries))))
     return {
         "name": bulk(consumer),
         "seen-time": integer(group.consumers[consumer]),

@@ -5,6 +5,8 @@ local guards, charge, reserve, error, select, type = box.guards, box.charge, box
 
 local NUMBER_AS_TEXT = 100 -- converting a number takes as long as joining so many bytes
 local JOINED_BYTE = 2
+local HASHED_WELL = 128 -- bytes. For a shorter string, counting would take longer than it usually saves
+local byte = string.byte
 
 -- The place of a table, function or coroutine among the keys of a table depends on its address. So they cannot be keys.
 guards["guard key"] = function(key)
@@ -52,6 +54,26 @@ end
 
 guards["guard join many"] = function(...)
     reserve(box.size_of({ ... }, select("#", ...)), JOINED_BYTE)
+end
+
+-- Lua hashes only 32 bytes of a string, and compares each new one with all that have its hash. Long strings that differ in
+-- a counter often have the same.
+guards["guard made"] = function(text)
+    if type(text) ~= "string" or #text <= HASHED_WELL then
+        return
+    end
+    box.alike = box.alike or { hashes = {}, counts = {} }
+    local hashes, counts, size = box.alike.hashes, box.alike.counts, #text
+    local hash = hashes[text]
+    if not hash then
+        local step = (size - size % 32) / 32 + 1
+        hash = size
+        for place = size, step, -step do
+            hash = (hash * 257 + byte(text, place)) % 4294967291
+        end
+        hashes[text], counts[hash] = hash, (counts[hash] or 0) + 1
+    end
+    charge(counts[hash] * (30 + size / 8))
 end
 
 guards["guard values"] = function(...)

@@ -2,6 +2,7 @@
 
 local box = ...
 local charge, reserve, shown_by = box.charge, box.reserve, box.shown_by
+local made = box.guards["guard made"]
 local concat, find, format, gsub, sub = table.concat, string.find, string.format, string.gsub, string.sub
 local next, rawget, tonumber, type = next, rawget, tonumber, type
 
@@ -26,6 +27,9 @@ read_reply = function(text, at)
             return false, after
         end
         local value = sub(text, after, after + size - 1)
+        if size > 128 then
+            made(value)
+        end
         if kind == "=" then
             value = { verbatim_string = { format = sub(value, 1, 3), string = sub(value, 5) } }
         end

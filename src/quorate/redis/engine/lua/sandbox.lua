@@ -104,7 +104,7 @@ return function(...)
     chunk, function_name, is_loading, line = chunks[digest], name, false, 1
     keys, arguments = take(select(7, ...))
     box.place, box.client_protocol, box.script_protocol = name and "user_function" or "user_script", protocol, 2
-    box.names, box.instances = false, false
+    box.names, box.instances, box.alike = false, false, false
     if name then
         globals.KEYS, globals.ARGV, globals.redis = nil, nil, box.redis_of_functions
     else
