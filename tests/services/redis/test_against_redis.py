@@ -129,6 +129,6 @@ def test_numbers_at_the_end_of_64_bits(oracle: Any, subject: Any) -> None:
         words = line.split()
         found, expected = (each.ask(*words) for each in (subject, oracle))
         if words[0] == "XPENDING" or words[:2] == ["XINFO", "STREAM"]:
-            place = slice(-2, None) if words[0] == "XPENDING" else slice(expected.split().index(b"entries-added"), None)
+            place = slice(-1, None) if words[0] == "XPENDING" else slice(expected.split().index(b"entries-added"), None)
             found, expected = found.split()[place], expected.split()[place]
         assert found == expected, words

@@ -382,3 +382,14 @@ def test_no_code_of_a_script_runs_after_its_steps_were_counted() -> None:
 def test_ordinary_bulk_work_has_enough_steps() -> None:
     assert evaluate("for i = 1, 15000 do redis.call('set', 'k' .. i, i) end return 1") == b":1\r\n"
     assert evaluate("return redis.call('del', unpack(ARGV))", *(b"%d" % each for each in range(7000))) == b"+OK\r\n"
+
+
+@pytest.mark.parametrize(
+    ("body", "rounds"),
+    [("", 41252), ("local t={}", 16505), ("cjson.encode({i})", 8868), ("loadstring('return '..i)()", 14246)],
+)
+def test_in_format_2_a_script_ends_where_older_replicas_end_it(body: str, rounds: int) -> None:
+    """The numbers are those of af37676. A few bytes more that Lua allocates change them, and split a mixed cluster."""
+    subject = Subject(state_format=2)
+    subject.ask("EVAL", f"for i=1,1e9 do redis.call('incr','n') {body} end", 1, "k", "a")
+    assert subject.ask("INCRBY", "n", 0) == b":%d\r\n" % rounds

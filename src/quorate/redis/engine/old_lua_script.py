@@ -49,7 +49,7 @@ class OldLuaScript:
         """How many steps it has needed."""
         self._is_full = False
         self._state = new_state(MEMORY_MAX)
-        self._globals = self._state.globals()
+        self._look_at: Any = None
 
     def evaluate(self, source: bytes, sha: bytes, keys: list[bytes], arguments: list[bytes], protocol: int) -> bytes:
         """The reply to EVAL."""
@@ -88,7 +88,7 @@ class OldLuaScript:
             self.used = STEPS_MAX  # it took as long as so many
             self._is_full = True
         finally:
-            self._state = self._globals = None  # the state refers to this object, so nothing else would free it soon
+            self._state = self._look_at = None  # the state refers to this object, so nothing else would free it soon
         if self._failure is not None:
             raise self._failure
         return _TOO_MUCH_MEMORY if self._is_full else reply or b""
@@ -96,15 +96,18 @@ class OldLuaScript:
     def _hand_over(self, *values: object, spare: int = 0) -> None:
         """Let the limit of memory count again, which was lifted while Python worked. Raises _Full if it is reached.
 
-        If the limit refused memory to the binding, the process would hang or end. So the strings that the binding is
-        about to pass are made here. Lua keeps equal strings once, and needs no more memory for them later."""
-        for value in values:
-            if isinstance(value, bytes):
-                if len(value) > MEMORY_MAX:
-                    raise _Full
-                if len(value) > _SPARE:
-                    require_free_memory(2 * MEMORY_MAX)
-                self._globals[value]
+        If the limit refused memory to the binding, the process would hang or end. So near the limit the strings that
+        the binding is about to pass are made here. Lua keeps equal strings once, and needs no more memory for them
+        later. Far from it, not a byte may be allocated: where a script ends depends on how its memory grows."""
+        texts = [value for value in values if isinstance(value, bytes)]
+        size = sum(map(len, texts))
+        if size > MEMORY_MAX:
+            raise _Full
+        if size > _SPARE:
+            require_free_memory(2 * MEMORY_MAX)
+        if 3 * self._state.get_memory_used() // 2 + size + _SPARE >= MEMORY_MAX:  # the table of strings may double
+            self._look_at = self._look_at or self._state.globals()[b"rawequal"]
+            self._look_at(0, *texts)
         if self._state.get_memory_used() + spare >= MEMORY_MAX:
             raise _Full
         self._state.set_max_memory(MEMORY_MAX)
