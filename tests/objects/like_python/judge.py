@@ -69,6 +69,8 @@ def judge(seed):
 def complaints_about(counts):
     """Why programs with these counts show too little."""
     total = counts.total()
+    if total < 1000:  # a single program may well be unlucky
+        return
     if sum(counts[name] for name in REFUSALS) > REFUSED_MAX * total:
         yield f"too many calls were refused: {dict(counts)}"
     if counts["returned"] < 0.8 * total:

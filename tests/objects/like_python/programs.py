@@ -8,8 +8,8 @@ from typing import NamedTuple
 from objects.like_python.statements import OF_DICT, OF_FIELD, OF_LIST, RAISES
 from objects.like_python.values import BY_IDENTITY, INT, OF_USER, Kind, Types
 
-NAMES = ("a", "b", "sleeper", "late")
-"""The objects of each class. The first three are made at the start, and the third is seldom used."""
+NAMES = ("a", "b", "late")
+"""The objects of a class. The first two are made at the start. The second is seldom used, and misses versions."""
 DISTURBANCES = ("checkpoint", "restart", "revert", "transfer")
 CANNOT_BE_COPIED = "memoryview|Short|NoAccount|Refused"
 
@@ -77,7 +77,7 @@ class Method:
         if not self.only_reads:
             calls_another = random.random() < 0.1
             self.body = (
-                "self.calls += 1\n" + "out.append(open_object(Tally, 'b').count())\n" * calls_another + self.body
+                "self.calls += 1\n" + "out.append(open_object(Tally, 'a').count())\n" * calls_another + self.body
             )
 
     def source(self, name):
@@ -105,7 +105,7 @@ class Method:
 
     def _filled(self, template, field):
         random = self.random
-        other = f"open_object({self.cls}, {random.choice('ab')!r}).{field.name}"
+        other = f"open_object({self.cls}, {'a' if self.is_simple else random.choice('abb')!r}).{field.name}"
         fillers = {
             "c": lambda: f"self.{field.name}",
             "o": lambda: other,
@@ -137,7 +137,7 @@ class Class:
     def __init__(self, types, name, *, is_simple=False):
         self.types, self.random, self.name, self.is_simple = types, types.random, name, is_simple
         self.fields, self.methods, self.migrations, self.numbers = [], [], {}, iter(range(1000))
-        self.names = NAMES[:2] if is_simple else NAMES
+        self.names = NAMES[:1] if is_simple else NAMES
         for form in ("",) if is_simple else ("", "Map", "Log"):
             self._add_field(form)
 
@@ -145,7 +145,7 @@ class Class:
         method = Method(self.random, self.name, self.fields, self.is_simple)
         name = f"method{next(self.numbers)}"
         self.methods.append(method.source(name))
-        target = self.random.choices(self.names, (20, 5, 1, 0 if method.only_reads else 1)[: len(self.names)])[0]
+        target = self.random.choices(self.names, (20, 3, 0 if method.only_reads else 1)[: len(self.names)])[0]
         return Call(self.name, target, name, ", ".join(method.arguments))
 
     def source(self):
@@ -198,19 +198,20 @@ class Program:
         types = Types(random)
         self.records, self.versions = types.source, []
         classes = [Class(types, "Thing"), Class(types, "Tally", is_simple=True)]
-        self.steps = [Call(cls.name, name, "count") for cls in classes for name in cls.names[:3]]
-        count = random.choice((1, 1, 1, 2, 2, 3, 4))
+        self.steps = [Call(cls.name, name, "count") for cls in classes for name in cls.names[:2]]
+        count = random.choice((1, 1, 1, 1, 2, 2, 3, 4))
         for version in range(count):
             if version:
                 self.steps.append(version)
                 for cls in classes:
                     cls.upgrade()
-            for _ in range(12 // count):
+            for _ in range(8 // count):
                 self.steps += [random.choices(classes, (7, 1))[0].call()] * random.choice((1, 1, 2))
-                if random.random() < 0.15:
+                if random.random() < 0.2:
                     self.steps.append(random.choice(DISTURBANCES))
             self.versions.append("".join(cls.source() for cls in classes))
-        self.steps += [Call(cls.name, name, "state") for cls in classes for name in cls.names]
+        used = dict.fromkeys((step.cls, step.name) for step in self.steps if isinstance(step, Call))
+        self.steps += [Call(cls, name, "state") for cls, name in used]
 
     def __str__(self):
         versions = (f"# Version {number}\n{source}" for number, source in enumerate(self.versions))

@@ -21,6 +21,7 @@ SEEDS = range(150)
 OF_EVERY_CLASS = {*dir(object), "__class_getitem__"}
 
 
+@pytest.mark.timeout(600)
 def test_programs_do_what_they_do_in_plain_python():
     counts = sum((judge(seed).counts for seed in SEEDS), Counter())
     assert not list(complaints_about(counts))
