@@ -116,7 +116,20 @@ class Till:
         return repr((self.cents, self.notes))
 
 
+@quorate.replicated
+class Orders(quorate.Queue[str]):
+    tries_max: int = 2
+    puts: int = 0
+
+    def put(self, item: str) -> int:
+        self.puts += 1
+        return super().put(item)
+
+
 def calls(cluster):
+    orders = cluster.open(Orders, "orders")
+    for seconds in (0, 0, 0, 60, 60):
+        yield from (lambda: orders.put("tea"), lambda seconds=seconds: orders.take(seconds), lambda: orders.done(1))
     random = Random(1)
     for _ in range(300):
         shop, number = cluster.open(Shop, random.choice("abc")), random.randrange(9)
@@ -129,6 +142,7 @@ def calls(cluster):
     yield from (cluster.open(cls, name).everything for cls, name in OBJECTS)
 
 
+CLASSES = (Shop, Till, Orders)
 OBJECTS = [(Shop, "a"), (Shop, "b"), (Shop, "c"), (Till, "used"), (Till, "asleep")]
 OLD_TILL = msgspec.msgpack.encode({"euros": 5, "notes": ["old"]})
 TIME = int(datetime(2030, 1, 1, tzinfo=UTC).timestamp()) * 10**6
@@ -148,7 +162,7 @@ def record():
             steps.append((operation, answer, self.service.checkpoint(number)))
             return answer
 
-    recorder = Recorder(shop.Shop, shop.Till)
+    recorder = Recorder(*shop.CLASSES)
     for name in (b"used", b"asleep"):
         recorder.service.table.put(b"Till/" + name, OLD_TILL)
     for call in shop.calls(recorder):

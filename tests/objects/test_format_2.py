@@ -13,7 +13,6 @@ import pytest
 import quorate
 from objects import shop
 from objects.conftest import Replica
-from objects.shop import Shop, Till
 from quorate.core.ports import Context
 from quorate.objects.calls import decode_answer
 from quorate.services.objects import VERSION_KEY, ObjectsService
@@ -47,7 +46,7 @@ class Older(Replica):
 
 
 def replayed():
-    replica = Older(Shop, Till)
+    replica = Older(*shop.CLASSES)
     for operation, _, _ in STEPS:
         replica.ask(operation, False)
     return replica
@@ -64,14 +63,14 @@ def run_calls(replica):
 
 
 def test_every_answer_and_digest_is_that_of_an_older_replica():
-    replica = Older(Shop, Till)
+    replica = Older(*shop.CLASSES)
     for number, (operation, answer, digest) in enumerate(STEPS, start=1):
         assert replica.ask(operation, False) == answer
         assert replica.service.checkpoint(number) == digest
 
 
 def test_a_newer_client_does_what_an_older_one_did():
-    replica = Older(Shop, Till)
+    replica = Older(*shop.CLASSES)
     run_calls(replica)
     assert values_in(replica) == VALUES
     assert replica.service.checkpoint(1) == STEPS[-1][2]
@@ -95,6 +94,13 @@ def test_a_version_goes_on_after_the_format_is_raised_as_it_would_have(client):
             replica.ask(operation, False)
     expected = [text.replace("[]])", "[('base', 3)]])") for text in values_in(stays)]  # objects that were made again
     assert [one in pair for one, *pair in zip(values_in(raised), values_in(stays), expected, strict=True)] == [True] * 5
+
+
+def test_a_subclass_of_a_ready_made_class_goes_on_after_the_format_is_raised():
+    orders = replayed().raise_format().open(shop.Orders, "orders")
+    size = orders.size()
+    assert orders.done(orders.take(60).number)
+    assert orders.size() == size - 1
 
 
 def test_the_items_of_ready_made_classes_get_their_types_back():

@@ -103,8 +103,9 @@ class Pending(Generic[_Result]):
         result = method.read_result(written, self._opened.scope, has_types=has_types)
         if kind is None or method.name != FIELDS:
             return result
-        fields = result if has_types else in_format_2(kind).read(result)
-        return kind.make(kind.new_fields(name for name in kind.fields if name not in fields) | fields)
+        if not has_types:
+            result = {name: kind.types[name].adapt(value) for name, value in in_format_2(kind).read(result).items()}
+        return kind.make(kind.new_fields(name for name in kind.fields if name not in result) | result)
 
     def _error(self, told: Raised | RaisedWithTypes) -> Exception:
         if isinstance(told, RaisedWithTypes):

@@ -24,7 +24,7 @@ from msgspec.structs import astuple
 from quorate.objects import classes
 from quorate.objects.calls import PLAIN, encode, encode_all, encode_plain
 from quorate.objects.containers import Log, Map
-from quorate.objects.format_2 import containers
+from quorate.objects.format_2 import batteries, containers
 from quorate.objects.format_2.containers import Container
 from quorate.objects.methods import READS
 from quorate.objects.rows import Rows
@@ -95,9 +95,8 @@ class Kind:
     """What is known of a replicated class."""
 
     def __init__(self, kind: classes.Kind) -> None:
-        self.cls: Final = kind.cls
-        self.fields: Final = kind.fields
-        self.defaults: Final = {name: getattr(kind.cls, name) for name in kind.fields}
+        self.cls, self.fields = batteries.as_it_was(kind)
+        self.defaults: Final = {name: getattr(self.cls, name) for name in self.fields}
         self._upgrade: Final = kind.upgrades.get("")
 
     @cached_property

@@ -9,7 +9,6 @@ from quorate.core.ports import Context
 from quorate.objects import classes
 from quorate.objects.calls import Call, encode
 from quorate.objects.classes import DELETE, FIELDS, NAMES
-from quorate.objects.format_2 import batteries
 from quorate.objects.format_2.classes import EVERY, Kind, Method, in_format_2
 from quorate.objects.format_2.containers import Map
 from quorate.objects.methods import finish
@@ -35,7 +34,7 @@ def method_of(kinds: Mapping[str, classes.Kind], call: Call) -> tuple[Kind, Meth
     if call.kind not in kinds or ":" in call.kind:
         known = ", ".join(sorted(name for name in kinds if ":" not in name)) or "none"
         raise LookupError(f"the replicas have no replicated class {call.kind}; they have {known}")
-    kind = in_format_2(batteries.KINDS.get(call.kind) or kinds[call.kind])
+    kind = in_format_2(kinds[call.kind])
     method = kind.methods.get(call.method) or EVERY.get(call.method)
     if method is None:
         raise LookupError(f"{call.kind} has no method {call.method} at the replicas: is their file an older one?")
