@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
+from functools import cached_property
 from itertools import combinations
 
 LOOK = """(count) => {
@@ -16,12 +17,20 @@ LOOK = """(count) => {
       now: player.now,
       caption: document.getElementById("caption").textContent.replaceAll("\\u00a0", " "),
       position: document.getElementById("position").textContent,
+      since: player.pace.time(lab.figure.left),
+      liars: all("#findings:not([hidden]) > div").map(({ textContent }) => textContent),
+      checkpoints: all('[data-kind="CHECKPOINT"]').map(({ dataset, classList }) =>
+        [Number(dataset.number), dataset.digest, classList.contains("story-0")]),
+      paths: all('.flight:is([data-kind="PRE-PREPARE"], [data-kind="COMMIT"]) .path').map((path) =>
+        [path.parentNode.dataset.kind, path.parentNode.dataset.number, path.getAttribute("d")]),
       stars: all(".node.primary").map(({ dataset }) => Number(dataset.node)),
       figure: box(document.getElementById("figure")),
       labels: all("#figure .label").map((label) => [label.textContent, box(label)]),
       ballots: all(".ballot").map((ballot) => ({
         ...JSON.parse(ballot.dataset.about),
-        dots: all("[data-from]", ballot).map(({ dataset }) => [Number(dataset.from), dataset.digest]),
+        dots: all("[data-from]:not(.ignored)", ballot).map(({ dataset }) => [Number(dataset.from), dataset.digest]),
+        ignored: all(".ignored", ballot).map(({ dataset }) => [Number(dataset.from), dataset.digest]),
+        status: ballot.querySelector(".status")?.textContent ?? "",
         tick: ballot.querySelector(".tick") !== null,
       })),
     };
@@ -31,11 +40,14 @@ LOOK = """(count) => {
   const length = player.end - player.begin, unusual = player.told.filter(({ mark }) => mark);
   const even = Array.from({ length: count }, (_, at) => player.end - (1 - (at + 1) / count) * length);
   const places = player.window ? even : [...after(player.told), ...after(unusual), ...even];
-  return JSON.stringify({ told: player.told, sights: places.map(look), lines: lab.lines });
+  const newViews = lab.run.flights.filter((flight) => flight.m === "NEW-VIEW");
+  return JSON.stringify({ told: player.told, newViews, sights: places.map(look), lines: lab.lines });
 }"""
 """Runs in the page: all captions of its run, and what it draws at about three times *count* moments."""
 
 STEPS = {"prepare": "prepared", "commit": "committed", "checkpoint": "stable", "view-change": "entered-view"}
+PROGRESS = r"(?<!not )(are|is) enough|are a quorum|Nobody wait|catches up|next replica its turn"
+"""Promises that need a quorum of working replicas."""
 LABEL = "“([^”]*)”"
 
 
@@ -62,7 +74,8 @@ class Judge:
         self.sent[message["m"]].append(message)
         subject = message["r"][0] if message["m"] == "REPLY" else (message.get("v"), message.get("n"))
         self.about[message["m"], subject].append(message)
-        for request in () if message.get("opens") else message.get("r") or ():
+        is_made_up = message["m"] == "REPLY" and not self.is_honest(message["from"], message["t"])
+        for request in () if message.get("opens") or is_made_up else message.get("r") or ():
             client, session, *_ = [*request.split("."), None]
             if request not in self.names and session not in ("0", None):
                 number = 1 + sum(known.startswith(f"{client}.") for known in self.names)
@@ -86,6 +99,62 @@ class Judge:
     def said(self, kind, now, sender, **fields):
         return [m for m in self.sent[kind] if m["t"] <= now and m["from"] == sender and fields.items() <= m.items()]
 
+    def faulty(self, now):
+        found = set()
+        for deed in self.deeds:
+            if deed["t"] <= now < deed.get("until", 1e18):
+                found |= {deed["who"]} if "who" in deed else set.intersection(*map(set, deed.get("links", [()])))
+        return {node for node in found if node < self.n}
+
+    @cached_property
+    def false_answers(self):
+        """By request: when an honest client took a result, while honest replicas gave another."""
+        found = {}
+        gets = {(say["who"], say["t"]) for say in self.says if say["text"].startswith("gets")}
+        for reply in self.sent["REPLY"]:
+            true = {m["d"] for m in self.about["REPLY", reply["r"][0]] if self.is_honest(m["from"], m["t"])}
+            for t in reply["at"]:
+                if (reply["to"], t) in gets and self.is_honest(reply["to"], t) and true and reply["d"] not in true:
+                    found[reply["r"][0]] = t
+        return {request: t for request, t in found.items() if request in self.names}
+
+    # ------------------------------------------------------------------------------------------- what must be shown
+
+    def check_nothing_is_missing(self, seen):
+        verdicts = [caption["t"] for caption in seen["told"] if caption["text"].startswith("Safety is broken")]
+        for request, t in self.false_answers.items():
+            assert min(verdicts, default=1e18) <= t, f"no verdict on the false result of {request}"
+        for step in self.steps["entered-view"]:
+            view, by = step["view"], step["by"]
+            refusals = self.did("refused", step["t"], by=by, type="NewView", sender=view % self.n)
+            came = [m["t"] for m in self.about["NEW-VIEW", (view, None)] if m["to"] == by and m["at"]]
+            if any("VIEW-CHANGE" in each["reason"] and each["t"] > min(came) for each in refusals):
+                drawn = [m for m in seen["newViews"] if (m["v"], m["to"]) == (view, by)]
+                assert any(m["t"] > min(came) for m in drawn), "the good one is not drawn"
+
+    def check_liar(self, text, now):
+        """What the panel below the figure says of one liar."""
+        if len(self.faulty(now)) > self.f:
+            assert not re.search(PROGRESS, text), text
+        if not (match := re.match(r"Replica (\d+) lies", text)):
+            return
+        who = int(match[1])
+        since = min(deed["t"] for deed in self.deeds if deed["what"] == "lie" and deed["who"] == who)
+        led = max([0, *(step["view"] for step in self.did("entered-view", since))]) % self.n == who
+        assert not (led and "only while the liar is the primary" in text), f"it was the primary: {text}"
+        assert not ("gave up waiting" in text and "Nobody wait" in text), text
+        if found := re.search(r"nothing for number (\d+)\. The others were a quorum", text):
+            assert self.did("committed", 1e18, sequence_number=int(found[1])), text
+        if found := re.search(r"no vote for number (\d+)\. Only replicas? ([^.]*) did", text):
+            named = set(map(int, re.findall(r"\d+", found[2])))
+            votes = [m for m in self.sent["PRE-PREPARE"] + self.sent["PREPARE"] if m["n"] == int(found[1])]
+            assert len(named) < self.quorum, text
+            assert any(named == {m.get("as", m["from"]) for m in votes if m["v"] == vote["v"]} for vote in votes), text
+        for step in self.did("entered-view", now) if "refused its NEW-VIEW" in text else ():
+            refusals = self.did("refused", step["t"], by=step["by"], type="NewView", sender=who)
+            if step["view"] % self.n == who and any("VIEW-CHANGE" in each["reason"] for each in refusals):
+                assert "began with the liar as its primary" in text, text
+
     # ------------------------------------------------------------------------------------------------------ pictures
 
     def check_sight(self, sight):
@@ -95,6 +164,18 @@ class Judge:
         assert re.match(rf"view {view}primary replica {view % self.n}sequence number \d", sight["position"])
         for ballot in sight["ballots"]:
             self.check_ballot(ballot, now)
+            if ballot["kind"] == "reply":
+                arrivals = [t for m in self.about["REPLY", ballot["request"]] for t in m["at"]]
+                assert max(arrivals) >= sight["since"] - 1, f"it stands over a later round: {ballot}"
+        for text in sight["liars"]:
+            self.check_liar(text, now)
+        for number, digest, is_blue in sight["checkpoints"] if len(self.liars) <= self.f else ():
+            true = {m["d"] for m in self.about["CHECKPOINT", (None, number)] if self.is_honest(m["from"], m["t"])}
+            assert is_blue == (digest in true), f"the colour of CHECKPOINT {number} with {digest}"
+        proposals = {(number, path) for kind, number, path in sight["paths"] if kind == "PRE-PREPARE"}
+        for kind, number, path in sight["paths"]:
+            is_point = len(set(re.findall(r"[-\d.e]+ [-\d.e]+", path))) < 3
+            assert kind != "COMMIT" or is_point or (number, path) not in proposals, "a proposal hides a COMMIT"
         left, top, right, bottom = sight["figure"]
         for text, box in sight["labels"]:
             assert min(box[0] - left, box[1] - top, right - box[2], bottom - box[3]) > -1, f"{text} is cut"
@@ -106,10 +187,16 @@ class Judge:
         assert len({voter for voter, _ in dots}) == len(dots), f"a replica has two dots: {ballot}"
         assert {tuple(dot) for dot in dots} <= self.votes(ballot, now), f"a dot for a vote that never came: {ballot}"
         self.ticks += ballot["tick"]
+        most = max(sum(digest == other for _, other in dots) for _, digest in dots)
+        if count := re.match(r"(\d+)( votes| of |/|$)", ballot["status"]):
+            assert int(count[1]) < self.quorum, f"enough votes, no tick, and no word why: {ballot}"
         if kind == "reply":
-            most = max(sum(digest == other for _, other in dots) for _, digest in dots)
+            assert not (ballot["tick"] and ballot["request"] in self.false_answers), f"a tick for a lie: {ballot}"
             assert not ballot["tick"] or most >= self.header["answers"], f"a tick for too few replies: {ballot}"
             return
+        if kind in ("prepare", "commit") and not any(deed.get("who") == by for deed in self.deeds):
+            shown = {voter for voter, _ in dots + ballot["ignored"]}
+            assert shown == {voter for voter, _ in self.votes(ballot, now)}, f"a vote has no dot: {ballot}"
         about = {"view": ballot.get("view"), "sequence_number": ballot.get("number")}
         steps = self.did(STEPS[kind], now, by=by, **{key: value for key, value in about.items() if value is not None})
         if ballot["tick"]:
@@ -265,7 +352,7 @@ def _(judge, now, by, view):
     return by == view % judge.n and has_quorum and judge.said("NEW-VIEW", now, by, v=view)
 
 
-@claim(r"Replica (\d+) accepts the NEW-VIEW, and enters view (\d+)\. Its primary is replica (\d+)\.")
+@claim(r"Replica (\d+) accepts (?:the|a later) NEW-VIEW, and enters view (\d+)\. Its primary is replica (\d+)\.")
 def _(judge, now, by, view, primary):
     return primary == view % judge.n and judge.did("entered-view", now, by=by, view=view)
 
@@ -287,6 +374,11 @@ def _(judge, now, number, by, count):
 def _(judge, now, number, one, label, other, rival):
     a, b = (judge.did("executed", now, by=by, sequence_number=number)[0]["digest"] for by in (one, other))
     return a != b and label != rival and judge.is_called(a, label) and judge.is_called(b, rival)
+
+
+@claim(r"Safety is broken\. Client [A-Z] accepts a false result of (\w+): no honest replica gave it\.")
+def _(judge, now, name):
+    return any((judge.names[request], t) == (name, now) for request, t in judge.false_answers.items())
 
 
 @claim(r"Safety is broken\. (?!Under).*")

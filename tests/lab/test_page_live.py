@@ -37,14 +37,16 @@ def test_the_live_page_is_true_and_usable(running):
         open_at(page, link, "/live")
         expect(page.locator("#caption")).to_contain_text("The cluster is idle")
         expect(page.locator(".node .break")).to_have_count(4)
-        send_until(page, "Tentative execution needs 2f + 1")
+        assert "result of A1" in send_until(page, "Tentative execution needs 2f + 1")
+        send_until(page, "result of A2")
 
         primary = int(page.locator(".node.primary").get_attribute("data-node"))
         do(page, primary, "It gives clients wrong answers.")
         fault = page.locator(f'.node[data-node="{primary}"] .fault')
         expect(fault).to_have_text("lies")
         do(page, primary, "Stop lying")
-        expect(fault).to_have_text("")
+        expect(fault).to_have_text("has lied")
+        expect(page.locator("#meter")).to_contain_text(f"1 faulty (replica {primary} lied")
         do(page, primary, "Die")
         expect(fault).to_have_text("is dead")
 

@@ -18,8 +18,16 @@ from samples import long_except
 LIES = {lie["name"]: lie for lie in describe_lies()}
 STAGED = [name for name, lie in LIES.items() if lie["scene"]]
 MOMENTS = 8
-PLAY = """(text) => {
-  lab.take(text.trim().split("\\n").map((line) => JSON.parse(line)), { tell: () => lab.narrate("") });
+PLAY = """async (text) => {
+  const { findEvidence } = await import("./evidence.js"), { showFindings } = await import("./findings.js");
+  const { ordinary } = await (await (await import("./api.js")).ask("/about")).json();
+  let evidence;
+  const tell = (now) => {
+    evidence ??= findEvidence(lab.run, { lies: lab.lies, ordinary: new Set(ordinary) });
+    lab.narrate("");
+    showFindings(lab.run, evidence, now, {});
+  };
+  lab.take(text.trim().split("\\n").map((line) => JSON.parse(line)), { tell });
 }"""
 
 
@@ -50,6 +58,7 @@ def judge_the_page(page, moments=MOMENTS):
     for caption in seen["told"]:
         if caption.get("mark") != "trouble":
             judge.check_caption(caption["text"], caption["t"])
+    judge.check_nothing_is_missing(seen)
     for sight in seen["sights"]:
         judge.check_sight(sight)
     return judge, seen
@@ -61,11 +70,11 @@ def run_file(experiment):
     return b"".join(lines).decode()
 
 
-def play(page, link, experiment):
+def play(page, link, experiment, moments=MOMENTS):
     if not page.url.endswith("/watch"):
         open_at(page, link, "/watch")
     page.evaluate(PLAY, run_file(experiment))
-    judge, seen = judge_the_page(page)
+    judge, seen = judge_the_page(page, moments)
     for sight in seen["sights"]:
         past = [caption["text"] for caption in seen["told"] if caption["t"] <= sight["now"]]
         assert sight["caption"] in ["", *past], "a caption is shown before its time"
@@ -100,6 +109,32 @@ def test_nothing_is_called_certain_before_the_replicas_diverge(page, link):
     assert "Safety is broken. Under sequence number" in told
     assert "No later view" not in told
     assert judge.ticks
+
+
+def lies(how, *liars, at=40_000):
+    return tuple(Deed(at, "lie", liar, how=how) for liar in liars)
+
+
+HARD = {
+    "a false answer": (lies("wrong-replies", 1, 2), 266_000, "Client A accepts a false result of A16"),
+    "a crash and silence": ((Deed(40_000, "kill", 2), *lies("mute", 3, at=50_000)), 90_000, "Only replicas 0 and 1"),
+    "a silent primary": (lies("mute", 0), 230_000, "gave up waiting"),
+    "three colluders": (lies("collude", 0, 1, 2), 60_000, "with the key of replica"),
+    "a second NEW-VIEW": (
+        (*lies("too-few-senders", 1, at=63_000), Deed(63_000, "pause", 0, 233_000)),
+        225_000,
+        "view 1 began with the liar",
+    ),
+    "a false checkpoint": (lies("lying-checkpoint", 2), 122_000, "Its CHECKPOINT for number 8"),
+}
+
+
+@pytest.mark.parametrize("name", HARD)
+def test_the_panel_says_what_became_of_a_lie(page, link, name):
+    deeds, end, words = HARD[name]
+    play(page, link, Experiment(end=end, deeds=deeds), 2)
+    assert words in text_of(page, "#findings")
+    assert page.locator(".ballot rect.fooled").count() == (name == "a false answer")
 
 
 @pytest.mark.parametrize("name", long_except(STAGED, ("view-change-flood", "too-few-senders")))

@@ -75,7 +75,7 @@ LEADS: Final[dict[str, Lie]] = {
     "collude": Lie(
         "tells two stories, votes for both, and plots with all other liars.",
         "Two quorums share an honest replica, so at most one story gets a quorum.",
-        "twoProposals twoVotes lentKey",
+        "twoProposals twoVotes lentKey borrowedKey",
     ),
     "twins": Lie(
         "runs twice, and each copy talks to another part of the group.",
@@ -90,7 +90,9 @@ LEADS: Final[dict[str, Lie]] = {
 }
 FOLLOWS: Final[dict[str, Lie]] = {
     "mute": Lie(
-        "hears everything and says nothing.", "Nobody waits for it: the others are enough.", "silence ignoredRequest"
+        "hears everything and says nothing.",
+        "The others are a quorum without it. If it is the primary, they replace it.",
+        "missingVote ignoredRequest silence",
     ),
     "wrong-replies": Lie(
         "gives clients wrong answers.",
@@ -98,8 +100,8 @@ FOLLOWS: Final[dict[str, Lie]] = {
         "wrongReply",
     ),
     "double-vote": Lie(
-        "votes for everything, also for things that contradict each other.",
-        "A replica has one vote. A second one for something else is refused.",
+        "votes at once for all that it hears of: too early, and for rival proposals if there are any.",
+        "A replica has one vote, however early. A second one for something else is refused.",
         "twoVotes hastyCommit",
     ),
     "phantom-vote": Lie(
@@ -215,12 +217,12 @@ TAKES_OVER: Final[dict[str, Lie]] = {
     "omit-prepared": Lie(
         "leaves prepared requests out of its new view.",
         "The backups work out from the same view changes what it has to propose, and refuse anything else.",
-        "refusedNewView",
+        "refusedNewView droppedRequest",
     ),
     "null-for-prepared": Lie(
         "replaces a prepared request by nothing.",
         "The backups work out from the same view changes what it has to propose, and refuse anything else.",
-        "refusedNewView",
+        "refusedNewView droppedRequest",
     ),
     "too-few-senders": Lie(
         "begins its view without a quorum.",
@@ -233,9 +235,9 @@ TAKES_OVER: Final[dict[str, Lie]] = {
         "refusedNewView",
     ),
     "stale-new-view": Lie(
-        "shows votes for earlier views, or spoilt ones.",
-        "Each vote names its view and is signed. The backups check all of them.",
-        "refusedNewView",
+        "shows spoilt votes for its view, or the oldest that it has, and drops what was prepared.",
+        "The backups check each vote, and work out what follows from them.",
+        "refusedNewView droppedRequest",
     ),
     "past-view-changes": Lie(
         "shows votes that other liars gave it long ago.", "A vote from before a recovery does not count any more.", ""
@@ -243,7 +245,7 @@ TAKES_OVER: Final[dict[str, Lie]] = {
     "wrong-checkpoint": Lie(
         "begins its view at a wrong checkpoint.",
         "The others compute where it has to begin, and refuse it.",
-        "refusedNewView",
+        "refusedNewView wrongStart",
     ),
     "withhold-new-view": Lie(
         "tells only some of the backups, or none, that its view begins.",
@@ -287,6 +289,21 @@ CLIENTS: Final[dict[str, Lie]] = {
     ),
 }
 GROUPS: Final = {"leads": LEADS, "follows": FOLLOWS, "takes over": TAKES_OVER, "client": CLIENTS}
+NEED_OTHERS: Final = frozenset(
+    (
+        "silent-primary",
+        "starve-client",
+        "slow-primary",
+        "omit-f-backups",
+        "withhold-nulls",
+        "mute",
+        "two-faced-checkpoints",
+        "withhold-checkpoints",
+        "withhold-replies",
+        "partial-macs",
+    )
+)
+"""The lies whose `known` promises progress. That holds only while no more than f replicas are faulty in any way."""
 
 
 def describe_lies() -> list[dict[str, object]]:
@@ -296,5 +313,5 @@ def describe_lies() -> list[dict[str, object]]:
         for name, lie in lies.items():
             occasion, scene = occasion_of(name, is_of_primary=group == "leads")
             more = {"signs": lie.signs.split(), "occasion": occasion, "scene": msgspec.to_builtins(scene)}
-            found.append({"name": name, "group": group, **lie._asdict(), **more})
+            found.append({"name": name, "group": group, **lie._asdict(), **more, "needs_others": name in NEED_OTHERS})
     return found

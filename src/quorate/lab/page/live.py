@@ -209,7 +209,8 @@ class LiveCluster:
             event["t"] -= start
             if event.get("at"):
                 event["at"] = [arrival - start for arrival in event["at"]]
-        return [{**head, "until": seen, "present": present}, *shown, {"k": "end", "t": until - start}]
+        lied = [place.replica for place in self._places if place.told is not None and place.told.has_lied]
+        return [{**head, "until": seen, "present": present, "lied": lied}, *shown, {"k": "end", "t": until - start}]
 
     def newest(self, after: int) -> tuple[Line, list[Line], list[Line]]:
         """The header, what is wrong with replicas, and the newest episode after a moment."""

@@ -136,10 +136,12 @@ def describe_message(message: Message, attachments: Sequence[bytes], names: Name
             line |= {"nonce": str(nonce), "d": short(sha256(said).digest())}
         case ViewChange():
             line["prepared"] = [[claim.sequence_number, short(claim.digest)] for claim in message.prepared]
+            line["checkpoints"] = [[claim.sequence_number, short(claim.digest)] for claim in message.checkpoints]
         case Decided():
             line["decided"] = [[entry.sequence_number, short(entry.digest)] for entry in message.entries]
         case NewView():
             line["chosen"] = [[chosen.sequence_number, short(chosen.digest)] for chosen in message.chosen]
+            line["checkpoints"] = [[message.checkpoint.sequence_number, short(message.checkpoint.digest)]]
     return line
 
 

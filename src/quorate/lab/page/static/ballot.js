@@ -5,12 +5,14 @@ export class Ballot {
   constructor(kind, by, needed, about) {
     Object.assign(this, { kind, by, needed, ...about });
     this.votes = [];
+    this.ignored = []; // votes that came after the node had left their view
     this.step = null; // when the node itself found that it has enough, and for which digest
   }
 
   hear(vote) {
-    const later = this.votes.findIndex(({ t }) => t > vote.t);
-    this.votes.splice(later < 0 ? this.votes.length : later, 0, vote);
+    const votes = vote.isIgnored ? this.ignored : this.votes;
+    const later = votes.findIndex(({ t }) => t > vote.t);
+    votes.splice(later < 0 ? votes.length : later, 0, vote);
   }
 
   // One vote of each sender, how many of them match, and whether there is a tick. A tick needs both: the node has taken
@@ -24,7 +26,8 @@ export class Ballot {
     // A node that dropped a sender's first vote, for example because it came too early, has counted a later one.
     if (step && matching(votes).length < this.needed) votes = oneOfEach([...matching(heard), ...heard]);
     const count = matching(votes).length;
-    return { votes, digest, count, isDone: Boolean(step) && count >= this.needed };
+    const ignored = oneOfEach([...votes, ...this.ignored.filter(({ t }) => t <= now)]).slice(votes.length);
+    return { votes, ignored, digest, count, isDone: Boolean(step) && count >= this.needed };
   }
 
   // The proposal that the replica holds. Only votes for that one can take it further.

@@ -30,6 +30,21 @@ export function narrate(run, lies) {
 
 // The first broken guarantee: when, and what happened.
 export function verdictOf(run) {
+  const found = [amongReplicas(run), falseAnswer(run)].filter(Boolean);
+  return found.sort((a, b) => a.t - b.t)[0] ?? null;
+}
+
+function falseAnswer(run) {
+  const answer = run.accepted.find(({ isFalse, request }) => isFalse && run.names.has(request));
+  if (!answer) return null;
+  const { t, by, request } = answer;
+  return {
+    t,
+    text: `${capital(nameOf(run, by))} accepts a false result of ${run.names.get(request)}: no honest replica gave it.`,
+  };
+}
+
+function amongReplicas(run) {
   const [judged] = run.verdicts;
   if (!run.split) return judged ? { t: judged.t, text: VERDICTS[judged.rule] ?? capital(judged.text) } : null;
   const parts = run.split.steps.map(({ by, digest }) => `replica ${by} executed ${quoted(run, digest)}`);
@@ -124,7 +139,7 @@ function* replying(run, round) {
       text: `Tentative execution: replica ${tentative.from} executes ${run.names.get(tentative.r[0])} and replies once it is prepared, without waiting for the commit.`,
     };
   const accepted = firstDone(run, round, "reply");
-  if (!accepted) return;
+  if (!accepted || accepted.step.isFalse) return;
   const { by, step, needed, request } = accepted;
   yield {
     t: step.t,
@@ -155,10 +170,11 @@ function* viewChanges(run) {
       };
     } else if (e === "entered-view" && !begun.has(view)) {
       begun.add(view);
+      const hasRefused = run.messages.some(({ v, to, isRefused }) => isRefused && v === view && to === by);
       const text =
         by === primary
           ? `Replica ${by} has a quorum of VIEW-CHANGEs, and sends NEW-VIEW. View ${view} begins, and it is the primary.`
-          : `Replica ${by} accepts the NEW-VIEW, and enters view ${view}. Its primary is replica ${primary}.`;
+          : `Replica ${by} accepts ${hasRefused ? "a later" : "the"} NEW-VIEW, and enters view ${view}. Its primary is replica ${primary}.`;
       yield { t, mark: "view", text };
     } else if (e === "refused" && step.type === "NewView" && step.reason.includes("VIEW-CHANGE")) {
       yield {

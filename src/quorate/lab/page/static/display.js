@@ -37,8 +37,8 @@ export class Display {
 
   // Takes the lines of a run file. `tell` is called with the time whenever words have to change. `open` is called when
   // somebody wants to break a node. `part` gives the stretch of time that is played, and shown at once if it fits.
-  take(lines, { tell, open = null, part = null, kinds = null, time = null, original = lines }) {
-    const run = new Run(lines),
+  take(lines, { tell, open = null, part = null, kinds = null, time = null, original = lines, numbering }) {
+    const run = new Run(lines, numbering),
       pace = new Pace(run);
     const times = part?.(run);
     const frame = times ? times.map((each) => pace.place(each)) : null;

@@ -1,6 +1,7 @@
 // Signs in view changes: what a liar asks for, what it claims about the past, and how it begins a view.
 
-import { capital, duration, reasonOf, replicas } from "./words.js";
+import { refusedNewView } from "./evidence-refusals.js";
+import { capital, duration, quoted, reasonOf, replicas } from "./words.js";
 
 const FLOOD = 3;
 const AT_ONCE = 2000; // microseconds
@@ -110,6 +111,57 @@ export function withheldNewView({ run, who, since, mine }) {
       t: gaveUp.t,
       text: `It sent its NEW-VIEW for view ${view} ${whom}. Replica ${gaveUp.by} waited in vain, and asked for view ${view + 1}.`,
     };
+  }
+  return null;
+}
+
+const refusedOf = ({ mine }) => mine.filter(({ m, isRefused }) => m === "NEW-VIEW" && isRefused);
+const honestViewChanges = (run, view) =>
+  run.messages.filter(({ m, v, isHonest }) => m === "VIEW-CHANGE" && v === view && isHonest);
+
+// Its NEW-VIEW was refused, and its view began all the same.
+export function relented(suspect) {
+  const refused = refusedOf(suspect);
+  const step = suspect.run.steps.find(
+    ({ e, by, view, isHonest }) =>
+      e === "entered-view" && isHonest && refused.some(({ v, to }) => v === view && to === by),
+  );
+  return (
+    step && {
+      t: step.t,
+      text: `It also sent a correct NEW-VIEW. Replica ${step.by} accepted that one, so view ${step.view} began with the liar as its primary.`,
+    }
+  );
+}
+
+// What is wrong with a NEW-VIEW is told together with its refusal.
+const checkedAt = (suspect, arrival) => Math.max(arrival, refusedNewView(suspect)?.t ?? 0);
+
+export function wrongStart(suspect) {
+  for (const { v, arrival, checkpoints: [[number, digest] = []] = [] } of refusedOf(suspect)) {
+    const reported = honestViewChanges(suspect.run, v).flatMap(({ checkpoints = [] }) => checkpoints);
+    if (reported.length && !reported.some(([n, d]) => n === number && d === digest))
+      return {
+        t: checkedAt(suspect, arrival),
+        text: `Its NEW-VIEW begins at checkpoint ${number}, with digest ${digest}. No honest VIEW-CHANGE reports that checkpoint.`,
+      };
+  }
+  return null;
+}
+
+export function droppedRequest(suspect) {
+  const { run } = suspect;
+  for (const { v, arrival, chosen } of refusedOf(suspect)) {
+    const isDropped = ([number, digest]) =>
+      run.labels.has(digest) && !chosen.some(([n, d]) => n === number && d === digest);
+    for (const { from, prepared } of honestViewChanges(run, v)) {
+      const [number, digest] = prepared.findLast(isDropped) ?? [];
+      if (digest)
+        return {
+          t: checkedAt(suspect, arrival),
+          text: `Its NEW-VIEW drops ${quoted(run, digest)} from number ${number}, although replica ${from} reports it as prepared there.`,
+        };
+    }
   }
   return null;
 }

@@ -13,6 +13,12 @@ const isAbout = (a, b) => a.m === b.m && a.v === b.v && a.n === b.n;
 
 // ---------------------------------------------------------------------------------------------------------- votes
 
+// The figure shows the number that is under way, and a liar's vote may be for another.
+function aside(run, { n, arrival }) {
+  const shown = run.roundAt(arrival)?.number ?? n;
+  return shown === n ? "" : `While number ${shown} was under way, it voted for number ${n}. `;
+}
+
 export function twoVotes(suspect) {
   const votes = own(suspect, ...VOTES);
   for (const vote of votes) {
@@ -20,7 +26,7 @@ export function twoVotes(suspect) {
     if (first.d !== vote.d)
       return {
         t: vote.arrival,
-        text: `For number ${vote.n} it sent a ${vote.m} for ${quoted(suspect.run, first.d)}, and one for ${quoted(suspect.run, vote.d)}. Each replica counts one vote of it.`,
+        text: `${aside(suspect.run, vote)}For number ${vote.n} it sent a ${vote.m} for ${quoted(suspect.run, first.d)}, and one for ${quoted(suspect.run, vote.d)}. Each replica counts one vote of it.`,
       };
   }
   return null;
@@ -35,7 +41,7 @@ export function unproposedVote(suspect) {
   return (
     vote && {
       t: vote.arrival,
-      text: `Its ${vote.m} for number ${vote.n} names a digest that nobody proposed. It matches no honest vote.`,
+      text: `${aside(run, vote)}Its ${vote.m} for number ${vote.n} names a digest that nobody proposed. It matches no honest vote.`,
     }
   );
 }
@@ -69,6 +75,18 @@ export function lentKey({ run, who, since }) {
   );
 }
 
+export function borrowedKey({ mine, run }) {
+  const vote = mine.find(
+    ({ m, t, as, isForged }) => VOTES.includes(m) && as !== undefined && !isForged && !run.isHonest(as, t),
+  );
+  return (
+    vote && {
+      t: vote.t,
+      text: `It votes for number ${vote.n} with the key of replica ${vote.as}. The others count that as a vote of replica ${vote.as}.`,
+    }
+  );
+}
+
 export function silence({ run, who, since, mine }) {
   const round = run.rounds.find(
     ({ times, end }) => times.propose >= since && times.reply !== undefined && isUp(run, who, end),
@@ -76,8 +94,33 @@ export function silence({ run, who, since, mine }) {
   if (!round || mine.some(({ t }) => t > since && t <= round.end)) return null;
   return {
     t: round.end,
-    text: `It sent nothing for number ${round.number}. Nobody waited for it: ${run.quorum} of ${run.n} are a quorum.`,
+    text: `It sent nothing for number ${round.number}. The others were a quorum without it: ${run.quorum} of ${run.n}.`,
   };
+}
+
+// It keeps silent while too few others vote, on a proposal or for a view.
+export function missingVote({ run, who, since, mine }) {
+  if (mine.some(({ t }) => t > since)) return null;
+  const polls = [
+    ...run.rounds.flatMap(({ view, number, isCarried, end }) => [
+      { t: end, view, number, what: `vote for number ${number}`, kinds: ["PRE-PREPARE", "PREPARE"], isCarried },
+      { t: end, view, number, what: `COMMIT for number ${number}`, kinds: ["COMMIT"] },
+    ]),
+    ...[...run.viewChanges.values()].map(({ view, t }) => ({
+      t: t + OLD,
+      view,
+      what: `VIEW-CHANGE for view ${view}`,
+      kinds: ["VIEW-CHANGE"],
+    })),
+  ];
+  for (const { t, view, number, what, kinds, isCarried } of polls.sort((a, b) => a.t - b.t)) {
+    if (isCarried || t < since || t + OLD > run.end || !isUp(run, who, t) || run.faultyAt(t).length <= run.f) continue;
+    const votes = run.messages.filter(({ m, v, n }) => kinds.includes(m) && v === view && n === number);
+    const voters = new Set(votes.map(({ as, from }) => as ?? from));
+    if (voters.size && voters.size < run.quorum && !voters.has(who))
+      return { t, text: `It sent no ${what}. Only ${replicas(voters)} did, and a quorum takes ${run.quorum}.` };
+  }
+  return null;
 }
 
 export function falseDecision({ run, mine }) {
@@ -129,8 +172,9 @@ function checkpointsOf(suspect) {
       run.steps.find(({ e, sequence_number, isHonest }) => e === "stable" && isHonest && sequence_number === number),
     )
     .filter(Boolean)
-    .map(({ t, sequence_number: number, digest }) => ({
+    .map(({ t, by, sequence_number: number, digest }) => ({
       t,
+      by,
       number,
       digest,
       said: said.filter(({ n }) => n === number),
@@ -151,13 +195,13 @@ export function wrongState(suspect) {
 
 export function unevenState(suspect) {
   const { run, who } = suspect;
-  for (const { t, number, digest, said } of checkpointsOf(suspect)) {
+  for (const { t, by, number, digest, said } of checkpointsOf(suspect)) {
     const told = said.filter(({ d }) => d === digest).map(({ to }) => to);
     const rest = [...Array(run.n).keys()].filter((replica) => replica !== who && !told.includes(replica));
     if (told.length && rest.length)
       return {
         t,
-        text: `It sent its true CHECKPOINT for number ${number} to ${replicas(told)}, but not to ${replicas(rest)}. A quorum does not need it.`,
+        text: `It sent its true CHECKPOINT for number ${number} to ${replicas(told)}, but not to ${replicas(rest)}. Replica ${by} had a quorum of equal ones.`,
       };
   }
   return null;

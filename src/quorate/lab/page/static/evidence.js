@@ -11,7 +11,7 @@ import { capital, nameOf } from "./words.js";
 const SIGNS = { ...ofClients, ...ofPrimaries, ...ofRefusals, ...ofViews, ...ofVoters };
 const SHOWN = 2;
 
-// By liar: its lie, the findings in the order of their times, and whether it was replaced as the primary for it.
+// By liar: its lie, the findings in the order of their times, and what became of it as the primary.
 export function findEvidence(run, { lies, ordinary }) {
   return run.deeds
     .filter(({ what }) => what === "lie")
@@ -22,7 +22,7 @@ export function findEvidence(run, { lies, ordinary }) {
       const signs = new Set(deed.how.flatMap((name) => lies.get(name)?.signs ?? []));
       const found = [...signs].map((sign) => SIGNS[sign](suspect)).filter(Boolean);
       const findings = found.slice(0, SHOWN).sort((a, b) => a.t - b.t);
-      const sequel = signs.has("replaced") ? null : ofViews.replaced(suspect);
-      return { deed, lie: lies.get(deed.how[0]), name: capital(nameOf(run, who)), findings, sequel };
+      const sequels = [ofViews.relented(suspect), ofViews.replaced(suspect)].filter(Boolean).sort((a, b) => a.t - b.t);
+      return { deed, lie: lies.get(deed.how[0]), name: capital(nameOf(run, who)), findings, sequels };
     });
 }

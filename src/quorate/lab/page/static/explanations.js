@@ -59,7 +59,7 @@ function explainFlight(run, flight) {
     [m === "REPLY" ? "result" : "operation", text?.join("; ")],
     ["tentative", flight.tentative && "yes: it was sent before the commit"],
     ["digest", d],
-    ["refused", flight.isForged ? "it is not authentic" : undefined],
+    ["refused", flight.isForged ? "it is not authentic" : flight.isRefused && "the receiver found it wrong"],
     ["on its way", timeOf(flight)],
   ];
   return { title: m, why, rule, facts: facts.filter(([, value]) => value !== undefined && value !== "") };
@@ -89,7 +89,7 @@ function explainClients(run) {
 
 function explainBallot(run, ballot, now) {
   const { kind, by, number, view, needed } = ballot;
-  const { votes, isDone } = ballot.at(now);
+  const { votes, ignored, isDone } = ballot.at(now);
   const [why, rule] = {
     prepare: [
       `Prepared takes ${needed} votes for the proposal that it holds for number ${number}: the primary's PRE-PREPARE, and PREPAREs of backups.`,
@@ -109,5 +109,7 @@ function explainBallot(run, ballot, now) {
   };
   const enough = kind === "reply" ? ["Enough replies", "Too few replies"] : ["A quorum", "No quorum"];
   const facts = votes.map((vote) => [vote.from === by ? "itself" : `replica ${vote.from}`, said(vote)]);
+  for (const { from } of ignored) facts.push([`replica ${from}`, "ignored: it came after this view was left"]);
+  if (isDone && ballot.step.isFalse) facts.push(["result", "false: no honest replica gave it"]);
   return { title: `${enough[isDone ? 0 : 1]} at ${nameOf(run, by)}`, why, rule, facts };
 }

@@ -6,6 +6,8 @@ import { nameOf } from "./words.js";
 
 const HEIGHT = 22,
   SIZE = 12.5;
+const BEND = 26,
+  BENDS_MAX = 3;
 
 export function drawFlights(figure) {
   for (const flight of figure.run.flights) {
@@ -23,15 +25,20 @@ function drawFlight(figure, flight) {
   const reach = isLost ? 1 - 0.5 / lanes : 1; // a lost message ends just before its receiver, and on nobody's lane
   const share = Math.min(reach, (place - sent) / Math.max(0.01, landed - sent));
   const [x1, y1] = [figure.x(flight.t), figure.y(flight.from)];
-  const [x2, y2] = [x1 + (landed - sent) * unit * share, y1 + (figure.y(flight.to) - y1) * share];
+  const [dx, dy] = [(landed - sent) * unit, figure.y(flight.to) - y1];
+  const bulge = (Math.min(BENDS_MAX, flight.bend ?? 0) * BEND * Math.sign(dy)) / (Math.hypot(dx, dy) || 1);
+  // A parabola from the sender to the receiver, as far as the message has come. Without a bend it is straight.
+  const [cx, cy] = [dx / 2 - dy * bulge, dy / 2 + dx * bulge];
+  const along = (start, control, whole) => start + 2 * share * (1 - share) * control + share * share * whole;
+  const [x2, y2] = [along(x1, cx, dx), along(y1, cy, dy)];
   const age = place - landed;
   const group = figure.keep(`flight ${flight.id}`, "lines", () => buildLine(figure, flight));
   set(group, {
     class: `flight story-${flight.story} ${age < 0 ? "flying" : age < 0.8 ? "fresh" : "past"}${isLost ? " lost" : ""}`,
   });
-  for (const line of group.querySelectorAll("line")) set(line, { x1, y1, x2, y2 });
-  const isRefused =
-    isLost || (age >= 0 && (flight.isForged || Boolean(figure.run.deedAt(flight.to, "kill", flight.arrival))));
+  const d = `M${x1} ${y1}Q${x1 + cx * share} ${y1 + cy * share} ${x2} ${y2}`;
+  for (const line of group.querySelectorAll("path")) set(line, { d });
+  const isRefused = isLost || (age >= 0 && figure.run.isInVain(flight));
   const head = figure.keep(`head ${flight.id} ${isRefused}`, "heads", () =>
     isRefused
       ? shape("path", { d: "M-5 -5L5 5M-5 5L5 -5", class: "cross" })
@@ -40,15 +47,31 @@ function drawFlight(figure, flight) {
   set(head, { transform: `translate(${x2.toFixed(1)} ${y2.toFixed(1)})` });
   const text = !isRefused && wordsOf(figure.run, flight);
   if (text) drawToken(figure, flight, text, x2, y2);
+  if (share > 0.5 && isEarlyCommit(flight)) drawNote(figure, flight, x1 + cx / 2 + dx / 4, y1 + cy / 2 + dy / 4);
+}
+
+// A liar's COMMIT that leaves with an earlier phase stands in that phase's column, so it needs a name.
+function isEarlyCommit({ m, as, bend, isHonest }) {
+  return m === "COMMIT" && bend > 0 && as === undefined && !isHonest;
+}
+
+function drawNote(figure, flight, x, y) {
+  const width = widthOf(flight.m, 10);
+  const box = figure.room.take(width, 14, [[x - width, y]], width / 2);
+  if (!box) return;
+  const note = figure.keep(`note ${flight.id}`, "labels", () =>
+    shape("text", { class: `label note story-${flight.story}`, "font-size": 10 }, flight.m),
+  );
+  set(note, { x: box.x, y: box.y + 11 });
 }
 
 function buildLine(figure, flight) {
   const title = `${flight.m} from ${nameOf(figure.run, flight.from)} to ${nameOf(figure.run, flight.to)}`;
   const group = shape(
     "g",
-    { "data-kind": flight.m },
-    shape("line", { class: "path" }),
-    shape("line", { class: "hit" }),
+    { "data-kind": flight.m, "data-number": flight.n ?? "", "data-digest": flight.d ?? "" },
+    shape("path", { class: "path" }),
+    shape("path", { class: "hit" }),
     shape("title", {}, title),
   );
   group.addEventListener("click", () => figure.choose({ flight }));

@@ -19,9 +19,12 @@ export function headingsOf(run) {
     add(times.reply, "REPLY", ballots.some(({ isTentative }) => isTentative) ? "Tentative reply" : "Reply");
   }
   for (const { t } of run.checkpoints.values()) add(t, "CHECKPOINT", "Checkpoint");
-  for (const { t, newView } of run.viewChanges.values()) {
+  for (const { view, t, newView } of run.viewChanges.values()) {
     add(t, "VIEW-CHANGE", "View-change");
     add(newView?.t, "NEW-VIEW", "New-view");
+    const tries = run.flights.filter(({ m, v }) => m === "NEW-VIEW" && v === view);
+    const refused = tries.find(({ isRefused }) => isRefused);
+    add(tries.find((each) => each.t > refused?.t && !each.isRefused)?.t, "NEW-VIEW", "New-view again");
   }
   return headings.sort((a, b) => a.t - b.t);
 }

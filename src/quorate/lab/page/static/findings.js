@@ -2,6 +2,7 @@
 
 import { verdictOf } from "./captions.js";
 import { $, button, element, refresh } from "./dom.js";
+import { termsIn } from "./glossary.js";
 import { capital, deedOf } from "./words.js";
 
 // What is known of each liar until now, and a way to see what comes.
@@ -12,14 +13,32 @@ export function showFindings(run, evidence, now, actions) {
     .map((entry) => ({
       ...entry,
       seen: entry.findings.filter(({ t }) => t <= now),
-      sequel: entry.sequel?.t <= now && entry.sequel,
+      sequels: entry.sequels.filter(({ t }) => t <= now),
+      remedy: remedyOf(run, entry.lie, now),
     }));
+  const isPrimed = run.flights.some(({ t, d }) => t <= now && run.labels.get(d)?.endsWith("′"));
+  const texts = liars.flatMap(({ lie, remedy, seen }) => [lie?.does, remedy, ...seen.map(({ text }) => text)]);
+  const terms = termsIn(texts.join(" ") + (isPrimed ? "′" : ""));
   $("findings").hidden = !liars.length && !verdict;
-  refresh($("findings"), [liars, verdict, verdict?.t <= now, Boolean(actions.showScene)], () => [
+  refresh($("findings"), [liars, terms, verdict, verdict?.t <= now, Boolean(actions.showScene)], () => [
     ...(verdict ? [judgement(verdict, now, actions)] : []),
     element("h2", {}, "Who lies, and how do the others know?"),
     ...liars.map((liar) => describeLiar(run, liar, actions)),
+    ...(terms.length ? [glossary(terms)] : []),
   ]);
+}
+
+// Why the lie does no harm. That holds only with at most f liars, and what promises progress only with f faults of any kind.
+function remedyOf(run, lie, now) {
+  if (!lie || !run.isSafe) return "";
+  const faulty = run.faultyAt(now).length;
+  if (!lie.needs_others || faulty <= run.f) return lie.known;
+  return `With ${faulty} faulty among ${run.n}, the others cannot make up for that, and may stall.`;
+}
+
+function glossary(terms) {
+  const parts = terms.flatMap(([term, meaning]) => [element("b", {}, term), ` ${meaning} `]);
+  return element("p", { className: "terms" }, ...parts);
 }
 
 function judgement({ t, text }, now, { goTo }) {
@@ -33,22 +52,31 @@ function judgement({ t, text }, now, { goTo }) {
 }
 
 function describeLiar(run, liar, actions) {
-  const { name, lie, deed } = liar;
+  const { name, lie, deed, remedy } = liar;
   return element(
     "div",
     {},
     element("span", { className: "liar" }, `${name} lies. `),
     lie ? `${capital(deedOf(lie))} ` : `${deed.how.join(", ")}. `,
-    element("span", { className: "known" }, lie && (run.isSafe || deed.who >= run.n) ? lie.known : ""),
-    element("ul", {}, ...itemsOf(liar, actions).map((parts) => element("li", {}, ...parts))),
+    element("span", { className: "known" }, remedy),
+    element("ul", {}, ...itemsOf(run, liar, actions).map((parts) => element("li", {}, ...parts))),
   );
 }
 
-function itemsOf({ lie, findings, seen, sequel }, { goTo, showScene }) {
-  if (seen.length) return [...seen, ...(sequel ? [sequel] : [])].map(({ text }) => [text]);
+function itemsOf(run, { lie, deed, findings, seen, sequels }, { goTo, showScene }) {
+  if (seen.length) return [...seen, ...sequels].sort((a, b) => a.t - b.t).map(({ text }) => [text]);
   if (findings.length) return [["The evidence is still to come. ", button("Show me when", () => goTo(findings[0].t))]];
-  const why = `It has not shown in this run. ${lie?.occasion ?? ""} `;
+  const why = hadItsTurn(run, lie, deed)
+    ? "It was the primary, but this run holds no evidence of the lie. "
+    : `This run holds no evidence of it. ${lie?.occasion ?? ""} `;
   if (lie && !lie.scene)
     return [[why, "The simulator has such runs: ", element("code", {}, `quorate sim --strategies ${lie.name}`)]];
   return [lie && showScene ? [why, button("Show me such a run", () => showScene(lie))] : [why]];
+}
+
+// Whether a lie that only a primary can tell has had that occasion.
+function hadItsTurn({ views }, lie, { who, t }) {
+  const tookOver = [...views.begun].some(([view, begun]) => begun > t && views.primaryOf(view) === who);
+  if (!lie?.scene) return false;
+  return lie.group === "leads" ? tookOver || views.primaryAt(t) === who : lie.group === "takes over" && tookOver;
 }

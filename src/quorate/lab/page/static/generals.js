@@ -137,12 +137,14 @@ export class Generals {
     const does = new Set(loyal.map(([, order]) => order));
     const limit = `${this.n} generals tolerate ${counted(Math.floor((this.n - 1) / 3), "traitor")}`;
     if (does.size > 1) {
-      const sides = [...does].map(
-        (order) =>
-          `${listed(loyal.filter(([, each]) => each === order).map(([general]) => (general === "0" ? "the commander" : general)))} ${order}`,
-      );
+      const sides = [...does].map((order) => {
+        const names = loyal
+          .filter(([, each]) => each === order)
+          .map(([general]) => (general === "0" ? "the commander" : `general ${general}`));
+        return `${listed(names)} ${order}${names.length > 1 ? "" : "s"}`;
+      });
       return {
-        text: `The loyal generals do different things: ${listed(sides)}. That is too many traitors: ${limit}.`,
+        text: `The loyal generals do different things: ${sides.join(", but ")}. That is too many traitors: ${limit}.`,
         bad: true,
       };
     }

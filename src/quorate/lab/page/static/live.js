@@ -7,6 +7,7 @@ import { $, button, refill } from "./dom.js";
 import { findEvidence } from "./evidence.js";
 import { showFindings } from "./findings.js";
 import { notify } from "./notice.js";
+import { Numbering } from "./numbering.js";
 import { inPhases } from "./phases.js";
 import { isCalm } from "./player.js";
 import { parseLines, Run } from "./run.js";
@@ -14,10 +15,12 @@ import { parseLines, Run } from "./run.js";
 // In milliseconds: how often the cluster is asked, and how long the end of an episode stays before the next one.
 const WAIT = 600,
   LINGER = 2500;
+const SKIPPED =
+  "Not every number is shown: some come too fast, and a client that has paused uses one to open a new session.";
 
 export class Live {
   constructor(display, known) {
-    Object.assign(this, { display, known, turn: 0, after: 0 });
+    Object.assign(this, { display, known, turn: 0, after: 0, numbering: new Numbering() });
   }
 
   async enter() {
@@ -59,13 +62,13 @@ export class Live {
     if (turn !== this.turn) return;
     const [{ number, rate, until, present }] = lines;
     title(
-      `A running cluster, in slow motion. It has reached sequence number ${number.toLocaleString("en")}, and does ${rate.toLocaleString("en")} operations a second.`,
+      `A running cluster, in slow motion. It has reached sequence number ${number.toLocaleString("en")}, and does ${rate.toLocaleString("en")} operations a second. ${SKIPPED}`,
     );
     const idle = [{ ...lines[0], view: present.view }, ...present.troubles, { k: "end", t: 0 }];
     this.present = new Run(idle);
     if (!isFree) return;
     this.after = until;
-    const state = JSON.stringify(present);
+    const state = JSON.stringify([present, lines[0].lied]);
     if (lines.some(({ k }) => k === "msg")) this.take(lines, state);
     else if (state !== this.shown) this.take(idle, state);
   }
@@ -82,7 +85,13 @@ export class Live {
       showFindings(run, evidence, now, { goTo: (time) => display.goTo(time) });
     };
     const part = (run) => run.rounds.length <= 1 && [run.start, run.end];
-    display.take(inPhases(original), { tell, open: (node) => this.open(node), part, original });
+    display.take(inPhases(original), {
+      tell,
+      open: (node) => this.open(node),
+      part,
+      original,
+      numbering: this.numbering,
+    });
     this.shown = state;
     this.endedAt = performance.now();
     if (!display.run.flights.length) return;

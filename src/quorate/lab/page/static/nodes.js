@@ -45,7 +45,7 @@ export function showNodes(run, now) {
     }
     row.classList.toggle("primary", node === run.views.primaryAt(now));
     put(row.querySelector(".role"), roleOf(run, node, now));
-    put(row.querySelector(".fault"), TROUBLES[run.troubleOf(node, now)?.what] ?? "");
+    put(row.querySelector(".fault"), TROUBLES[run.troubleOf(node, now)?.what] ?? (run.hasLied(node) ? "has lied" : ""));
     showLog($("logs").children[place], run, node, now);
   }
 }

@@ -1,6 +1,7 @@
 // The line above the figure: the view, its primary, the sequence number, and what is proposed for it.
 
 import { $, element, put, refresh } from "./dom.js";
+import { counted, replicas } from "./words.js";
 
 export function showPosition(run, now) {
   const view = run.views.at(now),
@@ -28,16 +29,18 @@ function numberBefore(run, now) {
 
 // Liars can break safety when they are more than f. Who is merely away can only make the others wait.
 export function showMeter(run, now) {
-  const all = [...Array(run.n).keys()].filter((node) => run.troubleOf(node, now)).length;
+  const all = run.faultyAt(now).length;
+  const former = run.faultyAt(now).filter((node) => !run.troubleOf(node, now));
+  const why = former.length ? ` (${replicas(former)} lied: faulty until restarted)` : "";
   const liars = [...run.liars].filter((node) => !run.isHonest(node, now)).length;
   const boxes = "■".repeat(all) + "□".repeat(Math.max(0, run.f - all));
   const limit = `${run.n} replicas tolerate f = ${run.f}`;
   const [name, text] =
     liars > run.f
-      ? ["over", `${liars} ${liars > 1 ? "lie" : "lies"}, but ${limit}: nothing is guaranteed`]
+      ? ["over", `${counted(liars, "liar")}, but ${limit}: nothing is guaranteed`]
       : all > run.f
-        ? ["over", `${all} faulty, but ${limit}: they may stall`]
-        : [all ? "full" : "", `${all} faulty. ${limit}.`];
+        ? ["over", `${all} faulty${why}, but ${limit}: they may stall`]
+        : [all ? "full" : "", `${all} faulty${why}. ${limit}.`];
   $("meter").className = name;
   put($("meter"), `${boxes} ${text}`);
 }

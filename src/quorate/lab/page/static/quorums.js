@@ -46,20 +46,25 @@ export function drawQuorums(n, liars, [one, other]) {
 }
 
 // The worst case for n replicas and f liars: the quorums share as few replicas as they can, and the liars are among them.
+// The quorum is the smallest safe one, as in core/quorum.py, unless so many may never answer.
 export function showQuorums(section, n, f) {
-  const size = n - f,
-    shared = Math.max(0, n - 2 * f),
+  const safe = Math.ceil((n + f + 1) / 2),
+    size = Math.min(safe, n - f),
+    shared = Math.max(0, 2 * size - n),
     honest = Math.max(0, shared - f);
   const all = [...Array(n).keys()];
-  const liars = all.slice(Math.min(f, size), Math.min(f, size) + f);
+  const liars = all.slice(Math.min(n - size, size), Math.min(n - size, size) + f);
   const quorums = [
     { name: `one quorum: ${size} of ${n}`, members: all.slice(0, size), story: 0 },
-    { name: `another quorum: ${size} of ${n}`, members: all.slice(f), story: 1 },
+    { name: `another quorum: ${size} of ${n}`, members: all.slice(n - size), story: 1 },
   ];
   const reasons = [
-    `Up to f = ${counted(f, "replica")} may never answer, so nobody can wait for more than n − f = ${size}. That is the quorum.`,
+    `Up to f = ${counted(f, "replica")} may never answer, so nobody can wait for more than n − f = ${n - f}.`,
+    size === safe
+      ? `The quorum is the smallest number above (n + f) / 2, here ${size}. With n = 3f + 1 replicas that is 2f + 1.`
+      : `A safe quorum is above (n + f) / 2, here ${safe}. That is too many to wait for, so take ${size}.`,
     shared
-      ? `Two quorums may share as few as n − 2f = ${counted(shared, "replica")}.`
+      ? `Two quorums may share as few as ${counted(shared, "replica")}.`
       : "Two quorums need not share any replica.",
     ...(shared ? [`Of those, ${Math.min(f, shared)} may lie, and vote in both.`] : []),
   ];

@@ -1,6 +1,8 @@
 // A run: what a run file says, put in the order in which a viewer needs it.
 
+import { findAnswers } from "./answers.js";
 import { findSplit, keepLogs } from "./logs.js";
+import { Numbering } from "./numbering.js";
 import { findRounds } from "./rounds.js";
 import { Views } from "./views.js";
 import { countVotes } from "./votes.js";
@@ -16,7 +18,7 @@ export function parseLines(text) {
 }
 
 export class Run {
-  constructor([header, ...events]) {
+  constructor([header, ...events], numbering = new Numbering()) {
     if (header?.k !== "run" || header.v !== 1) throw new Error("This is no run file of version 1.");
     const { n, f, quorum, weak, answers = weak } = header;
     Object.assign(this, { header, events, n, f, quorum, weak, answers });
@@ -29,7 +31,8 @@ export class Run {
     this.steps = ofKind("step").map((step) => ({ ...step, isHonest: this.isHonest(step.by, step.t) }));
     this.views = new Views(this);
     this.messages = this.readMessages(ofKind("msg"));
-    this.nameRequests();
+    this.markRefusedNewViews();
+    this.nameRequests(numbering);
     this.flights = this.chooseFlights();
     this.tellStories();
 
@@ -37,6 +40,7 @@ export class Run {
     this.viewChanges = new Map(); // by view
     this.checkpoints = new Map(); // by sequence number
     this.rounds = findRounds(this);
+    this.accepted = findAnswers(this);
     countVotes(this);
     this.logs = keepLogs(this);
     this.split = findSplit(this);
@@ -45,6 +49,7 @@ export class Run {
       (header.source === "sim" && this.flights.find(({ m }) => m === "REQUEST")?.t) || (this.flights[0]?.t ?? 0);
     const isOld = ({ m, v, n }) => VOTES.includes(m) && this.slots.get(`${v}:${n}`)?.isOld;
     this.flights = this.flights.filter((flight) => flight.t >= this.start && !isOld(flight));
+    this.bendFlights();
     const nodes = new Set(this.flights.flatMap(({ from, to }) => [from, to]));
     this.clients = [...nodes].filter((node) => node >= n).sort((a, b) => a - b);
   }
@@ -70,33 +75,61 @@ export class Run {
     return messages.sort((a, b) => a.t - b.t);
   }
 
-  // The messages that are drawn. One that is sent again is drawn again only if it arrives for the first time.
+  // A wrong NEW-VIEW and a correct one can look alike in a run file. The receiver's refusal tells them apart.
+  markRefusedNewViews() {
+    const lies = this.messages.filter(({ m, isHonest, arrival }) => m === "NEW-VIEW" && !isHonest && arrival !== null);
+    for (const { e, t, by, sender, type, reason } of this.steps) {
+      if (e !== "refused" || type !== "NewView" || reason === "for a view that was entered or left") continue;
+      const readAt = ({ arrival }) => this.deedAt(by, "pause", arrival)?.until ?? arrival;
+      const [meant] = lies
+        .filter((each) => each.from === sender && each.to === by && each.arrival <= t && !each.isRefused)
+        .sort((a, b) => readAt(b) - readAt(a));
+      if (meant) meant.isRefused = true;
+    }
+  }
+
+  // Whether a message arrived in vain: it was not authentic, was refused, or found its receiver dead.
+  isInVain({ to, arrival, isForged, isRefused }) {
+    return arrival !== null && Boolean(isForged || isRefused || this.deedAt(to, "kill", arrival));
+  }
+
+  // The messages that are drawn. One that is sent again is drawn again only if it fares differently.
   chooseFlights() {
     const hasArrived = new Map();
-    return this.messages.filter(({ m, from, to, as, v, n, d, r, opens, arrival }) => {
+    return this.messages.filter((message) => {
+      const { m, from, to, as, v, n, d, r, opens, arrival } = message;
       if (!SHOWN.has(m) || opens || (m === "REQUEST" && from < this.n)) return false;
       if (m === "REPLY" && !this.names.has(r[0])) return false;
-      const key = [m, from, to, as, v, n, d, r].join("|");
+      const key = [m, from, to, as, v, n, d, r, this.isInVain(message)].join("|");
       if (hasArrived.get(key) || (hasArrived.has(key) && arrival === null)) return false;
       hasArrived.set(key, arrival !== null);
       return true;
     });
   }
 
+  // Votes that leave together for the same receiver would share one line. Each further one is bent more.
+  bendFlights() {
+    const counts = new Map();
+    for (const flight of this.flights.filter(({ m }) => VOTES.includes(m))) {
+      const key = [flight.t, flight.from, flight.to, flight.n].join();
+      flight.bend = counts.get(key) ?? 0;
+      counts.set(key, flight.bend + 1);
+    }
+  }
+
   // ------------------------------------------------------------------------------------------------------ names
 
   // Requests are called by their client's letter and a number: A1 is the first request of client A.
-  nameRequests() {
+  nameRequests(numbering) {
     this.names = new Map();
     this.asked = new Map(); // when its client sent each request for the first time
-    const counts = new Map();
-    for (const { m, t, from, r, opens } of this.messages) {
+    for (const { m, t, from, r, opens, isHonest } of this.messages) {
+      if (m === "REPLY" && !isHonest) continue; // it may answer what nobody has asked
       for (const request of r && !opens ? r : []) {
         const [client, session] = request.split(".");
         if (m === "REQUEST" && from === Number(client) && !this.asked.has(request)) this.asked.set(request, t);
         if (this.names.has(request) || session === "0") continue;
-        counts.set(client, (counts.get(client) ?? 0) + 1);
-        this.names.set(request, session ? letter(Number(client) - this.n) + counts.get(client) : request);
+        this.names.set(request, session ? letter(Number(client) - this.n) + numbering.of(client, request) : request);
       }
     }
   }
@@ -167,6 +200,15 @@ export class Run {
   // Whether a replica or a client is dead, lies, is cut off or stands still; null if all is well.
   troubleOf(node, now) {
     return ["kill", "lie", "cut", "pause"].map((what) => this.deedAt(node, what, now)).find(Boolean) ?? null;
+  }
+
+  // A replica of a live cluster that has stopped lying may have spoilt its own state, so it stays faulty.
+  hasLied(node) {
+    return this.header.lied?.includes(node) ?? false;
+  }
+
+  faultyAt(now) {
+    return [...Array(this.n).keys()].filter((node) => this.troubleOf(node, now) || this.hasLied(node));
   }
 
   // Whether PBFT's guarantees hold for all of this run.

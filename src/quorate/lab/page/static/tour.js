@@ -48,7 +48,11 @@ function camps(run) {
 
 const LEAVING = [
   "“Wants view 1”",
-  "is a backup that has seen the primary lie. It stops voting, and asks for a view change (stop 7).",
+  "is a backup that suspects the primary: of lying, as here, or of being dead or slow. It stops voting, and asks for a view change (stop 7).",
+];
+const EARLY = [
+  "Curved lines",
+  "are further votes sent at the same moment: the liar sends COMMIT along with its proposal.",
 ];
 const setOf = ({ members }) => `{${members.join(", ")}}`;
 
@@ -74,6 +78,10 @@ export const STOPS = [
           [
             "f",
             "is how many replicas may be faulty, here 1. Each numbered dot is one replica's reply. Orange is the wrong one.",
+          ],
+          [
+            "A4",
+            "is request 4 of client A. Its sequence number is its place in the order. A view is a period in which one replica leads.",
           ],
         ],
       },
@@ -109,7 +117,7 @@ export const STOPS = [
         terms: [
           [
             "A quorum",
-            "is 2f + 1 replicas, here 3 of 4. Honest replicas vote once, so only one proposal can get a quorum.",
+            "is 2f + 1 of 3f + 1 replicas, here 3 of 4. Honest replicas vote once, so only one proposal can get a quorum.",
           ],
           [
             "Prepared",
@@ -216,6 +224,7 @@ export const STOPS = [
             "Three are too few:",
             "with a quorum of 3 one liar stalls them, and with a quorum of 2 it splits them, since the two quorums share only the liar.",
           ],
+          EARLY,
         ],
       },
       {
@@ -230,7 +239,7 @@ export const STOPS = [
             "Four are enough:",
             "a second quorum would need an honest replica of the first one, and that does not vote twice.",
           ],
-          LEAVING,
+          ["Pale dots", "are votes that came after replica 3 had left view 0. It ignores them."],
         ],
       },
       {
@@ -244,8 +253,9 @@ export const STOPS = [
         terms: [
           [
             "Two liars",
-            "need 3f + 1 = 7 replicas. These two share their keys, so replica 0 sends the votes of replica 3 too.",
+            "need 3f + 1 = 7 replicas. These two share their keys, the secrets that prove who sent a message. So replica 0 sends the votes of replica 3 too.",
           ],
+          EARLY,
         ],
       },
     ],
@@ -286,11 +296,11 @@ export const STOPS = [
         kinds: ["NEW-VIEW", "PREPARE", "COMMIT", "REPLY"],
         part: (run) => [carriedOf(run).times.propose, endOf(run, "reply", carriedOf(run))],
         text: (run) =>
-          `A prepared request keeps its number. The VIEW-CHANGEs report ${proposalOf(run, carriedOf(run))} at number ${carriedOf(run).number}, so NEW-VIEW has to propose it there again. It is prepared, committed and executed in view 1.`,
+          `A prepared request keeps its number if a VIEW-CHANGE reports it. Here they report ${proposalOf(run, carriedOf(run))} at number ${carriedOf(run).number}, so NEW-VIEW has to propose it there again. It is prepared, committed and executed in view 1.`,
         terms: [
           [
             "Nothing committed is lost:",
-            "if a request has committed anywhere, a quorum said that it had prepared it. Another quorum sends VIEW-CHANGE. The two share an honest replica, which reports the request.",
+            "if a request has committed anywhere, a quorum said that it had prepared it. Another quorum sends VIEW-CHANGE. The two share an honest replica, so the request is always reported. One that was only prepared may be missed, and lose its number.",
           ],
         ],
       },

@@ -10,11 +10,12 @@ export function countVotes(run) {
     const voter = message.as ?? message.from;
     for (const { kind, number, digest, isProposal } of votesIn(run, message, voter)) {
       const story = kind === "checkpoint" ? checkpointStory(run, number, digest) : run.storyOf(number, digest);
-      const hear = (by, t) =>
-        ballotOf(run, kind, by, message.v, number)?.hear({ t, from: voter, digest, story, isProposal });
+      if (kind === "checkpoint") message.story = story;
+      const hear = (by, t, isIgnored = false) =>
+        ballotOf(run, kind, by, message.v, number)?.hear({ t, from: voter, digest, story, isProposal, isIgnored });
       if (voter === message.from) hear(voter, message.t);
       const t = receivedAt(run, message);
-      if (t !== null) hear(message.to, t);
+      if (t !== null) hear(message.to, t, run.views.of(message.to, t - 1).view > message.v);
     }
   }
   for (const { e, by, t, view, sequence_number: number, digest = "" } of run.steps) {
@@ -35,12 +36,11 @@ function votesIn(run, { m, v, n, d, chosen }, voter) {
   return [{ kind: KINDS[m], number: n, digest: d ?? "" }];
 }
 
-// When the receiver took a message in. Null: it was lost or forged, or its receiver was dead or had left its view.
-function receivedAt(run, { m, v, to, arrival, isForged }) {
+// When the receiver took a message in. Null: it was lost or forged, or its receiver was dead.
+function receivedAt(run, { to, arrival, isForged }) {
   if (arrival === null || isForged || to >= run.n || run.deedAt(to, "kill", arrival)) return null;
   const pause = run.deedAt(to, "pause", arrival);
-  const t = pause?.until ?? arrival;
-  return m !== "CHECKPOINT" && run.views.of(to, t - 1).view > v ? null : t;
+  return pause?.until ?? arrival;
 }
 
 function ballotOf(run, kind, by, view, number) {
@@ -64,28 +64,26 @@ function checkpointStory(run, number, digest) {
   return run.checkpoints.get(number)?.digest === digest ? 0 : 1;
 }
 
-// A client needs a quorum of replies if they are tentative. Replies that differ from most others are a rival story.
+// A client needs a quorum of replies if they are tentative. Replies that differ from the honest ones are a rival story.
 function countReplies(run, round) {
   for (const [request, replies] of round.replies) {
     const client = replies[0].to;
     const own = replies.filter(({ as, to }) => as === undefined && to === client);
-    const honestFirst = [...own.filter((reply) => reply.isHonest), ...own];
-    const digest = commonest(honestFirst.map(({ from, d }) => ({ from, digest: d })));
+    const honest = own.filter((reply) => reply.isHonest);
+    const digest = commonest((honest.length ? honest : own).map(({ from, d }) => ({ from, digest: d })));
     const isTentative = own.some((reply) => reply.tentative && reply.isHonest);
     const ballot = new Ballot("reply", client, isTentative ? run.quorum : run.answers, { request, isTentative });
     for (const reply of replies) reply.story = reply.d === digest ? 0 : 1;
     for (const { arrival, from, d, story } of own)
       if (arrival !== null) ballot.hear({ t: arrival, from, digest: d, story });
-    ballot.step = acceptance(run, ballot, round);
+    ballot.step = acceptance(run, ballot);
     if (run.isHonest(client, replies[0].t)) round.ballots.push(ballot);
   }
 }
 
 // A simulated client says when it accepts a result. A live one is taken to do so as soon as it may.
-function acceptance(run, ballot, round) {
-  const asked = run.asked.get(ballot.request) ?? round.times.propose;
-  const said = run.says.find(({ t, who, text }) => who === ballot.by && t > asked && text.startsWith("gets"));
-  const times = run.header.source === "sim" ? [said?.t ?? -1] : ballot.votes.map(({ t }) => t);
-  const t = times.find((time) => ballot.at(time).count >= ballot.needed);
+function acceptance(run, ballot) {
+  if (run.header.source === "sim") return run.accepted.find(({ request }) => request === ballot.request) ?? null;
+  const t = ballot.votes.map((vote) => vote.t).find((time) => ballot.at(time).count >= ballot.needed);
   return t === undefined ? null : { t, digest: ballot.at(t).digest };
 }
