@@ -17,18 +17,21 @@ def do(page, replica, deed):
 
 
 def send_until(page, words):
-    """Send a request, and wait for a picture whose captions have these words. Returns them all."""
-    page.get_by_role("button", name="Send a request").click()
+    """Send a request, and wait for a picture whose captions have these words. Returns them all.
+
+    The page looks only at a sample of the sequence numbers, so a request that it leaves out is followed by another."""
     wait = """async (words) => {
-      for (let tries = 0; tries < 1200; tries++) {
+      for (let tries = 0; tries < 80; tries++) {
         const told = lab.player.told.map(({ text }) => text).join(" ");
         if (told.includes(words)) return told;
         await new Promise((resolve) => setTimeout(resolve, 100));
       }
     }"""
-    told = page.evaluate(wait, words)
-    assert told, words
-    return told
+    for _ in range(15):
+        page.get_by_role("button", name="Send a request").click()
+        if told := page.evaluate(wait, words):
+            return told
+    raise AssertionError(words)
 
 
 def test_the_live_page_is_true_and_usable(running):
@@ -37,8 +40,8 @@ def test_the_live_page_is_true_and_usable(running):
         open_at(page, link, "/live")
         expect(page.locator("#caption")).to_contain_text("The cluster is idle")
         expect(page.locator(".node .break")).to_have_count(4)
-        assert "result of A1" in send_until(page, "Tentative execution needs 2f + 1")
-        send_until(page, "result of A2")
+        first = re.search(r"result of A(\d+)", send_until(page, "Tentative execution needs 2f + 1"))[1]
+        send_until(page, f"proposes “A{int(first) + 1}”")
 
         primary = int(page.locator(".node.primary").get_attribute("data-node"))
         do(page, primary, "It gives clients wrong answers.")

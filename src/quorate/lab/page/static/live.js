@@ -62,7 +62,7 @@ export class Live {
     if (turn !== this.turn) return;
     const [{ number, rate, until, present }] = lines;
     title(
-      `A running cluster, in slow motion. It has reached sequence number ${number.toLocaleString("en")}, and does ${rate.toLocaleString("en")} operations a second. ${SKIPPED}`,
+      `A running cluster, in slow motion. It has reached sequence number ${number.toLocaleString("en")}, and does ${rate.toLocaleString("en")} ${rate === 1 ? "operation" : "operations"} a second. ${SKIPPED}`,
     );
     const idle = [{ ...lines[0], view: present.view }, ...present.troubles, { k: "end", t: 0 }];
     this.present = new Run(idle);
