@@ -109,7 +109,7 @@ def test_a_slow_batch_that_ends_after_skip_is_not_acknowledged_and_then_lost(up,
     def executing():
         notes = [read_notes(path, load_configuration(path).incarnation) for path in Path("c").glob("replica-*")]
         suspects = [one.suspect for one in notes if one.suspect and one.suspect.operation == b"add 100"]
-        return len(suspects) >= 3 and suspects[0]
+        return len(suspects) >= 2 and suspects[0]  # these may block before they send their PREPAREs
 
     Path("total.py").write_text(TOTAL)
     cluster = up("total:Total")

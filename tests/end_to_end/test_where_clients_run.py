@@ -124,6 +124,7 @@ FIRST_CALLS = {
     "inspect": "assert cluster.inspect(1, 60)['replica_id'] == 1",
     "invoke": "assert cluster.invoke(b'no call')",
     "names": "cluster.names(Counter)",
+    "next_answer": "assert asyncio.run(cluster.next_answer(b'no call', None))",
     "open": "assert cluster.open(Counter, 'forked', timeout=60).add()",
     "query": "assert cluster.query(b'no call')",
     "together": "assert cluster.together(quorate.call(hits.value)) == [0]",

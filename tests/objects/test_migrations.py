@@ -8,6 +8,7 @@ from decimal import Decimal
 import msgspec
 import pytest
 
+import quorate
 from objects.conftest import Replica
 from quorate.core.ports import Context
 from quorate.errors import NotReady
@@ -23,6 +24,10 @@ HEAD = """
 import quorate
 from dataclasses import dataclass, field
 from decimal import Decimal
+from enum import Enum
+from uuid import UUID, uuid4
+
+Colour = Enum("Colour", {"RED": "red", "BLUE": "blue"})
 
 @dataclass
 class Entry:
@@ -180,6 +185,7 @@ def test_a_field_of_another_type_that_the_migration_forgets_is_not_reset(bank):
         ("set[str] = set()", "set('cab')", "list[str] = []", "['a', 'b', 'c']"),
         ("dict[str, int] = {}", "{'a': 1}", "quorate.Map[str, int] = quorate.Map()", "{'a': 1}"),
         ("list[dict] = []", "[{'text': 'x'}]", "list[Entry] = field(default_factory=list)", "[Entry(text='x')]"),
+        ("set[Colour] = set()", "set(Colour)", "list[Colour] = []", "[<Colour.RED: 'red'>, <Colour.BLUE: 'blue'>]"),
         ("int = 100", "100", "int = 5000", "100"),
         ("float = 0", "0", "float = 0\nfrozen: bool = False", "0"),
     ],
@@ -298,3 +304,87 @@ def test_the_containers_that_a_migration_drops_are_swept_in_the_order_of_their_f
     bank["a"].do("pass")
     discarded = [msgspec.msgpack.decode(bank.service.table.get(GARBAGE + encode(one + 1))) for one in range(8)]
     assert [end for _, _, end in discarded] == list(range(101, 109))
+
+
+MAP = "quorate.Map[str, {}] = quorate.Map()"
+WHOLE, ENTRIES = "def upgrade(self, old): self.y = repr({})", "@staticmethod\ndef upgrade_x(old): return {}"
+
+
+@pytest.mark.parametrize(
+    ("first", "value", "second", "migration"),
+    [
+        ("str = ''", "'12'", "Decimal = Decimal(0)", WHOLE.format("old['x'] * 100")),
+        ("list[int] = []", "[1, 1]", "set[int] = set()", WHOLE.format("len(old['x'])")),
+        ("dict[str, int] = {}", "{'k': 1}", MAP.format("int"), ENTRIES.format("old * 100")),
+        (MAP.format("str"), "{'k': '12'}", MAP.format("Decimal"), ENTRIES.format("old * 100")),
+    ],
+)
+def test_an_object_that_slept_through_a_conversion_is_migrated_as_one_that_was_used(
+    bank_of, first, value, second, migration
+):
+    bank = bank_of(f"x: {first}")
+    for name in ("used", "asleep"):
+        bank[name].do(f"self.x = {value}")
+    bank.switch(f"x: {second}")
+    bank["used"].do("self.x = self.x.copy() if hasattr(self.x, 'items') else self.x")
+    bank.switch(f"x: {second}\ny: str = ''\n{migration}")
+    assert bank["asleep"].show("self.x, self.y") == bank["used"].show("self.x, self.y")
+
+
+@pytest.mark.parametrize("more", ["", "\nunit: str = 'cents'"])
+def test_a_migration_that_was_rolled_back_does_not_run_later(bank, more):
+    times_100 = f"{EUROS}{more}\ndef upgrade(self, old): self.euros *= 100"
+    bank.switch(times_100)
+    bank["a"].do("pass")
+    bank.switch(EUROS)
+    bank["new"].do("self.euros = 7")
+    bank.switch("euros: int = 0\nowners: list[str] = []\ndef upgrade(self, old): self.owners = [old['owner']]")
+    assert [bank[name].show("self.euros") for name in ("a", "b", "new")] == ["500", "5", "7"]
+    with pytest.raises(ValueError, match="was rolled back"):
+        bank.switch(times_100)
+
+
+def test_keys_may_gain_types_and_not_change_theirs(bank_of):
+    bank = bank_of("x: quorate.Map[str, int] = quorate.Map()")
+    with pytest.raises(ValueError, match="its keys are of another type"):
+        bank.switch("x: quorate.Map[int, int] = quorate.Map()")
+    bank.switch("x: quorate.Map[int | str, int] = quorate.Map()")
+
+
+@pytest.mark.parametrize("method", ["def _other(self, colour: str): ...", "def _ring(self, color: str): ..."])
+def test_an_upgrade_keeps_the_methods_that_timers_wait_for(bank_of, method):
+    bank = bank_of("x: str = ''\ndef _ring(self, colour: str): ...")
+    bank["a"].do("quorate.call_later(1, self._ring, 'red')")
+    with pytest.raises(ValueError, match=r"1 timers wait for Account\._ring\(colour\)"):
+        bank.switch(method)
+    bank.switch("x: str = ''\ndef _ring(self, colour: Colour): self.x = colour.name")
+    bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
+    assert bank["a"].show("self.x") == "'RED'"
+    bank.switch(method)
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [("", "\n    id: UUID = field(default_factory=uuid4)"), ("\n    paid: int = 30", "")],
+    ids=["a default that replicas would differ in", "a field that would be lost"],
+)
+def test_a_record_is_refused_where_it_cannot_be_kept(bank_of, before, after):
+    def head(more):
+        return HEAD.replace("@dataclass", "@dataclass(slots=True)").replace("text: str", "text: str" + more)
+
+    body = "x: list[Entry] = []\ndef add(self, entry: Entry): self.x.append(entry)"
+    bank = bank_of("pass")
+    bank.switch(body, head(before))
+    bank["a"].do("self.add(Entry('x'))")
+    earlier, entry = bank["b"], sys.modules[bank.path.stem].Entry("y")
+    bank.switch(body, head(after))
+    for call in (lambda: earlier.add(entry), lambda: bank["a"].do("pass")):
+        with pytest.raises(TypeError, match="unknown or different here"):
+            call()
+    bank.switch(body, head(before))
+    assert bank["a"].show("self.x[0].text") == "'x'"
+
+
+def test_a_default_that_differs_each_time_is_refused(bank_of):
+    with pytest.raises(quorate.ConfigurationError, match="it differs each time"):
+        bank_of("x: UUID = field(default_factory=uuid4)")

@@ -20,6 +20,7 @@ MAY_NAME_REDIS = {
     "services/registry.py": "its line, and the default",
     "cli/main.py": "the name of the command `quorate redis`",
     "cli/redis.py": "that command",
+    "cli/redis_scripts.py": "its subcommand `scripts`",
     "cli/gateway.py": "the command `quorate gateway redis`",
 }
 

@@ -19,6 +19,7 @@ import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from datetime import UTC, datetime
 from functools import cached_property
 from reprlib import recursive_repr
 from typing import Annotated, Any, ClassVar, Final, TypeVar, dataclass_transform, get_args, get_origin, get_type_hints
@@ -200,15 +201,19 @@ class Kind:
         _ = self.classes, self.migrations, self.containers, [one.shape for one in self.types.values()]
         for target in self.upgrades.keys() - {"", *self.containers}:
             raise TypeError(f"{self.cls.__name__}.{target} is no Map or Log: migrate it in `upgrade(self, old)`")
-        with pretend():
-            fields = self.new_fields()
-        for name, value in fields.items():
+        for name in self.fields:
+            value, again = self._pretended_default(name), self._pretended_default(name)
             try:
-                codec.write(value)
+                if codec.write(value) != codec.write(again):
+                    raise TypeError("it differs each time; use `quorate.now()` or `quorate.random()` in its factory")
                 self.types[name].check(self.types[name].adapt(value))
             except TypeError as error:
                 text = error.at(f"{self.cls.__name__}.{name}") if isinstance(error, Misfit) else error
                 raise TypeError(f"the default of {self.cls.__name__}.{name} cannot be stored: {text}") from None
+
+    def _pretended_default(self, name: str) -> Any:
+        with pretend(datetime(2030, 1, 1, tzinfo=UTC)):
+            return self.defaults[name]()
 
 
 def with_their_fields(classes: Iterable[type]) -> list[type]:

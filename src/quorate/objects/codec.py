@@ -22,10 +22,11 @@ from quorate.objects.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
 from quorate.objects.instances import Layout, Parts, Scope, StandIn, layout_of, parts_of, plain, stand_in
 
 DEPTH_MAX: Final = 200
-"""Values may be nested so deep. The limit is not left to Python, whose own depends on what else is in progress."""
+"""Values may be nested so deep. An instance or a set counts twice, as reading it nests twice as many calls. The limit
+is not left to Python, whose own depends on what else is in progress."""
 _REPEATED_MAX: Final = 1 << 22
 """Arguments may repeat so many parts. A few hundred bytes could otherwise name more than any replica can compare."""
-_TOO_DEEP: Final = f"a value contains itself or is nested more than {DEPTH_MAX} deep; keep its parts by their keys"
+_TOO_DEEP: Final = f"a value contains itself or is nested more than {DEPTH_MAX // 2} deep; keep its parts by their keys"
 
 ATOMS: Final = frozenset({type(None), bool, int, float, str, bytes})
 _ALWAYS_FIT: Final = frozenset({type(None), bool, bytes})
@@ -40,17 +41,22 @@ _decode: Final = msgspec.msgpack.Decoder().decode
 
 def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, title: str = "") -> bytes:
     """The bytes of a value. Raises TypeError if it cannot be written, or if *scope* would not find a class again."""
+    written, mutables = _write(value, scope, DEPTH_MAX)
+    if owners is not None:
+        owners.claim(mutables, title)
+    return written
+
+
+def _write(value: Any, scope: Scope | None, room: int) -> tuple[bytes, list[Any]]:
     writer = _Writer(scope, ATOMS)
     try:
-        written = _encode(writer.lower(value, DEPTH_MAX))
+        written = _encode(writer.lower(value, room))
     except (OverflowError, UnicodeEncodeError):
         written = _NEGATIVE_NAN
     if _NEGATIVE_NAN in written:  # these cases are rare, so numbers and text are looked at only now
         writer = _Writer(scope, _ALWAYS_FIT)
-        written = _encode(writer.lower(value, DEPTH_MAX))
-    if owners is not None:
-        owners.claim(writer.mutables, title)
-    return written
+        written = _encode(writer.lower(value, room))
+    return written, writer.mutables
 
 
 def read(written: bytes | msgspec.Raw, scope: Scope | None) -> Any:
@@ -113,7 +119,7 @@ class _Writer:
             return value
         if kind in ATOMS:
             return _atom(value)
-        if room == 0:
+        if room <= 0:
             raise TypeError(_TOO_DEEP)
         if (number := self._numbers.get(id(value))) is not None:
             return [_TAGS[AGAIN], number]
@@ -129,7 +135,7 @@ class _Writer:
         if kind is dict:
             return self._dictionary(value, room), True
         if kind is set or kind is frozenset:
-            return [_TAGS[FORMS[kind].tag], *self._sorted(value)], kind is set
+            return [_TAGS[FORMS[kind].tag], *self._sorted(value, room - 1)], kind is set
         if (form := FORMS.get(kind)) is not None:
             return [_TAGS[form.tag], *self._all(list(form.parts(value)), room)], form.is_mutable
         parts = parts_of(value)
@@ -138,6 +144,7 @@ class _Writer:
         layout = None if isinstance(value, StandIn) else layout_of(kind)
         if layout is not None and self._scope is not None:
             self._scope.admit(layout)
+        room -= 1
         attributes = parts.attributes and self._dictionary(parts.attributes, room)
         is_mutable = value.is_mutable if isinstance(value, StandIn) else layout is not None and layout.is_mutable
         lowered = [_TAGS[INSTANCE], parts.name, parts.module, is_mutable, attributes, *self._all(parts.base, room)]
@@ -158,12 +165,12 @@ class _Writer:
             return value if lowered is values else dict(zip(value, lowered, strict=True))
         return [_TAGS[FORMS[dict].tag], *self._all(list(pairs_in_a_row(value)), room)]
 
-    def _sorted(self, elements: Iterable[Any]) -> list[msgspec.Raw]:
+    def _sorted(self, elements: Iterable[Any], room: int) -> list[msgspec.Raw]:
         """The elements of a set. Not even an error may depend on their order."""
         written, errors = [], []
         for element in elements:
             try:
-                written.append(_element(element, self._scope))
+                written.append(_element(element, self._scope, room))
             except TypeError as error:
                 errors.append(str(error))
         if errors:
@@ -171,16 +178,13 @@ class _Writer:
         return [msgspec.Raw(one) for one in sorted(written)]
 
 
-def _element(element: Any, scope: Scope | None) -> bytes:
+def _element(element: Any, scope: Scope | None, room: int) -> bytes:
     if type(element) in ATOMS:
         return _encode(_atom(element))
     cls: Any = type(element)
     if cls.__hash__ is object.__hash__ and layout_of(cls) is not None:
         raise TypeError(f"a {cls.__name__} equals only itself, so no set can keep it; use a frozen dataclass")
-    try:
-        return write(element, scope)
-    except RecursionError:
-        raise TypeError(_TOO_DEEP) from None
+    return _write(element, scope, room)[0]
 
 
 def _fits(value: Any) -> bool:
@@ -234,7 +238,7 @@ class _Reader:
         kind, before = type(node), self._parts
         if kind in ATOMS:
             return node
-        if room == 0 or (kind is not dict and kind is not list):
+        if room <= 0 or (kind is not dict and kind is not list):
             raise ValueError
         self._parts += len(node)
         if kind is dict:
@@ -267,6 +271,7 @@ class _Reader:
             name, module, is_mutable, attributes, *base = nodes
             if type(name) is not str or type(module) is not str or len(base) > 1:
                 raise ValueError
+            room -= 1
             attributes = attributes and self._attributes(attributes, room)
             return self._instance(Parts(name, module, attributes, tuple(self._all(base, room))), is_mutable), is_mutable
         form = BY_TAG[tag]
@@ -274,7 +279,7 @@ class _Reader:
             mutables, values = self._mutables, []
             for node in nodes:
                 self._mutables = []
-                values.append(self._value(node, room))
+                values.append(self._value(node, room - 1))
             self._mutables = mutables
             return form.make(*values), form.is_mutable
         return form.make(*self._all(nodes, room)), form.is_mutable

@@ -7,6 +7,7 @@ raises changes nothing, and what a method keeps elsewhere is no part of the stat
 from __future__ import annotations
 
 import inspect
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, Final, Protocol
@@ -14,11 +15,12 @@ from typing import Any, Final, Protocol
 from quorate.core.ports import Context
 from quorate.objects import calls, codec, timers
 from quorate.objects.calls import Call
-from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES
+from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, Kind
 from quorate.objects.format_2.classes import in_format_2
+from quorate.objects.hints import ANY
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
-from quorate.objects.rows import ChangedRows, next_number
+from quorate.objects.rows import ChangedRows, Rows, next_number
 from quorate.objects.served import Served
 from quorate.objects.stored import Loaded, StoredClass
 from quorate.objects.timers import Timer
@@ -108,6 +110,8 @@ class Execution:
         if stored is None or not inspect.isfunction(function):
             raise LookupError("the version in force has no such method")
         method, bound = _method(stored.kind.cls, timer.method), codec.read(timer.arguments, stored.scope)
+        types = method.types  # they may have changed since the timer was set
+        bound |= {name: types[name].adapt(one) for name, one in bound.items() if not types.get(name, ANY).fits(one)}
         method.check(bound)
         self._run(stored, timer.name, method, bound, lambda _: b"")
 
@@ -207,12 +211,14 @@ class Execution:
         if getattr(stored.kind.cls, method.__name__, None) is not method.__func__:
             raise TypeError("a timer calls a method under its own name, as in `quorate.call_later(5, self.close)`")
         found = _method(stored.kind.cls, method.__name__)
-        written = found.write_arguments(found.bind(arguments, named), stored.scope)
+        bound = found.bind(arguments, named)
+        written = found.write_arguments(bound, stored.scope)
         due = min(max(due, self._context.time + 1), _DUE_MAX)  # not in the past, where it would overtake all others
         life = rows.get(used.loaded.key + _LIFE) or next_number(rows, _LIVES)
         rows.put(used.loaded.key + _LIFE, life)
         used.as_it_was = None
-        return timers.add(rows, due, Timer(stored.name, used.name, found.name, written, self._context.client, life))
+        timer = Timer(stored.name, used.name, found.name, written, self._context.client, life, tuple(bound))
+        return timers.add(rows, due, timer)
 
     def cancel_timer(self, number: int) -> bool:
         """Whether the timer was still set."""
@@ -229,6 +235,18 @@ class Execution:
     def _refuse_in_migration(self) -> None:
         if self._is_migrating:
             raise RuntimeError("a migration uses no other objects and no timers: do that in an ordinary method")
+
+
+def lost_timers(rows: Rows, kinds: Mapping[str, Kind]) -> Iterator[str]:
+    """Why timers that are set could not run with these classes, which are by the names that they are stored under."""
+    for (name, method, *parameters), count in timers.awaited(rows).items():
+        function = getattr(kinds[name].cls, method, None) if name in kinds else None
+        found = _method(kinds[name].cls, method) if inspect.isfunction(function) else None
+        if found is None or not found.types.keys() - found.defaults.keys() <= set(parameters) <= found.types.keys():
+            yield (
+                f"{count} timers wait for {name}.{method}({', '.join(parameters)}): keep that method until they have "
+                "run, if only to call the new one"
+            )
 
 
 @cache

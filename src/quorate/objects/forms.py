@@ -20,6 +20,8 @@ from msgspec.msgpack import Ext
 
 _FRACTION_BITS_MAX: Final = 1 << 16
 """Reducing a larger fraction takes seconds."""
+_RANGE_MAX: Final = 1 << 16
+"""A method that goes through a list must not be handed a few bytes that never end."""
 _FACTORIES: Final = {
     "" if one is None else one.__name__: one
     for one in (None, bool, bytes, Counter, Decimal, deque, dict, float, Fraction, int, list, set, str, tuple)
@@ -85,6 +87,12 @@ def _defaultdict(value: defaultdict[Any, Any]) -> Iterable[Any]:
     return name, *pairs_in_a_row(value)
 
 
+def _short(span: range) -> range:
+    if span[_RANGE_MAX:]:
+        raise TypeError(f"a range that travels has at most {_RANGE_MAX:,} numbers; pass its ends")
+    return span
+
+
 def _long(value: int) -> tuple[bytes]:
     return (value.to_bytes(value.bit_length() // 8 + 1, signed=True),)
 
@@ -113,7 +121,7 @@ FORMS: Final[dict[type, Form]] = {
     OrderedDict: Form(20, pairs_in_a_row, lambda *parts: OrderedDict(paired(parts)), is_mutable=True),
     Counter: Form(21, pairs_in_a_row, lambda *parts: Counter(paired(parts)), is_mutable=True),
     defaultdict: Form(22, _defaultdict, lambda name, *all: defaultdict(_FACTORIES[name], paired(all)), is_mutable=True),
-    range: Form(23, lambda span: (span.start, span.stop, span.step), range),
+    range: Form(23, lambda span: (_short(span).start, span.stop, span.step), lambda *parts: _short(range(*parts))),
     slice: Form(24, lambda span: (span.start, span.stop, span.step), slice),
     msgspec.UnsetType: Form(25, lambda _: (), lambda: msgspec.UNSET),
     msgspec.Raw: Form(26, lambda raw: (bytes(raw),), msgspec.Raw),

@@ -21,6 +21,7 @@ from zlib import crc32
 
 import msgspec
 
+from quorate.objects import codec
 from quorate.objects.forms import FORMS
 from quorate.objects.instances import Layout, Parts, StandIn, is_model, layout_of, parts_of
 
@@ -95,8 +96,17 @@ class Type:
         """A value that was written without its types, as state formats 1 and 2 and their clients do. It may not fit."""
         if self._decode_format_2 is not None:
             with suppress(msgspec.ValidationError):
-                return self._decode_format_2(written)
+                value = self._decode_format_2(written)
+                if self._makes_defaults and codec.write(value) != codec.write(self._decode_format_2(written)):
+                    raise TypeError(
+                        f"a {self.name} lacks a field whose default differs each time: give it a constant one"
+                    )
+                return value
         return self.adapt(msgspec.msgpack.decode(written))
+
+    @cached_property
+    def _makes_defaults(self) -> bool:
+        return any(layout.has_factories for layout in map(layout_of, classes_of([self])) if layout is not None)
 
     @cached_property
     def _decode_format_2(self) -> Callable[[Any], Any] | None:
@@ -196,7 +206,8 @@ class Constrained(Type):
 
 
 class Collection(Type):
-    """`list[int]`, `set[str]`, `tuple[int, ...]`. As in Python, any of them may hold any of the others."""
+    """`list[int]`, `set[str]`, `tuple[int, ...]`. As in Python, one may stand for another. But only a set may be a set,
+    since whoever expects anything else goes through it, in an order that would differ from replica to replica."""
 
     def __init__(self, hint: Any, cls: type, parts: tuple[Type, ...]) -> None:
         super().__init__(hint, f"{cls.__name__}[{', '.join(part.name for part in parts)}]")
@@ -206,7 +217,9 @@ class Collection(Type):
     def check(self, value: Any) -> None:
         if not isinstance(value, (self.cls, *_COLLECTIONS, abc.MutableSequence)):
             raise self._misfit(value)
-        _check_all(self.parts[0], value, "[...]")
+        if isinstance(value, abc.Set) and not issubclass(self.cls, abc.Set):
+            raise Misfit(f"Expected `{self.name}`, got a set, which has no order: use `sorted`")
+        _check_all(self.parts[0], value[:1] if isinstance(value, range) else value, "[...]")
 
     def adapt(self, value: Any) -> Any:
         if type(value) not in _COLLECTIONS:
@@ -216,8 +229,12 @@ class Collection(Type):
         if all(map(operator.is_, items, value)) and type(value) is cls:
             return value
         is_unordered = isinstance(value, abc.Set) and not issubclass(cls, abc.Set)
-        with suppress(TypeError):  # they cannot be hashed, or sorted
-            return cls(sorted(items) if is_unordered else items)
+        if is_unordered:
+            items.sort(key=codec.write)
+            with suppress(TypeError, ArithmeticError):  # they have no order of their own
+                items = sorted(items)
+        with suppress(TypeError):  # they cannot be hashed
+            return cls(items)
         return value
 
 
@@ -280,7 +297,7 @@ class Record(Type):
         elif type(value) is self.cls:
             for name, field in self.fields.items():
                 part = getattr(value, name, None)
-                if type(part) not in field.exact and not (part is None and self._layout.fields[name] is not None):
+                if type(part) not in field.exact and not (part is None and name in self._layout.optional):
                     _check_all(field, (part,), f".{name}")
         elif isinstance(value, self.cls):
             record_of(type(value)).check(value)

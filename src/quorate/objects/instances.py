@@ -24,8 +24,9 @@ import msgspec
 _IMMUTABLE_BASES: Final = (str, bytes, int, float, tuple, frozenset, Decimal)
 _FILLED_BY: Final[dict[Any, Callable[[Any, Any], None]]] = {list: list.extend, dict: dict.update, set: set.update}
 _NO_STATE: Final = frozenset({"__dict__", "__weakref__", "__orig_class__"})
+_FIELDS_SET: Final = "__pydantic_fields_set__"
 _OF_PYDANTIC: Final[dict[str, Callable[[], Any]]] = {
-    "__pydantic_fields_set__": set,
+    _FIELDS_SET: set,
     "__pydantic_extra__": type(None),
     "__pydantic_private__": type(None),
 }
@@ -60,8 +61,11 @@ class Layout:
         """None: it is a record, which is a dataclass, a pydantic model, a msgspec struct or an attrs class."""
         self.name: Final = cls.__qualname__
         self.module: Final = module_of(cls)
-        self.fields: Final = _fields_of(cls) or {}
-        """What makes the default of each field; None: it has none."""
+        makers = _fields_of(cls) or {}
+        self.fields: Final = {name: make if _is_constant(make) else None for name, make in makers.items()}
+        """What makes the default of each field. None: it has none, or one that replicas could differ in, as `uuid4`."""
+        self.optional: Final = {name for name, make in makers.items() if make is not None}
+        self.has_factories: Final = self.fields != makers
         self.is_mutable: Final = not _is_frozen(cls) if base is None else base not in (Enum, *_IMMUTABLE_BASES)
         members = {name: member for one in reversed(cls.__mro__) for name, member in vars(one).items()}
         own = {name for one in cls.__mro__ if one.__flags__ & _PLAIN_CLASS for name in vars(one)} - _NO_STATE
@@ -83,6 +87,8 @@ class Layout:
         attributes = {name: found[name] for name in self._attributes if name in found}
         if len(attributes) != len(found):
             attributes |= {name: found[name] for name in sorted(found) if name not in self._left_out}
+        if _FIELDS_SET in attributes:  # frozen, so that a frozen model has nothing mutable in it
+            attributes[_FIELDS_SET] = frozenset(attributes[_FIELDS_SET])
         if self.base is None:
             return Parts(self.name, self.module, attributes)
         return Parts(self.name, self.module, attributes or None, (self._base_of(value),))
@@ -122,9 +128,9 @@ class Layout:
         assign = msgspec.structs.force_setattr if isinstance(made, msgspec.Struct) else object.__setattr__
         for name, value in attributes.items():
             if name in self._slots:
-                assign(made, name, value)
-            elif hasattr(made, "__dict__"):
-                made.__dict__[name] = value
+                assign(made, name, set(value) if name == _FIELDS_SET else value)
+            else:
+                vars(made)[name] = value  # without a `__dict__` this raises: the attribute would be lost
         return made
 
     def _defaults(self, names: Iterable[str]) -> dict[str, Any]:
@@ -163,7 +169,7 @@ class Layout:
         """Runs the checks of the constructor again, and may spoil the instance. None: there are none."""
         cls = self.cls
         if is_model(cls):
-            return lambda made: cls.model_validate(vars(made), by_name=True)
+            return _validate_model
         has_init_variables = len(getattr(cls, "__dataclass_fields__", ())) > len(self.fields) and any(
             field._field_type.name == "_FIELD_INITVAR" for field in cls.__dataclass_fields__.values()
         )
@@ -194,7 +200,27 @@ def is_model(cls: type[Any]) -> bool:
     return hasattr(cls, "__pydantic_fields_set__") and hasattr(cls, "model_validate")
 
 
+def _validate_model(made: Any) -> None:
+    """Validators may expect a value as it is written, as those of `Json` do, or as it is held."""
+    try:
+        made.model_validate(made.model_dump(round_trip=True, warnings=False), by_name=True)
+    except (ValueError, TypeError, AttributeError):
+        made.model_validate(vars(made), by_name=True)
+
+
+def _is_constant(make: Any) -> bool:
+    """Whether a maker of defaults is sure to give equal values."""
+    if isinstance(make, partial):
+        return make.func is deepcopy
+    if isinstance(make, type):
+        return make.__module__ in ("builtins", "collections", "decimal") or make.__module__.startswith("quorate.")
+    code = getattr(make, "__code__", None)
+    return code is not None and not (code.co_names or code.co_freevars or code.co_argcount)
+
+
 def _is_frozen(cls: type[Any]) -> bool:
+    if getattr(cls.__setattr__, "__name__", "") == "_frozen_setattrs":  # of attrs
+        return True
     options = getattr(cls, "__dataclass_params__", None) or getattr(cls, "__struct_config__", None)
     return bool(cls.model_config.get("frozen") if is_model(cls) else getattr(options, "frozen", False))
 
@@ -208,10 +234,7 @@ def _fields_of(cls: type[Any]) -> dict[str, Callable[[], Any] | None] | None:
         return dict.fromkeys(cls.__struct_fields__) | {name: _maker(one) for name, one in defaults}
     if is_model(cls):
         fields = getattr(cls, "__pydantic_fields__", {})
-        return {
-            name: None if one.is_required() else partial(one.get_default, call_default_factory=True)
-            for name, one in fields.items()
-        }
+        return {name: maker_of(one) for name, one in fields.items()}
     if hasattr(cls, "__attrs_attrs__"):
         return {one.name: _maker(one.default) for one in cls.__attrs_attrs__}
     if issubclass(cls, tuple) and hasattr(cls, "_field_defaults"):

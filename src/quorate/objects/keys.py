@@ -118,4 +118,6 @@ def _is_equal_by_parts(key: Any) -> bool:
 def _compared(record: Any, fields: dict[str, Any]) -> list[str]:
     if dataclasses.is_dataclass(record):
         return [field.name for field in dataclasses.fields(record) if field.compare]
+    if hasattr(type(record), "__attrs_attrs__"):
+        return [field.name for field in record.__attrs_attrs__ if field.eq]
     return [name for name in fields if not name.startswith("__pydantic_")]

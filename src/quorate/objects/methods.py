@@ -17,6 +17,7 @@ from quorate.objects.instances import Scope
 READS: Final = "__quorate_reads__"
 """The attribute with which `@quorate.reads` marks a function."""
 
+_TEXT: Final = frozenset({str})
 _read_list: Final = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
 
@@ -54,7 +55,7 @@ class Method:
 
     def check(self, bound: Any) -> None:
         """Raise TypeError if the method does not take these arguments."""
-        if type(bound) is not dict:
+        if type(bound) is not dict or not _TEXT.issuperset(map(type, bound)):
             raise TypeError(f"{self.title}: its arguments have no names")
         for name, value in bound.items():
             declared = self.types.get(name)

@@ -18,11 +18,19 @@ from quorate.objects.classes import Kind
 from quorate.objects.containers import Map
 from quorate.objects.fingerprints import LABEL
 from quorate.objects.format_2.classes import shape_of
-from quorate.objects.hints import classes_of, record_of
+from quorate.objects.hints import Either, Type, classes_of, record_of
 from quorate.objects.instances import layout_of
 
 CATALOGUE: Final = b"\0classes"
 """The key of its row."""
+_UNCLEAR: Final = (
+    "{title} has changed, and the fields have not. If it is a correction, for objects that are not migrated yet, write "
+    '`@quorate.migration("{name}")` above it. If it is a new migration, for all objects, give it any other name there'
+)
+_ABANDONED: Final = (
+    "{title} was rolled back, and some objects have had it. To run it for all objects, give it a new name with "
+    "`@quorate.migration`"
+)
 
 
 class Declared(msgspec.Struct, array_like=True):
@@ -30,7 +38,8 @@ class Declared(msgspec.Struct, array_like=True):
 
     version: str
     level: int
-    fields: list[str]
+    fields: dict[str, int]
+    """With their shapes."""
 
 
 class Migration(msgspec.Struct, array_like=True):
@@ -49,7 +58,10 @@ class Migration(msgspec.Struct, array_like=True):
     """If it was in force under state format 2: the shape that this noted in migrated objects. And the names of their
     fields, if that shape names the user's classes, as it then differed from process to process."""
     replaced: Declared | None = None
-    """The class that it migrates from. Objects that were not used under that version may lack some of its fields."""
+    """The class that it migrates from. Objects that were not used under that version may lack some of its fields, or
+    have them in an earlier form."""
+    is_abandoned: bool = False
+    """It was rolled back, and another migration followed. Nothing goes through it any more."""
 
 
 class History(msgspec.Struct, array_like=True):
@@ -62,7 +74,7 @@ class History(msgspec.Struct, array_like=True):
     shapes: dict[str, int] = {}
     """Those of the targets in that version."""
     containers: dict[str, tuple[bool, list[int]]] = {}
-    """Each field that ever was a container: whether it is a Map, and the shapes of the records in its keys."""
+    """Each field that ever was a container: whether it is a Map, and checksums of what its keys may be."""
     containers_of_format_2: list[str] = []
     signatures: dict[str, list[list[str]]] = {}
     """The parameters that each method had, the newest first, for clients whose arguments travel by position."""
@@ -138,35 +150,43 @@ def _shapes_of(kind: Kind) -> dict[str, int]:
 
 def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2: bool) -> list[str]:
     shapes, migrations, objections, own = _shapes_of(kind), history.migrations, [], []
+    known = len(migrations)
     for target, name in kind.migrations.items():
         earlier = [one for one in migrations if one.target == target]
         found = next((one for one in earlier if one.name == name), None)
         is_unclear = earlier and shapes[target] == earlier[-1].after and not hasattr(kind.upgrades[target], LABEL)
         if found is None and is_unclear:
             found = earlier[-1]
-            objections.append(
-                f"{kind.cls.__name__}.{kind.upgrades[target].__name__} has changed, and the fields have not. If it is "
-                f'a correction, for objects that are not migrated yet, write `@quorate.migration("{found.name}")` '
-                "above it. If it is a new migration, for all objects, give it any other name there"
-            )
+            objections.append(_UNCLEAR.format(title=_title_of(kind, target), name=found.name))
+        elif found is not None and found.is_abandoned:
+            objections.append(_ABANDONED.format(title=_title_of(kind, target)))
         if found is None:
             migrations.append(found := Migration(target, name, history.shapes.get(target, 0), shapes[target]))
-            found.replaced = None if target else history.declared
+            found.replaced = history.declared
         if is_of_format_2 and not target:
             found.of_format_2 = shape_of(kind.hints), list(kind.fields) if _records_in(kind, kind.fields) else None
         own.append(found)
-    history.level = _level_of(history, own, shapes)
+    if len(migrations) > known:
+        for one in migrations[history.level : known]:
+            one.is_abandoned = one.is_abandoned or one not in own
+    history.level = _level_of(history, own, shapes, version)
     for one in own:
         # What `upgrade` stores has yet to go through later migrations of entries, and has their old types.
         later = migrations[one.level : history.level] if one.version and not one.target else []
         one.level, one.after = one.level if later else history.level, shapes[one.target]
         one.version = one.version if any(other.before != other.after for other in later) else version
-    history.shapes, history.declared = shapes, Declared(version, history.level, list(kind.fields))
+    fields = {name: declared.shape for name, declared in kind.types.items()}
+    history.shapes, history.declared = shapes, Declared(version, history.level, fields)
     return objections
 
 
-def _level_of(history: History, own: list[Migration], shapes: dict[str, int]) -> int:
-    """A version is from before a migration if it lacks that, and has the fields that it began from."""
+def _title_of(kind: Kind, target: str) -> str:
+    return f"{kind.cls.__name__}.{kind.upgrades[target].__name__}"
+
+
+def _level_of(history: History, own: list[Migration], shapes: dict[str, int], version: str) -> int:
+    """A version is from before a migration if it is the one that this replaced. Or if it lacks the migration, and has
+    the fields that this began from."""
     migrations, level = history.migrations, history.level
     newest = {one.target: one.after for one in migrations}
     for number, one in enumerate(migrations):
@@ -175,7 +195,8 @@ def _level_of(history: History, own: list[Migration], shapes: dict[str, int]) ->
     for number, one in reversed(list(enumerate(migrations[:level]))):
         if one in own:
             break
-        if shapes.get(one.target) == one.before != newest[one.target]:
+        is_replaced = one.replaced is not None and one.replaced.version == version != ""
+        if is_replaced or shapes.get(one.target) == one.before != newest[one.target]:
             level = number
     return level
 
@@ -187,16 +208,22 @@ def _records_in(kind: Kind, fields: tuple[str, ...]) -> list[type]:
 def _note_containers(history: History, kind: Kind, is_of_format_2: bool) -> list[str]:
     objections = []
     for name, cls in kind.containers.items():
-        keys = classes_of(kind.types[name].parts[:-1])
-        records = [record_of(one) for one in keys if (layout := layout_of(one)) is not None and layout.fields]
-        form = cls is Map, sorted({crc32(" ".join((one.name, *one.fields)).encode()) for one in records})
-        was_map, shapes = history.containers.get(name, form)
-        if was_map != form[0] or not set(shapes) <= set(form[1]):
+        form = cls is Map, _kinds_of_keys(kind.types[name].parts[0]) if cls is Map else []
+        was_map, before = history.containers.get(name, form)
+        if was_map != form[0] or (form[1] and not set(before) <= set(form[1])):
             objections.append(
-                f"the entries of {kind.cls.__name__}.{name} would not be found, as its keys are of another class now: "
+                f"the entries of {kind.cls.__name__}.{name} would not be found, as its keys are of another type now: "
                 f'give the field a new name, and fill it from `old["{name}"]` in `upgrade`'
             )
         history.containers[name] = form
     if is_of_format_2:
         history.containers_of_format_2 = list(kind.containers)
     return objections
+
+
+def _kinds_of_keys(key: Type) -> list[int]:
+    """A checksum for each type that a key may have, and for the fields of each record in it. Empty: any type."""
+    records = [record_of(one) for one in classes_of([key]) if (layout := layout_of(one)) is not None and layout.fields]
+    names = [one.name for one in (key.parts if isinstance(key, Either) else [key]) if type(one) is not Type]
+    names = ["str" if name.startswith("'") else name for name in names]  # a Literal may gain values
+    return sorted({crc32(text.encode()) for text in (*names, *(" ".join((one.name, *one.fields)) for one in records))})

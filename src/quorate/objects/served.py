@@ -9,7 +9,7 @@ from typing import Any, Final
 from quorate.errors import NotReady
 from quorate.objects.classes import Kind
 from quorate.objects.instances import Scope
-from quorate.objects.migrations import Catalogue, Migration, history_of_built_in
+from quorate.objects.migrations import Catalogue, Declared, Migration, history_of_built_in
 from quorate.objects.stored import StoredClass
 
 
@@ -67,7 +67,9 @@ class Served:
             raise LookupError(f"the service has no replicated class {cls.__name__}: import it in the service's module")
         return self._by_class[cls]
 
-    def _in_version(self, present: StoredClass, migration: Migration, run: Callable[[StoredClass], Any]) -> Any:
+    def _in_version(
+        self, present: StoredClass, migration: Migration | Declared, run: Callable[[StoredClass], Any]
+    ) -> Any:
         version, key = self._version, (present.name, migration.version, migration.level)
         try:
             kinds = self._switch(migration.version)

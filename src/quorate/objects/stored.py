@@ -8,6 +8,7 @@ A container has None for its value. A field that the class has lost stays in the
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Any, Final, NamedTuple
@@ -22,14 +23,15 @@ from quorate.objects.containers.base import Container, Contents, plain_value_of
 from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit
 from quorate.objects.instances import Scope
-from quorate.objects.migrations import History, Migration
+from quorate.objects.migrations import Declared, History, Migration
 from quorate.objects.rows import Entry, Rows, encode
 from quorate.objects.surroundings import surround
 
 _ROW: Final = b"\x93"
 """Begins a row. Those of state format 2 are dictionaries."""
+_NONE: Final = msgspec.Raw(b"\xc0")
 _read_row: Final = msgspec.msgpack.Decoder(tuple[int, list[int], msgspec.Raw]).decode
-_read_row_of_format_2: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
+_read_fields: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class Fields(NamedTuple):
@@ -96,7 +98,7 @@ class StoredClass:
     level: int
     """How many of its migrations this version has behind it."""
     scope: Scope
-    in_version: Callable[[StoredClass, Migration, Callable[[StoredClass], Any]], Any]
+    in_version: Callable[[StoredClass, Migration | Declared, Callable[[StoredClass], Any]], Any]
     """Calls a function with the class as the version of a migration has it, while that version's modules are used."""
     is_lenient: bool = False
     is_migrating: bool = False
@@ -169,7 +171,7 @@ class StoredClass:
             _, shapes, written = _read_row(row)
             found = zip(codec.read(written, self.scope).items(), shapes, strict=True)
         else:
-            raws = {name: raw for name, raw in _read_row_of_format_2(row).items() if name != SHAPE}
+            raws = {name: raw for name, raw in _read_fields(row).items() if name != SHAPE}
             values = {name: kind.types.get(name, ANY).read_format_2(raw) for name, raw in raws.items()}
             values |= dict.fromkeys(self.history.containers_of_format_2)
             found = zip(values.items(), (kind.types.get(name, ANY).shape for name in values), strict=True)
@@ -211,28 +213,28 @@ class StoredClass:
 
     # Migrations
 
-    def _missed(self, level: int, target: str) -> list[tuple[int, Migration]]:
-        """The migrations that a row of this level has missed, each with the level after it."""
+    def _missed(self, level: int, targets: Collection[str]) -> list[tuple[int, Migration]]:
+        """The migrations of these targets that a row of this level has missed, each with the level after it."""
         migrations = self.history.migrations
-        if any(one.target == target for one in migrations[self.level : level]):
+        if any(one.target in targets for one in migrations[self.level : level]):
             raise TypeError(
                 f"an object was migrated by a later version of {self.kind.cls.__name__}: put that into force again, or "
                 "write a new migration back to these fields"
             )
-        return [
-            (number + 1, migrations[number])
-            for number in range(level, self.level)
-            if migrations[number].target == target
-        ]
+        later = enumerate(migrations[level : self.level], start=level + 1)
+        return [(after, one) for after, one in later if one.target in targets and not one.is_abandoned]
 
     def missed_by(self, row: bytes) -> list[tuple[int, Migration]]:
-        """The migrations that an object has missed."""
+        """The migrations that an object has missed. One of entries counts if these are still in the object's own row,
+        as after a `dict` has become a `Map`."""
         if not self.history.migrations or row.startswith(self.header):
             return []
-        return self._missed(_read_row(row)[0] if row.startswith(_ROW) else self._level_in_format_2(row), "")
+        level, _, written = _read_row(row) if row.startswith(_ROW) else (self._level_in_format_2(row), [], row)
+        in_the_row = (name for name, value in _read_fields(written).items() if value != _NONE)
+        return self._missed(level, {"", *in_the_row})
 
     def _level_in_format_2(self, row: bytes) -> int:
-        found = _read_row_of_format_2(row)
+        found = _read_fields(row)
         for number, one in enumerate(self.history.migrations):
             if one.of_format_2 is not None and SHAPE in found:
                 shape, names = one.of_format_2
@@ -243,31 +245,27 @@ class StoredClass:
     def migrate(self, rows: Rows, key: bytes, row: bytes) -> bytes:
         """Let an object go through the migrations that it has missed, and store it. Returns its row."""
         seen: dict[str, Any] = {}
+        containers: Collection[str] = self.history.containers
         for level, migration in self.missed_by(row):
-            if migration.replaced is not None and not self._names_in(row).issuperset(migration.replaced.fields):
-                before = Migration("", "", 0, 0, migration.replaced.version, migration.replaced.level)
-                row = self.in_version(self, before, partial(StoredClass._completed, rows=rows, key=key, row=row))
-            run = partial(
-                StoredClass._upgrade, rows=rows, key=key, row=row, seen=seen, migration=migration, level=level
-            )
-            row, containers = self.in_version(self, migration, run)
+            if migration.replaced is not None and _shapes_in(row) != migration.replaced.fields:
+                complete = partial(StoredClass._completed, rows=rows, key=key, row=row)
+                row = self.in_version(self, migration.replaced, complete)
+            if not migration.target:
+                run = partial(StoredClass._upgrade, rows=rows, key=key, row=row, seen=seen, migration=migration)
+                written, containers = self.in_version(self, migration, run)
+                row = encode((level, *_read_row(written)[1:]))
         for name in (name for name in self.history.containers if name not in containers):
             self.container(rows, key, name).clear()
         rows.put(key, row)
         return row
 
-    def _names_in(self, row: bytes) -> set[str]:
-        if row.startswith(_ROW):
-            return set(_read_row_of_format_2(_read_row(row)[2]))
-        return {*_read_row_of_format_2(row), *self.history.containers_of_format_2}
-
     def _completed(self, rows: Rows, key: bytes, row: bytes) -> bytes:
-        """The row with the fields that were added while the object was not used: a migration expects them."""
+        """The row as this version would have written it, had the object been used: a migration expects that."""
         fields = self.read(row)
         return row if fields.misfits else self._loaded(rows, key, fields).stored_alone()
 
     def _upgrade(
-        self, rows: Rows, key: bytes, row: bytes, seen: dict[str, Any], migration: Migration, level: int
+        self, rows: Rows, key: bytes, row: bytes, seen: dict[str, Any], migration: Migration
     ) -> tuple[bytes, Collection[str]]:
         """Run this version's `upgrade`. Fields that it does not set stay, unless they are of another type by now."""
         kind, fields, old = self.kind, self.read(row), _Old(self._plain_fields(rows, key, row))
@@ -286,8 +284,7 @@ class StoredClass:
             elif name in fields.misfits and old[name] and not is_of_format_2:
                 title = f"{kind.cls.__name__}.{name}"
                 raise TypeError(f"`upgrade` has to set {title}: {fields.misfits[name].at(title)}")
-        _, shapes, written = _read_row(loaded.stored_alone())
-        return encode((level, shapes, written)), kind.containers
+        return loaded.stored_alone(), kind.containers
 
     def _plain_fields(self, rows: Rows, key: bytes, row: bytes) -> dict[str, Any]:
         """What `upgrade` gets as `old`."""
@@ -300,8 +297,18 @@ class StoredClass:
         return old | {name: self.container(rows, key, name, is_plain=True) for name in containers}
 
     def _migrated_entry(self, name: str, entry: Entry) -> Entry:
-        for _, migration in self._missed(0 if entry.stamp is None else entry.stamp[0], name):
+        for _, migration in self._missed(0 if entry.stamp is None else entry.stamp[0], [name]):
+            before = migration.replaced
+            if before is not None and (entry.stamp is None or entry.stamp[1] != migration.before):
+                entry = self.in_version(self, before, partial(StoredClass._completed_entry, name=name, entry=entry))
             entry = self.in_version(self, migration, partial(StoredClass._upgrade_entry, name=name, entry=entry))
+        return entry
+
+    def _completed_entry(self, name: str, entry: Entry) -> Entry:
+        """As `_completed`."""
+        with suppress(KeyError, TypeError):  # this version could not read it either
+            contents = replace(self._contents[name], migrate=None)
+            return Entry(msgspec.Raw(contents.write(contents.read(entry))), stamp=(self.level, contents.value.shape))
         return entry
 
     def _upgrade_entry(self, name: str, entry: Entry) -> Entry:
@@ -313,6 +320,14 @@ class StoredClass:
         finally:
             surround(before)
         return Entry(msgspec.Raw(contents.write(value)), stamp=(self.level, contents.value.shape))
+
+
+def _shapes_in(row: bytes) -> dict[str, int]:
+    """By name the shapes of a row's fields. State format 2 has none."""
+    if not row.startswith(_ROW):
+        return {}
+    _, shapes, written = _read_row(row)
+    return dict(zip(_read_fields(written), shapes, strict=True))
 
 
 def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str]) -> list[str]:

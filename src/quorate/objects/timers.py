@@ -14,6 +14,7 @@ _HEAP: Final = b"\0timers"
 """The key of their count. With an index, it is that of a place in the heap."""
 _INDEX: Final = b"\0timer index\0"
 _CALL: Final = b"\0timer call\0"
+_AWAITED: Final = b"\0timer methods"
 _FIRST: Final = _HEAP + encode(0)
 
 _Place = tuple[int, int]
@@ -32,9 +33,12 @@ class Timer(msgspec.Struct, array_like=True):
     """Whose call has set it."""
     life: int
     """Tells its object from one that is deleted and made again."""
+    parameters: tuple[str, ...] = ()
+    """The names of its arguments."""
 
 
 _read_timer: Final = msgspec.msgpack.Decoder(Timer).decode
+_read_awaited: Final = msgspec.msgpack.Decoder(dict[tuple[str, ...], int]).decode
 
 
 def next_due(rows: Rows) -> int | None:
@@ -51,6 +55,7 @@ def add(rows: Rows, due: int, timer: Timer) -> int:
         raise OverflowError(f"{TIMERS_MAX:,} timers are set already: cancel some, or let one timer do more")
     number = next_number(rows, _NUMBERS)
     rows.put(_CALL + encode(number), encode(timer))
+    _count(rows, timer, 1)
     _settle(rows, count - 1, (due, number), count)
     return number
 
@@ -61,6 +66,7 @@ def remove(rows: Rows, number: int) -> Timer | None:
     if index is None:
         return None
     timer = _read_timer(rows.get(_CALL + encode(number)))
+    _count(rows, timer, -1)
     count = rows.get(_HEAP) - 1
     last = rows.get(_HEAP + encode(count))
     for key in (_CALL + encode(number), _INDEX + encode(number), _HEAP + encode(count)):
@@ -75,6 +81,20 @@ def take_due(rows: Rows, time: int) -> Timer | None:
     """Take out the first timer, if it is due."""
     first = rows.get(_FIRST)
     return None if first is None or first[0] > time else remove(rows, first[1])
+
+
+def awaited(rows: Rows) -> dict[tuple[str, ...], int]:
+    """How many timers there are for each class, method and names of arguments. An upgrade must keep these methods."""
+    row = rows.get(_AWAITED)
+    return {} if row is None else _read_awaited(row)
+
+
+def _count(rows: Rows, timer: Timer, change: int) -> None:
+    counts, call = awaited(rows), (timer.kind, timer.method, *timer.parameters)
+    counts[call] = counts.get(call, 0) + change
+    if not counts[call]:
+        del counts[call]
+    rows.put(_AWAITED, encode(counts) if counts else None)
 
 
 def _settle(rows: Rows, index: int, place: _Place, count: int) -> None:

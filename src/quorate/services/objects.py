@@ -7,6 +7,7 @@ from array import array
 from collections.abc import Callable, Mapping
 from functools import partial
 from random import Random
+from traceback import format_exception_only
 from typing import Any, Final, Protocol
 from zlib import crc32
 
@@ -33,7 +34,7 @@ from quorate.objects.calls import (
 from quorate.objects.classes import VERSION, Kind
 from quorate.objects.direct import DirectHost, plans_of
 from quorate.objects.exceptions import without_addresses, write_exception
-from quorate.objects.execution import Execution, method_of
+from quorate.objects.execution import Execution, lost_timers, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.migrations import CATALOGUE, Catalogue, read_catalogue, updated
@@ -305,8 +306,11 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         kinds = self._versions.kinds(*arguments)  # a replica that lacks it stops here, and says so
         self._note_force(0)
         if context.state_format >= 3:
-            self._versions.kinds(self._version)  # for the rest of the operation
-            catalogue, objections = updated(read_catalogue(rows.get(CATALOGUE)), kinds, *arguments)
+            try:
+                catalogue, objections = updated(read_catalogue(rows.get(CATALOGUE)), kinds, *arguments)
+                objections += lost_timers(rows, {catalogue.name_of(kind): kind for kind in kinds.values()})
+            finally:
+                self._versions.kinds(self._version)  # for the rest of the operation
             if objections:
                 raise ValueError("; ".join(objections))
             rows.put(CATALOGUE, encode_plain(catalogue))
@@ -352,7 +356,7 @@ def _no_calls(error: Exception, context: Context) -> bytes:
 
 
 def _log_timer_failure(title: str, error: Exception) -> None:
-    fields = {"timer": title, "problem": f"{type(error).__name__}: {error}"}
+    fields = {"timer": title, "problem": format_exception_only(error)[0].strip()}
     logging.getLogger("quorate").warning("timer-failed", extra={"fields": fields})
 
 

@@ -57,6 +57,8 @@ def attributes_of(value):
         return {}
     names = (*getattr(value, "__dataclass_fields__", ()), *getattr(value, "__struct_fields__", ()), *OTHER_STATE)
     found = getattr(value, "__dict__", {}) | {name: getattr(value, name) for name in names if hasattr(value, name)}
+    if "__pydantic_fields_set__" in found:  # a frozen model has no identity, and so this has none
+        found["__pydantic_fields_set__"] = frozenset(found["__pydantic_fields_set__"])
     found.pop("__notes__", None)  # the client adds where an exception was raised
     return found
 

@@ -22,7 +22,19 @@ KEYS = [
     *(datetime(2030, 10, 27, hour, 30, tzinfo=UTC) for hour in (0, 1)),
     *(datetime.max.replace(tzinfo=WEST), datetime.min.replace(tzinfo=EAST)),
     *(time(1), time(1, tzinfo=PARIS), time(1, tzinfo=UTC), time(2, tzinfo=EAST), time(0, tzinfo=EAST)),
-    *(1, 1 + 0j, 1j, b"a", memoryview(b"a"), range(0), range(5, 5), range(1), range(0, 1, 7), range(2), range(2**70)),
+    *(
+        1,
+        1 + 0j,
+        1j,
+        b"a",
+        memoryview(b"a"),
+        range(0),
+        range(5, 5),
+        range(1),
+        range(0, 1, 7),
+        range(2),
+        range(2**70, 2**70 + 2),
+    ),
     *(UTC, timezone(timedelta(0), "Z"), EAST, PARIS, UNSET),
 ]
 
