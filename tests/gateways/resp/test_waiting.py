@@ -254,7 +254,7 @@ def test_a_listener_that_does_not_read_is_closed(start_gateway: Any) -> None:
         listener = publisher.pubsub()
         listener.subscribe("news")
         _until(lambda: publisher.publish("news", "x") == 1)
-        for _ in range(60):
+        for _ in range(160):  # more than the gateway and the sockets hold for it
             publisher.publish("news", b"x" * 500_000)
             if not publisher.publish("news", "is anybody there?"):
                 break
