@@ -1,8 +1,8 @@
 """Arguments at the edges, and those that a client has made by hand: none may split the replicas or spoil an object."""
 
+from bisect import bisect
 from collections import deque
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -51,15 +51,21 @@ def test_a_set_stands_for_nothing_that_has_an_order(hint):
     "wrap", [Node, Pair, lambda x: [x], lambda x: {1.5: x}, lambda x: frozenset([x]), lambda x: frozenset([Node((x,))])]
 )
 def test_whatever_is_stored_can_be_read_however_deep_it_is(wrap):
-    box, value, kept = Replica(Box).open(Box, "a"), 2**70, 0
-    for _ in range(codec.DEPTH_MAX + 2):
-        value = wrap(value)
-        with suppress(TypeError):
+    box, values = Replica(Box).open(Box, "a"), [2**70]
+    for _ in range(codec.DEPTH_MAX + 1):
+        values.append(wrap(values[-1]))
+
+    def is_refused(value):
+        try:
             box.keep(value)
             box.enter(value)
-            kept += 1
+        except TypeError as error:
+            return "nested more than" in str(error)
         assert box.both() == 2
-    assert 38 < kept < codec.DEPTH_MAX
+        return False
+
+    assert 38 < bisect(values, False, key=is_refused) <= codec.DEPTH_MAX
+    assert box.both() == 2
 
 
 @pytest.mark.parametrize(
@@ -74,6 +80,25 @@ def test_whatever_is_stored_can_be_read_however_deep_it_is(wrap):
 def test_arguments_that_no_client_writes_are_refused(arguments, complaint):
     answer = Replica(Box).ask(encode_plain([WITH_TYPES, Call("Box", "a", "keep", msgspec.Raw(arguments))]), False)
     assert complaint in answer or b"these bytes are no value" in answer
+
+
+@dataclass
+class Amount:
+    cents: Any
+
+    def __post_init__(self):
+        self.cents = int(self.cents.strip()) if self.cents != -1 else -1
+        if self.cents < 0:
+            raise ValueError("an amount is not negative")
+
+
+def test_replicas_repeat_the_checks_of_an_argument():
+    box, amount = Replica(Box).open(Box, "a"), Amount("5")
+    with pytest.raises(TypeError, match="fails on what it has made itself"):
+        box.keep(amount)
+    amount.cents = -1
+    with pytest.raises(ValueError, match="an amount is not negative"):
+        box.keep(amount)
 
 
 def test_models_of_every_kind_travel_and_frozen_ones_may_be_in_two_rows():

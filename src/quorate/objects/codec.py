@@ -80,6 +80,11 @@ def _validate(layout: Layout, made: Any) -> None:
     assert layout.validate is not None
     try:
         layout.validate(made)
+    except AttributeError:
+        raise TypeError(
+            f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
+            "itself: let it accept that"
+        ) from None
     except ValueError as error:
         if type(error).__module__.startswith("pydantic"):  # its text names its version
             raise ValueError(f"an argument is no valid {layout.name}: make it with its constructor") from None
