@@ -381,6 +381,14 @@ def _(judge, now, name):
     return any((judge.names[request], t) == (name, now) for request, t in judge.false_answers.items())
 
 
+@claim(r"Safety is broken\. Client ([A-Z]) accepts a false answer to a read: no honest replica gave it\.")
+def _(judge, now, letter):
+    answers = [m for m in judge.sent["READ-REPLY"] if m["to"] == judge.n + ord(letter) - 65]
+    taken = next(m for m in answers if now in m["at"])
+    true = {m["d"] for m in answers if m["nonce"] == taken["nonce"] and judge.is_honest(m["from"], m["t"])}
+    return len(judge.liars) > judge.f and bool(true) and taken["d"] not in true
+
+
 @claim(r"Safety is broken\. (?!Under).*")
 def _(judge, now):
     return any(verdict["t"] <= now for verdict in judge.verdicts)

@@ -137,6 +137,27 @@ def test_the_panel_says_what_became_of_a_lie(page, link, name):
     assert page.locator(".ballot rect.fooled").count() == (name == "a false answer")
 
 
+def test_a_false_answer_to_a_read_gets_a_verdict(page, link):
+    play(page, link, Experiment(end=570_000, deeds=lies("stale-answers", 1, 2, 3), variant="reads"), 1)
+    assert "accepts a false answer to a read" in text_of(page, "#findings")
+    assert "no evidence" not in text_of(page, "#findings")
+
+
+def test_replicas_that_diverged_show_different_labels(page, link):
+    play(page, link, Experiment(replicas=7, end=60_000, deeds=lies("collude", 0, 3, 5)), 1)
+    assert {"4: A3 B3", "4: A3 B3\u2032"} <= set(page.locator("#logs .chip").all_inner_texts())
+
+
+def test_no_label_covers_the_cross_of_a_refused_new_view(page, link):
+    deeds, end, _ = HARD["a second NEW-VIEW"]
+    play(page, link, Experiment(end=end, deeds=deeds), 1)
+    page.evaluate("lab.goTo(221000)")
+    covered = """(crosses) => crosses.map((cross) => cross.getBoundingClientRect()).map((a) =>
+      [...document.querySelectorAll(".token")].map((token) => token.getBoundingClientRect())
+        .some((b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom))"""
+    assert page.locator("#figure .cross").evaluate_all(covered) == [False, False]
+
+
 @pytest.mark.parametrize("name", long_except(STAGED, ("view-change-flood", "too-few-senders")))
 def test_a_lie_is_shown_truly_and_with_its_own_evidence(page, link, name):
     if "/break" not in page.url:

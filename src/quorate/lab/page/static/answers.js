@@ -16,3 +16,20 @@ export function findAnswers(run) {
     return [{ t, by: who, request, digest: reply.d, isFalse: honest.get(request)?.includes(reply.d) === false }];
   });
 }
+
+// The first false answer to an unordered read that an honest client accepted. While a write is under way, the old value
+// and the new one are both true. So an answer is false only if the last executed write was finished before the read began.
+export function findFalseRead(run) {
+  const answers = run.messages.filter(({ m }) => m === "READ-REPLY");
+  for (const { t, who, text } of run.says) {
+    const taken = text.startsWith("gets") && answers.find(({ to, at }) => to === who && at?.includes(t));
+    if (!taken || !run.isHonest(who, t)) continue;
+    const honest = answers.filter(({ to, nonce, isHonest }) => isHonest && to === who && nonce === taken.nonce);
+    if (honest.some(({ d }) => d === taken.d)) continue;
+    const began = run.says.findLast((say) => say.who === who && say.t < t && say.text.startsWith("asks"))?.t;
+    const [last, { digest } = {}] = [...run.decided].findLast(([, decided]) => decided.t <= t) ?? [];
+    const isFinished = (request) => run.accepted.some((each) => each.request === request && each.t <= began);
+    if (honest.some(({ n }) => n === last) && run.batches.get(digest)?.every(isFinished)) return { t, by: who };
+  }
+  return null;
+}

@@ -30,7 +30,7 @@ export function narrate(run, lies) {
 
 // The first broken guarantee: when, and what happened.
 export function verdictOf(run) {
-  const found = [amongReplicas(run), falseAnswer(run)].filter(Boolean);
+  const found = [amongReplicas(run), falseAnswer(run), falseRead(run)].filter(Boolean);
   return found.sort((a, b) => a.t - b.t)[0] ?? null;
 }
 
@@ -42,6 +42,12 @@ function falseAnswer(run) {
     t,
     text: `${capital(nameOf(run, by))} accepts a false result of ${run.names.get(request)}: no honest replica gave it.`,
   };
+}
+
+function falseRead(run) {
+  if (!run.falseRead) return null;
+  const { t, by } = run.falseRead;
+  return { t, text: `${capital(nameOf(run, by))} accepts a false answer to a read: no honest replica gave it.` };
 }
 
 function amongReplicas(run) {

@@ -252,9 +252,10 @@ export function noReply(suspect) {
 
 export function staleRead(suspect) {
   const { run } = suspect;
+  const enough = Math.max(1, Math.min(run.quorum, run.n - run.liars.size)); // beyond f liars, no quorum is honest
   for (const { nonce, d, to, arrival } of own(suspect, "READ-REPLY")) {
     const others = run.messages.filter((answer) => answer.nonce === nonce && answer.to === to && answer.isHonest);
-    if (others.length >= run.quorum && others.every((answer) => answer.d === others[0].d && answer.d !== d))
+    if (others.length >= enough && others.every((answer) => answer.d === others[0].d && answer.d !== d))
       return {
         t: Math.max(arrival, others.at(-1).t),
         text: `It answered a read of ${nameOf(run, to)} differently from ${replicas(others.map(({ from }) => from))}. A read needs ${run.quorum} equal answers.`,

@@ -5,15 +5,18 @@ import { widthOf } from "./room.js";
 import { nameOf } from "./words.js";
 
 const HEIGHT = 22,
-  SIZE = 12.5;
+  SIZE = 12.5,
+  CROSS = 12;
 const BEND = 26,
   BENDS_MAX = 3;
 
 export function drawFlights(figure) {
-  for (const flight of figure.run.flights) {
-    if (flight.t > figure.now) break;
-    if ((flight.arrival ?? flight.t) >= figure.since && figure.shows(flight.m)) drawFlight(figure, flight);
-  }
+  const { run, now, since, room } = figure;
+  const shown = run.flights.filter(({ m, t, arrival }) => t <= now && (arrival ?? t) >= since && figure.shows(m));
+  // A proposal often arrives along with a refused NEW-VIEW. Its label must not cover the cross.
+  for (const { to, arrival } of shown.filter((flight) => flight.isRefused && flight.arrival <= now))
+    room.take(CROSS, CROSS, [[figure.x(arrival) - CROSS / 2, figure.y(to) - CROSS / 2]]);
+  for (const flight of shown) drawFlight(figure, flight);
 }
 
 function drawFlight(figure, flight) {
@@ -39,7 +42,7 @@ function drawFlight(figure, flight) {
   const d = `M${x1} ${y1}Q${x1 + cx * share} ${y1 + cy * share} ${x2} ${y2}`;
   for (const line of group.querySelectorAll("path")) set(line, { d });
   const isRefused = isLost || (age >= 0 && figure.run.isInVain(flight));
-  const head = figure.keep(`head ${flight.id} ${isRefused}`, "heads", () =>
+  const head = figure.keep(`head ${flight.id} ${isRefused}`, isRefused ? "crosses" : "heads", () =>
     isRefused
       ? shape("path", { d: "M-5 -5L5 5M-5 5L5 -5", class: "cross" })
       : shape("circle", { r: 4.5, class: `head story-${flight.story}` }),

@@ -12,7 +12,7 @@ const TOP = 40;
 export class Figure {
   constructor(svg, choose) {
     Object.assign(this, { svg, choose, layers: {}, drawn: new Map(), width: 0, height: 0 });
-    for (const name of ["lanes", "back", "lines", "heads", "labels"]) {
+    for (const name of ["lanes", "back", "lines", "heads", "crosses", "labels"]) {
       this.layers[name] = shape("g", { class: name });
       svg.append(this.layers[name]);
     }

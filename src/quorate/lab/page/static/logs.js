@@ -8,7 +8,9 @@ export function keepLogs(run) {
   const add = (replica, { sequence_number: number, digest, r, more }, t) => {
     if (done[replica].has(number)) return;
     done[replica].add(number);
-    if (r?.length) logs[replica].push({ t, number, label: run.labelOf(r, more), story: run.storyOf(number, digest) });
+    if (!r?.length) return;
+    const primes = run.labels.get(digest)?.match(/′+$/)?.[0] ?? ""; // rival proposals may have the same requests
+    logs[replica].push({ t, number, label: run.labelOf(r, more) + primes, story: run.storyOf(number, digest) });
   };
   for (const step of run.steps) {
     if (step.e === "executed") {

@@ -62,7 +62,7 @@ export function showQuorums(section, n, f) {
     `Up to f = ${counted(f, "replica")} may never answer, so nobody can wait for more than n − f = ${n - f}.`,
     size === safe
       ? `The quorum is the smallest number above (n + f) / 2, here ${size}. With n = 3f + 1 replicas that is 2f + 1.`
-      : `A safe quorum is above (n + f) / 2, here ${safe}. That is too many to wait for, so take ${size}.`,
+      : `A safe quorum is above (n + f) / 2, so it takes ${safe}. That is too many to wait for, so take ${size}.`,
     shared
       ? `Two quorums may share as few as ${counted(shared, "replica")}.`
       : "Two quorums need not share any replica.",

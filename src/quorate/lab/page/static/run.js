@@ -1,6 +1,6 @@
 // A run: what a run file says, put in the order in which a viewer needs it.
 
-import { findAnswers } from "./answers.js";
+import { findAnswers, findFalseRead } from "./answers.js";
 import { findSplit, keepLogs } from "./logs.js";
 import { Numbering } from "./numbering.js";
 import { findRounds } from "./rounds.js";
@@ -41,6 +41,7 @@ export class Run {
     this.checkpoints = new Map(); // by sequence number
     this.rounds = findRounds(this);
     this.accepted = findAnswers(this);
+    this.falseRead = this.isSafe ? null : findFalseRead(this);
     countVotes(this);
     this.logs = keepLogs(this);
     this.split = findSplit(this);
