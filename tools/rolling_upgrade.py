@@ -20,9 +20,10 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Final
 
+from quorate.cli.operations import redis_operation  # its former place: the earlier version runs this file too
+
 import quorate
 from quorate.local.addresses import LOOPBACK, free_ports, why_not_free
-from quorate.redis.tools import redis_operation
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 EARLIER: Final = "af37676"
