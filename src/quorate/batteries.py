@@ -24,7 +24,8 @@ from datetime import datetime
 from typing import Generic, TypeVar
 
 import quorate
-from quorate.blocking import Leased, Steps, in_steps, or_else, sent_as, span_of, waits
+from quorate.blocking import Leased, Steps, in_steps, of_client, or_else, sent_as, span_of, waits
+from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
 from quorate.objects.opened import method_of, watched_as
 
@@ -61,7 +62,7 @@ class Dict(Generic[K, V]):
     def compare_and_set(self, key: K, expected: V | None, value: V) -> bool:
         """Atomically set a key to *value* if its value is *expected*. None expects the key to be absent. Returns
         whether it was set."""
-        is_expected = self.entries.get(key) == expected
+        is_expected = stands_for(self.entries.get(key), expected)
         if is_expected:
             self.entries[key] = value
         return is_expected
@@ -75,6 +76,14 @@ class Dict(Generic[K, V]):
     def size(self) -> int:
         """How many keys there are."""
         return len(self.entries)
+
+    @of_client
+    def keys(self) -> list[K]:
+        """All keys. `dict(d)` makes a call for each: `dict(d.items())` is atomic."""
+        return list(iter(self))
+
+    def __reversed__(self) -> Iterator[K]:
+        return reversed(self.keys())
 
     # Formats 1 and 2 have no special methods. The steps above each one make it of the methods that they do have.
 

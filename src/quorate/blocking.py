@@ -361,14 +361,15 @@ class _OfClient:
         return self._function.__get__(instance, owner)
 
 
-def _of_client(function: _Function) -> _Function:
+def of_client(function: _Function) -> _Function:
+    """Let a method run in the client, where it makes its own calls."""
     return cast(_Function, _OfClient(function))
 
 
 class Leased:
     """What `Lock` and `Semaphore` have in common."""
 
-    @_of_client
+    @of_client
     def hold(self, seconds: float = LEASE_SECONDS, *, wait: float | None = INVOKE_SECONDS, renew: bool = True) -> Held:
         """Hold a lease during a `with` or `async with` block. It lasts *seconds*, and a thread or task renews it after
         each third of that, unless *renew* is False. So *seconds* is how long others wait for a holder that has died.

@@ -10,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import quorate
+from quorate.core.ports import Context
 from quorate.objects.containers import Map
 
 
@@ -80,6 +81,7 @@ def test_objects_can_be_listed_and_deleted(replica_of: Callable[..., Any]) -> No
     assert [replica.delete(a), replica.delete(a), a.all(), replica.names(Shop)] == [True, False, {}, ["c", "b"]]
     for name in "cb":
         replica.delete(replica.open(Shop, name))
+    replica.service.tick(Context(b"", replica.time, b"", 1))
     assert [key for key in replica.service.table if key.startswith(b"Shop") or b"apples" in key] == []
     replica.prefixes = (b"Shop/c",)
     with pytest.raises(PermissionError):

@@ -4,8 +4,11 @@ import lzma
 import subprocess
 import sys
 from contextlib import suppress
+from copy import copy
+from dataclasses import make_dataclass
 from decimal import Decimal
 from types import SimpleNamespace
+from uuid import UUID
 
 import msgspec
 import pytest
@@ -15,6 +18,7 @@ from objects import shop
 from objects.conftest import Replica
 from quorate.core.ports import Context
 from quorate.objects.calls import decode_answer
+from quorate.objects.opened import results_of, written
 from quorate.services.objects import VERSION_KEY, ObjectsService
 
 STEPS = msgspec.msgpack.decode(lzma.decompress(shop.RECORD.read_bytes()))
@@ -112,6 +116,41 @@ def test_the_items_of_ready_made_classes_get_their_types_back():
         assert lines.get((Decimal("1.50"), 2)) == shop.Line(Decimal(3), {"a"})
     lines.set((Decimal("1.50"), 2), shop.Line(Decimal(4)))
     assert lines.items() == [((Decimal("1.50"), 2), shop.Line(Decimal(4)))]
+
+
+VALUES_OF_OTHER_TYPES = [Decimal("1.50"), (Decimal(1), 2), frozenset("ab"), shop.Spot(1, frozenset()), UUID(int=5)]
+
+
+@pytest.mark.parametrize("value", [*VALUES_OF_OTHER_TYPES, shop.Line(Decimal(3), {"a"})], ids=repr)
+def test_what_was_read_from_a_dict_compares_as_equal(value):
+    cls, replica = quorate.Dict[str, type(value)], Older(quorate.Dict)
+    replica.open(cls, "d").set("k", value)
+    values = copy(replica.raise_format()).open(cls, "d")
+    assert not values.compare_and_set("k", None, value)
+    assert values.compare_and_set("k", values["k"], value)
+    assert dict(values) == {"k": value}
+
+
+@pytest.mark.parametrize("key", VALUES_OF_OTHER_TYPES, ids=repr)
+def test_an_older_client_finds_the_keys_of_a_newer_one(key):
+    replica = Replica(quorate.Dict)
+    values = replica.open(quorate.Dict[type(key), int], "d")
+    values[key] = 1
+    for call, expected in ((quorate.call(values.get, key), 1), (quorate.call(values.delete, key), True)):
+        assert results_of((call,), replica.ask(*written((call,), has_types=False))) == [expected]
+    assert [key for key in replica.service.table if key.startswith(b"\0entry\0\1")] == []
+
+
+def test_a_dict_whose_classes_gain_fields_compares_values_and_refuses_keys():
+    before = make_dataclass("Job", ["to"], frozen=True)
+    after = make_dataclass("Job", ["to", ("copy", str, "")], frozen=True)
+    replica = Replica(quorate.Dict)
+    replica.open(quorate.Dict[before, before], "keys")[before("a")] = before("b")
+    replica.open(quorate.Dict[int, before], "values")[1] = before("b")
+    values = replica.open(quorate.Dict[int, after], "values")
+    assert [values.compare_and_set(1, one, after("c")) for one in (after("x"), values[1])] == [False, True]
+    with pytest.raises(TypeError, match="stored when Job had other fields"):
+        replica.open(quorate.Dict[after, after], "keys").get(after("a"))
 
 
 @quorate.replicated

@@ -186,6 +186,7 @@ def test_a_field_of_another_type_that_the_migration_forgets_is_not_reset(bank):
         ("dict[str, int] = {}", "{'a': 1}", "quorate.Map[str, int] = quorate.Map()", "{'a': 1}"),
         ("list[dict] = []", "[{'text': 'x'}]", "list[Entry] = field(default_factory=list)", "[Entry(text='x')]"),
         ("set[Colour] = set()", "set(Colour)", "list[Colour] = []", "[<Colour.RED: 'red'>, <Colour.BLUE: 'blue'>]"),
+        ("set[str] = set()", "set('cab')", "quorate.Log[str] = quorate.Log()", "['a', 'b', 'c']"),
         ("int = 100", "100", "int = 5000", "100"),
         ("float = 0", "0", "float = 0\nfrozen: bool = False", "0"),
     ],
@@ -237,6 +238,7 @@ def test_a_container_may_be_renamed_and_get_other_keys(bank_of):
     copy = "self.n = {str(key): value for key, value in old['m'].items()}"
     bank.switch(f"n: quorate.Map[str, Entry] = quorate.Map()\ndef upgrade(self, old): {copy}")
     assert bank["a"].show("self.n") == "{'12345': Entry(text='x')}"
+    bank.service.tick(Context(b"", bank.time, b"", 1))
     assert not [key for key in bank.service.table if key.endswith(encode(12345))]
 
 
@@ -388,3 +390,56 @@ def test_a_record_is_refused_where_it_cannot_be_kept(bank_of, before, after):
 def test_a_default_that_differs_each_time_is_refused(bank_of):
     with pytest.raises(quorate.ConfigurationError, match="it differs each time"):
         bank_of("x: UUID = field(default_factory=uuid4)")
+
+
+LOGS = (
+    "x: quorate.Log[int] = quorate.Log()\ny: quorate.Log[int] = quorate.Log()\nplain: list = []\n"
+    + f"m: {MAP.format('list')}"
+)
+
+
+@pytest.mark.parametrize(
+    ("move", "place"),
+    [
+        ("self.m['k'] = self.x", "self.m['k']"),
+        ("self.m = {'k': self.x}", "self.m['k']"),
+        ("self.plain = self.x", "self.plain"),
+        ("self.y = self.x", "self.y"),
+        ("quorate.open_object(Account, 'b').plain = self.x", "quorate.open_object(Account, 'b').plain"),
+    ],
+)
+def test_a_container_may_be_moved_and_not_be_in_two_places(bank_of, move, place):
+    bank = bank_of(LOGS)
+    bank["a"].do("self.x.append(5)")
+    with pytest.raises(TypeError, match="one Log is stored both in"):
+        bank["a"].do(move)
+    bank["a"].do(f"self.x.append(7); {move}; self.x = quorate.Log([1])")
+    bank.service.tick(Context(b"", bank.time, b"", 1))
+    assert bank["a"].show(f"{place}, self.x") == "([5, 7], [1])"
+
+
+def test_a_set_gets_an_order_in_a_migration_and_is_refused_as_a_log_elsewhere(bank_of):
+    bank = bank_of("names: set[str] = set()")
+    bank["a"].do("self.names = set('gfedcba')")
+    bank.switch("x: quorate.Log[str] = quorate.Log()\ndef upgrade(self, old): self.x = old['names']")
+    assert bank["a"].show("''.join(self.x)") == "'abcdefg'"
+    with pytest.raises(TypeError, match="a set has no order"):
+        bank["a"].do("self.x = set('ab')")
+
+
+@pytest.mark.parametrize(("cls", "value"), [("Enum", "Step.PAID"), ("Flag", "Step.NEW | Step.PAID")])
+def test_members_keep_their_names_when_an_enum_is_renumbered(bank_of, cls, value):
+    def head(names):
+        return f"import enum\nStep = enum.{cls}('Step', '{names}')\n{HEAD}"
+
+    bank = bank_of("pass")
+    bank.switch("x: Step | None = None", head("NEW PAID"))
+    bank["a"].do(f"self.x = {value}")
+    bank.switch("x: Step | None = None", head("NEW CANCELLED PAID"))
+    assert bank["a"].show(f"self.x == {value}") == "True"
+    keyed = "x: Step | None = None\nm: quorate.Map[Step, int] = quorate.Map()"
+    bank.switch(keyed, head("NEW CANCELLED"))
+    with pytest.raises(TypeError, match="stored by an older version"):
+        bank["a"].show("self.x")
+    with pytest.raises(ValueError, match="its keys are of another type"):
+        bank.switch(keyed, head("CANCELLED NEW"))

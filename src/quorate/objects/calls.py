@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterable
+from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -17,7 +18,7 @@ from uuid import UUID
 
 import msgspec
 
-from quorate.objects.instances import StandIn, parts_of, plain
+from quorate.objects.instances import StandIn, UnknownRecord, parts_of, plain
 
 PLAIN: Final = frozenset({int, str, bytes, float, bool, type(None), datetime, date, time, timedelta, Decimal, UUID})
 """Types whose values have no set inside."""
@@ -79,6 +80,24 @@ def encode(value: Any) -> bytes:
 def encode_all(value: Any, parts: Iterable[Any]) -> bytes:
     """The same for a value that consists of *parts*. It is quicker if these are plain."""
     return encode_plain(value) if PLAIN.issuperset(map(type, parts)) else encode(value)
+
+
+def stands_for(stored: Any, given: Any) -> bool:
+    """Whether a client that has read *stored* may hold it as *given*. It gives values their types back, and records
+    the fields that their classes have gained."""
+    if stored == given:
+        return True
+    if isinstance(given, UnknownRecord) and isinstance(stored, dict):
+        is_of_its_class = not isinstance(stored, StandIn) or stored.parts.name == given.parts.name
+        names = (name for name in stored if not str(name).startswith("__pydantic_"))
+        return is_of_its_class and all(name in given and stands_for(stored[name], given[name]) for name in names)
+    if isinstance(stored, list | tuple) and isinstance(given, list | tuple):
+        return len(stored) == len(given) and all(map(stands_for, stored, given))
+    if type(stored) is type(given) is dict and stored.keys() == given.keys():
+        return all(stands_for(stored[key], given[key]) for key in stored)
+    with suppress(TypeError, OverflowError, ValueError):
+        return type(stored) is not float and encode(stored) == encode(given)
+    return False
 
 
 def _without_sets(value: Any) -> Any:

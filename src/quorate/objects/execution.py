@@ -163,6 +163,8 @@ class Execution:
         rows, all_used = self._rows, list(self._used.values())
         replacements = [used.loaded.take_replacements() for used in all_used]
         for used, entries in zip(all_used, replacements, strict=True):
+            if owners is not None:
+                used.loaded.claim_containers(owners)
             used.loaded.fill(entries)
         for used in all_used:
             row, containers = used.loaded.row(owners), used.loaded.attached.values()

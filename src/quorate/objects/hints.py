@@ -13,6 +13,7 @@ from collections import OrderedDict, abc, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from decimal import Decimal
+from enum import Enum
 from fractions import Fraction
 from functools import cache, cached_property
 from types import NoneType, UnionType
@@ -23,7 +24,7 @@ import msgspec
 
 from quorate.objects import codec
 from quorate.objects.forms import FORMS
-from quorate.objects.instances import Layout, Parts, StandIn, is_model, layout_of, parts_of
+from quorate.objects.instances import MEMBER, Layout, Parts, StandIn, is_model, layout_of, parts_of
 
 _NUMBERS: Final[dict[type, tuple[type, ...]]] = {
     float: (float, int),
@@ -141,7 +142,10 @@ class Scalar(Type):
     def adapt(self, value: Any) -> Any:
         if isinstance(value, self.hint):
             return value
-        parts = parts_of(value)
+        parts, layout = parts_of(value), layout_of(self.hint)
+        if parts is not None and layout is not None and layout.base is Enum and MEMBER in (parts.attributes or ()):
+            made = layout.try_to_put_together(parts)
+            return value if made is None else made
         with suppress(msgspec.ValidationError, TypeError):
             return msgspec.convert(parts.base[0] if parts and parts.base else value, self.hint)
         return value
@@ -225,7 +229,7 @@ class Collection(Type):
         if type(value) not in _COLLECTIONS:
             return value
         items = [self.parts[0].adapt(item) for item in value]
-        cls = self.cls if self.cls in _COLLECTIONS else _CONCRETE.get(self.cls, type(value))
+        cls = self.cls if self.cls in _COLLECTIONS else _CONCRETE.get(self.cls, tuple if type(value) is tuple else list)
         if all(map(operator.is_, items, value)) and type(value) is cls:
             return value
         is_unordered = isinstance(value, abc.Set) and not issubclass(cls, abc.Set)

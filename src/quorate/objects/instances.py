@@ -13,8 +13,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from copy import deepcopy
 from decimal import Decimal
-from enum import Enum
-from functools import cache, cached_property, partial
+from enum import Enum, Flag
+from functools import cache, cached_property, partial, reduce
+from operator import or_
 from pathlib import PurePath
 from types import MemberDescriptorType, ModuleType
 from typing import Any, Final, NamedTuple, NoReturn
@@ -24,6 +25,8 @@ import msgspec
 _IMMUTABLE_BASES: Final = (str, bytes, int, float, tuple, frozenset, Decimal)
 _FILLED_BY: Final[dict[Any, Callable[[Any, Any], None]]] = {list: list.extend, dict: dict.update, set: set.update}
 _NO_STATE: Final = frozenset({"__dict__", "__weakref__", "__orig_class__"})
+MEMBER: Final = "_name_"
+"""The attribute with the name of an enum's member."""
 _FIELDS_SET: Final = "__pydantic_fields_set__"
 _OF_PYDANTIC: Final[dict[str, Callable[[], Any]]] = {
     _FIELDS_SET: set,
@@ -80,7 +83,7 @@ class Layout:
     def take_apart(self, value: Any) -> Parts:
         """The parts of an instance. Equal ones have their attributes in equal order."""
         if self.base is Enum:
-            return Parts(self.name, self.module, None, (value._value_,))
+            return Parts(self.name, self.module, {MEMBER: value._name_}, (value._value_,))
         found = getattr(value, "__dict__", {})
         if self._slots:
             found = found | {name: getattr(value, name) for name in self._slots if hasattr(value, name)}
@@ -115,7 +118,7 @@ class Layout:
         if (self.base is None) != (not parts.base):
             raise TypeError
         if self.base is Enum:
-            return self.cls(*parts.base)
+            return self._member((parts.attributes or {})[MEMBER], *parts.base)
         attributes = parts.attributes or {}
         if not self._methods.isdisjoint(attributes):
             raise TypeError
@@ -132,6 +135,19 @@ class Layout:
             else:
                 vars(made)[name] = value  # without a `__dict__` this raises: the attribute would be lost
         return made
+
+    def _member(self, name: str | None, value: Any) -> Any:
+        """A member is found by its name, since a new one may renumber those of `auto()`."""
+        members = self.cls.__members__
+        if name in members:
+            return members[name]
+        if not issubclass(self.cls, Flag):
+            made = self.cls(value)  # `_missing_` may make one
+            return made if made._name_ == name else None
+        flags = (
+            (members[one] if one.isidentifier() else self.cls(int(one, 0)) for one in name.split("|")) if name else ()
+        )
+        return reduce(or_, flags) if name else self.cls(value)
 
     def _defaults(self, names: Iterable[str]) -> dict[str, Any]:
         makers = {name: (self._attributes or self.fields)[name] for name in names}

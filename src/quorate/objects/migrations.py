@@ -9,12 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from copy import deepcopy
-from typing import Final
+from enum import Enum
+from typing import Any, Final
 from zlib import crc32
 
 import msgspec
 
 from quorate.objects.classes import Kind
+from quorate.objects.codec import write
 from quorate.objects.containers import Map
 from quorate.objects.fingerprints import LABEL
 from quorate.objects.format_2.classes import shape_of
@@ -222,8 +224,10 @@ def _note_containers(history: History, kind: Kind, is_of_format_2: bool) -> list
 
 
 def _kinds_of_keys(key: Type) -> list[int]:
-    """A checksum for each type that a key may have, and for the fields of each record in it. Empty: any type."""
+    """A checksum for each type that a key may have, each record and each enum member in it. Empty: any type."""
     records = [record_of(one) for one in classes_of([key]) if (layout := layout_of(one)) is not None and layout.fields]
     names = [one.name for one in (key.parts if isinstance(key, Either) else [key]) if type(one) is not Type]
+    enums: list[Any] = [one for one in classes_of([key]) if issubclass(one, Enum)]
+    names += [f"{one.__name__}.{member.name} {write(member.value).hex()}" for one in enums for member in one]
     names = ["str" if name.startswith("'") else name for name in names]  # a Literal may gain values
     return sorted({crc32(text.encode()) for text in (*names, *(" ".join((one.name, *one.fields)) for one in records))})

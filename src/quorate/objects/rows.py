@@ -11,6 +11,9 @@ _CONTAINERS: Final = b"\0containers"
 GARBAGE: Final = b"\0garbage"
 """The key of the number of containers that are cleared, and whose entries are still there. Each has a row."""
 
+ALIAS: Final = b"\xc1"
+"""Begins an alias. No place begins so, as no msgpack does."""
+
 encode: Final = msgspec.msgpack.Encoder().encode
 
 
@@ -74,6 +77,8 @@ class Entry(msgspec.Struct, array_like=True):
     it was written without its types."""
     key: bytes | None = None
     """Empty: the place is the key. None: it is, but without its types."""
+    alias: bytes | None = None
+    """Another place, whose row is the place of this one: that of the key without its types."""
 
 
 read_entry: Final = msgspec.msgpack.Decoder(Entry).decode
@@ -108,7 +113,10 @@ def sweep(rows: Rows, most: int) -> None:
                 entry, place = prefix + encode(place), place + 1 if place + 1 < end else None
             else:
                 entry = prefix + place
-                place = read_entry(rows.get(entry)).after
+                found = read_entry(rows.get(entry))
+                place = found.after
+                if found.alias is not None:
+                    rows.put(prefix + found.alias, None)
             rows.put(entry, None)
             most -= 1
         rows.put(key, None if place is None else encode((prefix, place, end)))

@@ -7,7 +7,8 @@ A container has None for its value. A field that the class has lost stays in the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, MappingView
+from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
@@ -68,16 +69,29 @@ class Loaded:
         own, taken = self.instance.__dict__, {}
         for name, container in self.attached.items():
             if (value := own.get(name, ())) is not container:
-                taken[name] = list(dict(value).items() if isinstance(container, Map) else value)
+                taken[name] = list(dict(value).items()) if isinstance(container, Map) else self._items(name, value)
         return taken
+
+    def _items(self, name: str, value: Any) -> list[Any]:
+        stored = self.stored
+        if isinstance(value, AbstractSet) and not isinstance(value, MappingView):
+            if not stored.is_migrating:
+                raise TypeError(f"{stored.kind.cls.__name__}.{name} is a Log, and a set has no order: use `sorted`")
+            value = stored.kind.types[name].adapt(set(value))
+        return list(value)
+
+    def claim_containers(self, owners: codec.Owners) -> None:
+        """What a container's field holds must not be stored anywhere else too."""
+        for name in self.attached:
+            if isinstance(value := self.instance.__dict__.get(name), Container | dict | list):
+                owners.claim([value], f"{self.stored.kind.cls.__name__}.{name}")
 
     def fill(self, replacements: dict[str, list[Any]]) -> None:
         """Put these entries into its containers, in place of theirs."""
         for name, entries in replacements.items():
-            container: Any = self.attached[name]
-            container.clear()
+            container: Any = self.attached[name]._successor()
             container.update(entries) if isinstance(container, Map) else container.extend(entries)
-            self.instance.__dict__[name] = container
+            self.instance.__dict__[name] = self.attached[name] = container
 
     def stored_alone(self) -> bytes:
         """Write its entries, where no other object is in use. Returns its row."""

@@ -8,16 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, Self
 
 import msgspec
 
 from quorate.objects import codec
 from quorate.objects.hints import ANY, Misfit, Type, classes_of, type_of
 from quorate.objects.instances import OpenScope, Scope
-from quorate.objects.rows import Entry, MemoryRows, Rows, discard, sweep
+from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
 
-_CLEARED_AT_ONCE: Final = 100
 UNWRITTEN: Final = msgspec.Raw(b"\xc0")
 NEW: Final = (-1, 0)
 """The value and the stamp of an entry that is not written yet."""
@@ -124,6 +123,16 @@ class Container:
                 entry.value, entry.stamp = msgspec.Raw(written), stamp
                 self._put(place, entry)
 
+    def _successor(self) -> Self:
+        """An empty container in this one's place. This one keeps its entries for the rest of the call: the method may
+        have put it elsewhere, as in `self.last, self.counts = self.counts, {}`."""
+        successor: Any = type(self)()
+        successor.attach(self._rows, self._head_key, self._contents)
+        self._rows = ChangedRows(self._rows)
+        self._rows.put(self._head_key, self._rows.get(self._head_key))
+        successor.clear()
+        return successor  # type: ignore[no-any-return]
+
     def _known(self, place: Any) -> Entry:
         raise NotImplementedError
 
@@ -139,12 +148,10 @@ class Container:
             self._live[place] = value
         return value
 
-    def _discard(self, count: int, prefix: bytes, first: bytes | int, end: int = 0) -> None:
+    def _discard(self, prefix: bytes, first: bytes | int, end: int = 0) -> None:
         self._live.clear()
         if not self.is_attached:
             self._rows = MemoryRows()
             return
         self._rows.put(self._head_key, None)
         discard(self._rows, prefix, first, end)
-        if count <= _CLEARED_AT_ONCE:
-            sweep(self._rows, count)

@@ -99,7 +99,7 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         """Remove all items. It is quick however many there are."""
         ends = self._ends()
         if ends.first < ends.end:
-            self._discard(ends.end - ends.first, self._prefix(ends), ends.first, ends.end)
+            self._discard(self._prefix(ends), ends.first, ends.end)
 
     def copy(self) -> list[_Item]:
         """A `list` of all items."""

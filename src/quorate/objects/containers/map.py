@@ -27,8 +27,9 @@ from quorate.objects import calls, codec
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
 from quorate.objects.forms import Form, add_form, paired, pairs_in_a_row
 from quorate.objects.hints import VARIABLE, Misfit
+from quorate.objects.instances import UnknownRecord
 from quorate.objects.keys import OWN_PLACE, place_of
-from quorate.objects.rows import Entry, encode, new_prefix, read_entry
+from quorate.objects.rows import ALIAS, Entry, encode, new_prefix, read_entry
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
@@ -129,7 +130,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         head = self._head()
         if head.first is not None:
             self._keys.clear()
-            self._discard(head.count, self._prefix(head), head.first)
+            self._discard(self._prefix(head), head.first)
 
     def copy(self) -> dict[_Key, _Value]:
         """A `dict` of all entries."""
@@ -178,7 +179,10 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         place = place_of(key)
         entry = self._entry(head, place)
         if entry is None and head.count and (head.prefix is None or is_untyped):
-            return self._find_in_format_2(head, key) or (place, None)
+            found = self._find_in_format_2(head, key)
+            if found is None and isinstance(key, UnknownRecord) and head.first is not None:
+                _refuse_other_fields(key, self._key(head.first, self._known(head.first)))
+            return found or (place, None)
         is_same = entry is None or is_untyped or entry.key is None or (not entry.key and type(key) in OWN_PLACE)
         if is_same or entry is None or (other := self._key(place, entry)) == key:
             return place, entry
@@ -193,6 +197,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
                 entry = self._entry(head, place := calls.encode(one))
                 if entry is not None and (entry.key is None or self._contents.key is VARIABLE):
                     return place, entry
+                if (meant := self._rows.get(self._prefix(head) + ALIAS + place)) is not None:
+                    return meant, self._known(meant)
         return None
 
     def _key(self, place: bytes, entry: Entry) -> Any:
@@ -213,7 +219,12 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         if head.last is None:
             head.first, head.prefix = place, new_prefix(self._rows)
         self._link(head, head.last, after=place)
-        self._rows.put(self._prefix(head) + place, encode(Entry(UNWRITTEN, head.last, None, NEW, written)))
+        entry = Entry(
+            UNWRITTEN, head.last, None, NEW, written, _alias_of(key, place) if contents.key is VARIABLE else None
+        )
+        self._rows.put(self._prefix(head) + place, encode(entry))
+        if entry.alias is not None:
+            self._rows.put(self._prefix(head) + entry.alias, place)
         head.count, head.last = head.count + 1, place
         self._rows.put(self._head_key, encode(head))
         self._keys[place] = key
@@ -223,6 +234,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         self._link(head, entry.before, after=entry.after)
         self._link(head, entry.after, before=entry.before)
         self._rows.put(self._prefix(head) + place, None)
+        if entry.alias is not None:
+            self._rows.put(self._prefix(head) + entry.alias, None)
         self._live.pop(place, None)
         self._keys.pop(place, None)
         head.count -= 1
@@ -280,6 +293,19 @@ class _View(MappingView):
     @property
     def mapping(self) -> Mapping[Any, Any]:
         return MappingProxyType(self._mapping)
+
+
+def _alias_of(key: Any, place: bytes) -> bytes | None:
+    """Under what a client without types finds a key, if that is not its place."""
+    with suppress(TypeError, OverflowError, ValueError):
+        return None if (untyped := calls.encode(key)) == place else ALIAS + untyped
+    return None
+
+
+def _refuse_other_fields(key: UnknownRecord, stored: Any) -> None:
+    """Replicas do not have the class, so they cannot tell which stored key an instance with more fields equals."""
+    if isinstance(stored, UnknownRecord) and stored.parts.name == key.parts.name and stored.keys() != key.keys():
+        raise TypeError(f"the keys were stored when {key.parts.name} had other fields: copy the items to a new object")
 
 
 class _Keys(_View, KeysView[Any]):
