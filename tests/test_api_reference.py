@@ -32,7 +32,8 @@ def test_the_page_is_up_to_date() -> None:
 def test_every_public_name_and_every_method_of_a_ready_made_class_is_there() -> None:
     assert [name for name in quorate.__all__ if not section(name)] == []
     for kind in kinds_in(vars(batteries)).values():
-        named = {name for name in kind.methods if not name.startswith("__")}
+        of_client = (name for name in vars(kind.cls) if name[0] != "_" and callable(getattr(kind.cls, name)))
+        named = {name for name in (*kind.methods, *of_client) if not name.startswith("__")}
         assert set(re.findall(r"^- `(\w+)\(", section(kind.cls.__name__), re.MULTILINE)) == named
 
 

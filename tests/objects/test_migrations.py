@@ -24,6 +24,7 @@ HEAD = """
 import quorate
 from dataclasses import dataclass, field
 from decimal import Decimal
+from collections import Counter, defaultdict, deque
 from enum import Enum
 from uuid import UUID, uuid4
 
@@ -187,6 +188,9 @@ def test_a_field_of_another_type_that_the_migration_forgets_is_not_reset(bank):
         ("list[dict] = []", "[{'text': 'x'}]", "list[Entry] = field(default_factory=list)", "[Entry(text='x')]"),
         ("set[Colour] = set()", "set(Colour)", "list[Colour] = []", "[<Colour.RED: 'red'>, <Colour.BLUE: 'blue'>]"),
         ("set[str] = set()", "set('cab')", "quorate.Log[str] = quorate.Log()", "['a', 'b', 'c']"),
+        ("deque[int] = deque()", "deque([1], 2)", "deque[Decimal] = deque()", "deque([Decimal('1')], maxlen=2)"),
+        ("dict[str, int] = {}", "{'a': 5}", "Counter[str] = Counter()", "Counter({'a': 5})"),
+        ("dict[int, int] = {}", "Counter({1: 2})", "dict[int, Decimal] = {}", "Counter({1: Decimal('2')})"),
         ("int = 100", "100", "int = 5000", "100"),
         ("float = 0", "0", "float = 0\nfrozen: bool = False", "0"),
     ],
@@ -443,3 +447,54 @@ def test_members_keep_their_names_when_an_enum_is_renumbered(bank_of, cls, value
         bank["a"].show("self.x")
     with pytest.raises(ValueError, match="its keys are of another type"):
         bank.switch(keyed, head("CANCELLED NEW"))
+
+
+@pytest.mark.parametrize("name", ["Entry", "Line"])
+def test_a_record_in_two_fields_stays_one_when_it_is_converted(bank_of, name):
+    body = "x: list[Entry] = []\ny: dict[int, Entry | None] = {}"
+    bank = bank_of(body)
+    bank["a"].do("self.y[1] = Entry('red'); self.x.append(self.y[1])")
+    bank.switch(body.replace("Entry", name), HEAD.replace("Entry:\n    text: str", f"{name}:\n    text: Colour"))
+    assert bank["a"].show("self.x[0] is self.y[1], self.x[0].text.name") == "(True, 'RED')"
+
+
+def test_the_arguments_of_a_timer_are_converted_as_fields_are(bank_of):
+    body = "x: {0} = 1\ndef _add(self, amount: {0}): self.x += amount"
+    bank = bank_of(body.format("float"))
+    bank["a"].do("quorate.call_later(1, self._add, 0.5)")
+    bank.switch(body.format("Decimal"))
+    bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
+    assert bank["a"].show("self.x") == "Decimal('1.5')"
+
+
+def test_old_has_the_entries_from_before_their_migration(bank_of):
+    bank = bank_of("x: quorate.Log[int] = quorate.Log()")
+    bank["a"].do("self.x.append(2)")
+    migrations = WHOLE.format("[*old['x'], *self.x]") + "\n" + ENTRIES.format("100 * old")
+    bank.switch(f"x: quorate.Log[int] = quorate.Log()\ny: str = ''\n{migrations}")
+    assert bank["a"].show("self.y") == "'[2, 200]'"
+
+
+def test_a_version_that_may_go_back_or_on_is_refused(bank):
+    migration = "\ndef upgrade(self, old): self.euros *= 100"
+    bank.switch(f"{EUROS}\nunit: str = ''{migration}")
+    with pytest.raises(ValueError, match="To go on, keep the migration"):
+        bank.switch(EUROS + "  # in cents")
+    bank.switch(EUROS + migration)
+    bank.switch(EUROS + "  # in cents")
+    assert bank["a"].show("self.euros") == "500"
+
+
+def test_a_model_keeps_all_that_it_has_through_a_migration(bank_of):
+    pytest.importorskip("pydantic")
+    head = (
+        "import pydantic\nclass Item(pydantic.BaseModel, extra='allow'):\n    n: int = 0\n    _seen: int = 0\n{}" + HEAD
+    )
+    bank = bank_of("pass")
+    bank.switch("x: list[Item] = []", head.replace("{}", "", 1))
+    bank["a"].do("self.x.append(Item(n=1, more=2)); self.x[0]._seen = 3")
+    bank.switch(
+        "y: list[Item] = []\ndef upgrade(self, old): self.y = old['x']", head.replace("{}", "    _new: int = 4", 1)
+    )
+    shown = bank["a"].show("self.y[0].model_dump(exclude_unset=True), self.y[0]._seen, self.y[0]._new")
+    assert shown == "({'n': 1, 'more': 2}, 3, 4)"

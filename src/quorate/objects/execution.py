@@ -110,8 +110,8 @@ class Execution:
         if stored is None or not inspect.isfunction(function):
             raise LookupError("the version in force has no such method")
         method, bound = _method(stored.kind.cls, timer.method), codec.read(timer.arguments, stored.scope)
-        types = method.types  # they may have changed since the timer was set
-        bound |= {name: types[name].adapt(one) for name, one in bound.items() if not types.get(name, ANY).fits(one)}
+        types = {name: method.types.get(name, ANY) for name in bound}
+        bound |= {name: one.adapt(bound[name]) for name, one in types.items() if one.shape != timer.parameters[name]}
         method.check(bound)
         self._run(stored, timer.name, method, bound, lambda _: b"")
 
@@ -219,7 +219,8 @@ class Execution:
         life = rows.get(used.loaded.key + _LIFE) or next_number(rows, _LIVES)
         rows.put(used.loaded.key + _LIFE, life)
         used.as_it_was = None
-        timer = Timer(stored.name, used.name, found.name, written, self._context.client, life, tuple(bound))
+        shapes = {name: found.types[name].shape for name in bound}
+        timer = Timer(stored.name, used.name, found.name, written, self._context.client, life, shapes)
         return timers.add(rows, due, timer)
 
     def cancel_timer(self, number: int) -> bool:

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import operator
 import typing
-from collections import OrderedDict, abc, deque
+from collections import Counter, OrderedDict, abc, defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from copy import deepcopy
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
@@ -37,6 +38,7 @@ _NUMBERS: Final[dict[type, tuple[type, ...]]] = {
 """What may stand for what: `max(amount - 5, 0)` is a Decimal or an int."""
 _CONCRETE: Final[dict[Any, type]] = {abc.Set: set, abc.MutableSet: set, abc.Mapping: dict, abc.MutableMapping: dict}
 _COLLECTIONS: Final = (list, tuple, set, frozenset, deque)
+_MAPPINGS: Final = (dict, OrderedDict, Counter, defaultdict)
 _TRANSPARENT: Final = (Final, typing.Required, typing.NotRequired)
 
 Given = Mapping[Any, "Type"]
@@ -81,7 +83,8 @@ class Type:
         return True
 
     def adapt(self, value: Any) -> Any:
-        """The value of this type that *value* stands for, as a set for a list. Otherwise *value* itself."""
+        """The value of this type that *value* stands for, as a set for a list. Otherwise *value* itself. One
+        that is mutable and keeps its class is changed in place, as it may be in several places."""
         return value
 
     def describe(self, inside: frozenset[type] = frozenset()) -> str:
@@ -183,9 +186,11 @@ class Either(Type):
     def adapt(self, value: Any) -> Any:
         """A value stays if it is of one of the types. A record is not guessed among several."""
         own = [part for part in self.parts if type(value) is (get_origin(part.hint) or part.hint)]
-        adapted = [new for part in own or self.parts if part.fits(new := part.adapt(value))]
-        is_plain = len(adapted) == 1 or (adapted and not isinstance(value, dict) and not self.fits(value))
-        return adapted[0] if is_plain else value
+        parts = [part for part in own or self.parts if part.hint is not NoneType]
+        if len(parts) > 1:
+            parts = [part for part in parts if part.fits(part.adapt(deepcopy(value)))]
+        is_plain = len(parts) == 1 or (parts and not isinstance(value, dict) and not self.fits(value))
+        return parts[0].adapt(value) if is_plain and value is not None else value
 
 
 class Constrained(Type):
@@ -232,6 +237,10 @@ class Collection(Type):
         cls = self.cls if self.cls in _COLLECTIONS else _CONCRETE.get(self.cls, tuple if type(value) is tuple else list)
         if all(map(operator.is_, items, value)) and type(value) is cls:
             return value
+        if isinstance(value, list | deque) and type(value) is cls:
+            value.clear()
+            value.extend(items)
+            return value
         is_unordered = isinstance(value, abc.Set) and not issubclass(cls, abc.Set)
         if is_unordered:
             items.sort(key=codec.write)
@@ -267,11 +276,15 @@ class Dictionary(Collection):
         _check_all(self.parts[1], value.values(), "[...]")
 
     def adapt(self, value: Any) -> Any:
-        if type(value) is not dict:
+        if type(value) not in _MAPPINGS:
             return value
-        new = {self.parts[0].adapt(key): self.parts[1].adapt(item) for key, item in value.items()}
-        is_same = all(key in new and new[key] is item for key, item in value.items())
-        return OrderedDict(new) if self.cls is OrderedDict else value if is_same else new
+        items = [(self.parts[0].adapt(key), self.parts[1].adapt(item)) for key, item in value.items()]
+        if self.cls in (OrderedDict, Counter) and type(value) is not self.cls:
+            return self.cls(dict(items))
+        value.clear()
+        for key, item in items:
+            value[key] = item
+        return value
 
 
 class Record(Type):
@@ -332,8 +345,18 @@ class Record(Type):
         fields = {name: self.fields.get(name, ANY).adapt(item) for name, item in found.items()}
         if isinstance(value, dict if layout is None else self.cls) and all(fields[one] is found[one] for one in found):
             return value
-        made = fields if layout is None else layout.try_to_put_together(Parts("", "", fields))
-        return value if made is None else made
+        return fields if layout is None else self._with(layout, value, fields)
+
+    def _with(self, layout: Layout, value: Any, fields: dict[str, Any]) -> Any:
+        """The record with these fields that takes the place of *value*, wherever that is."""
+        if type(value) is self.cls and layout.is_mutable:
+            for name in self.fields.keys() & fields.keys():
+                (setattr if isinstance(value, msgspec.Struct) else object.__setattr__)(value, name, fields[name])
+            return value
+        made_before = vars(value).setdefault("made", {}) if isinstance(value, StandIn) else {}
+        if self.cls not in made_before:
+            made_before[self.cls] = layout.try_to_put_together(Parts("", "", fields))
+        return value if made_before[self.cls] is None else made_before[self.cls]
 
     def describe(self, inside: frozenset[type] = frozenset()) -> str:
         if self.cls in inside:

@@ -28,10 +28,11 @@ _NO_STATE: Final = frozenset({"__dict__", "__weakref__", "__orig_class__"})
 MEMBER: Final = "_name_"
 """The attribute with the name of an enum's member."""
 _FIELDS_SET: Final = "__pydantic_fields_set__"
+_PRIVATE: Final = "__pydantic_private__"
 _OF_PYDANTIC: Final[dict[str, Callable[[], Any]]] = {
     _FIELDS_SET: set,
     "__pydantic_extra__": type(None),
-    "__pydantic_private__": type(None),
+    _PRIVATE: type(None),
 }
 _PLAIN_CLASS: Final = 1 << 9
 """The flag of a class that a `class` statement made (Py_TPFLAGS_HEAPTYPE)."""
@@ -68,6 +69,8 @@ class Layout:
         self.fields: Final = {name: make if _is_constant(make) else None for name, make in makers.items()}
         """What makes the default of each field. None: it has none, or one that replicas could differ in, as `uuid4`."""
         self.optional: Final = {name for name, make in makers.items() if make is not None}
+        private = {name: _private_maker(one) for name, one in getattr(cls, "__private_attributes__", {}).items()}
+        self._private: Final = {name: make for name, make in private.items() if make is not None and _is_constant(make)}
         self.has_factories: Final = self.fields != makers
         self.is_mutable: Final = not _is_frozen(cls) if base is None else base not in (Enum, *_IMMUTABLE_BASES)
         members = {name: member for one in reversed(cls.__mro__) for name, member in vars(one).items()}
@@ -124,6 +127,9 @@ class Layout:
             raise TypeError
         if not attributes.keys() >= self._attributes.keys():
             attributes = attributes | self._defaults(name for name in self._attributes if name not in attributes)
+        if gained := self._private.keys() - (attributes.get(_PRIVATE) or {}).keys():
+            defaults = {name: make() for name, make in self._private.items() if name in gained}
+            attributes = attributes | {_PRIVATE: (attributes[_PRIVATE] or {}) | defaults}
         made = self._blank(attributes, *parts.base)
         if not self._slots and attributes:
             made.__dict__.update(attributes)
@@ -266,6 +272,10 @@ def maker_of(default: Any) -> Callable[[], Any] | None:
     return default.default_factory if callable(default.default_factory) else _maker(default.default)
 
 
+def _private_maker(attribute: Any) -> Callable[[], Any] | None:
+    return attribute.default_factory or _maker(attribute.default)
+
+
 def _maker(default: Any) -> Callable[[], Any] | None:
     if type(default).__name__ in ("_MISSING_TYPE", "NoDefaultType", "_Nothing", "PydanticUndefinedType"):
         return None
@@ -330,7 +340,8 @@ def stand_in(parts: Parts, *, is_mutable: bool = False) -> StandIn:
 def parts_of(value: Any) -> Parts | None:
     """The parts of an instance or of its stand-in. None: it is neither."""
     if isinstance(value, StandIn):
-        return value.parts._replace(attributes=dict(value)) if isinstance(value, dict) else value.parts
+        hidden = {name: one for name, one in (value.parts.attributes or {}).items() if name in _OF_PYDANTIC}
+        return value.parts._replace(attributes=dict(value) | hidden) if isinstance(value, dict) else value.parts
     layout = layout_of(type(value))
     return None if layout is None else layout.take_apart(value)
 
@@ -341,7 +352,9 @@ def plain(parts: Parts) -> Any:
     if parts.base:
         return parts.base[0]
     fields = {name: value for name, value in (parts.attributes or {}).items() if name not in _OF_PYDANTIC}
-    return stand_in(parts._replace(attributes=fields), is_mutable=True)
+    made = stand_in(parts._replace(attributes=fields), is_mutable=True)
+    made.parts = parts
+    return made
 
 
 def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[type]:

@@ -29,6 +29,10 @@ _UNCLEAR: Final = (
     "{title} has changed, and the fields have not. If it is a correction, for objects that are not migrated yet, write "
     '`@quorate.migration("{name}")` above it. If it is a new migration, for all objects, give it any other name there'
 )
+_BACK_OR_ON: Final = (
+    "{title} has the fields that it had before its last migration, and not that migration. To go back, use the files "
+    "of version {version} unchanged. To go on, keep the migration in this version"
+)
 _ABANDONED: Final = (
     "{title} was rolled back, and some objects have had it. To run it for all objects, give it a new name with "
     "`@quorate.migration`"
@@ -172,6 +176,7 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
         for one in migrations[history.level : known]:
             one.is_abandoned = one.is_abandoned or one not in own
     history.level = _level_of(history, own, shapes, version)
+    objections += _unclear_direction(history, kind, shapes)
     for one in own:
         # What `upgrade` stores has yet to go through later migrations of entries, and has their old types.
         later = migrations[one.level : history.level] if one.version and not one.target else []
@@ -187,20 +192,28 @@ def _title_of(kind: Kind, target: str) -> str:
 
 
 def _level_of(history: History, own: list[Migration], shapes: dict[str, int], version: str) -> int:
-    """A version is from before a migration if it is the one that this replaced. Or if it lacks the migration, and has
-    the fields that this began from."""
+    """A version is from before a migration if it is the very one that this replaced."""
     migrations, level = history.migrations, history.level
-    newest = {one.target: one.after for one in migrations}
     for number, one in enumerate(migrations):
-        if one in own or one.before != one.after == shapes.get(one.target):
+        if one in own or (not one.is_abandoned and one.before != one.after == shapes.get(one.target)):
             level = max(level, number + 1)
     for number, one in reversed(list(enumerate(migrations[:level]))):
         if one in own:
             break
-        is_replaced = one.replaced is not None and one.replaced.version == version != ""
-        if is_replaced or shapes.get(one.target) == one.before != newest[one.target]:
+        if one.replaced is not None and one.replaced.version == version != "":
             level = number
     return level
+
+
+def _unclear_direction(history: History, kind: Kind, shapes: dict[str, int]) -> list[str]:
+    """A version that drops the last migration, and has the fields from before it, may mean to go back or to go on."""
+    last = {one.target: one for one in history.migrations[: history.level] if not one.is_abandoned}
+    return [
+        _BACK_OR_ON.format(title=kind.cls.__name__, version=one.replaced.version)
+        for target, one in last.items()
+        if target not in kind.upgrades and one.replaced is not None
+        if shapes.get(target) == one.before != history.shapes.get(target) and one.before != one.after
+    ]
 
 
 def _records_in(kind: Kind, fields: tuple[str, ...]) -> list[type]:

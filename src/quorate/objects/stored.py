@@ -282,7 +282,8 @@ class StoredClass:
         self, rows: Rows, key: bytes, row: bytes, seen: dict[str, Any], migration: Migration
     ) -> tuple[bytes, Collection[str]]:
         """Run this version's `upgrade`. Fields that it does not set stay, unless they are of another type by now."""
-        kind, fields, old = self.kind, self.read(row), _Old(self._plain_fields(rows, key, row))
+        before = self if migration.replaced is None else replace(self, level=migration.replaced.level)
+        kind, fields, old = self.kind, self.read(row), _Old(before._plain_fields(rows, key, row))
         old.earlier = dict(seen)
         seen |= old
         is_of_format_2 = migration.of_format_2 is not None  # then it began with the defaults, and may rely on that

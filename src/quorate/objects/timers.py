@@ -33,8 +33,8 @@ class Timer(msgspec.Struct, array_like=True):
     """Whose call has set it."""
     life: int
     """Tells its object from one that is deleted and made again."""
-    parameters: tuple[str, ...] = ()
-    """The names of its arguments."""
+    parameters: dict[str, int] = msgspec.field(default_factory=dict)
+    """The names of its arguments, with the shapes that their annotations had."""
 
 
 _read_timer: Final = msgspec.msgpack.Decoder(Timer).decode
