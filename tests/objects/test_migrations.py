@@ -458,6 +458,15 @@ def test_a_record_in_two_fields_stays_one_when_it_is_converted(bank_of, name):
     assert bank["a"].show("self.x[0] is self.y[1], self.x[0].text.name") == "(True, 'RED')"
 
 
+def test_a_record_in_two_fields_stays_one_when_one_of_them_is_renamed(bank_of):
+    bank = bank_of("x: list[Entry] = []\ny: Entry | None = None")
+    bank["a"].do("self.y = Entry('red'); self.x += [self.y, Entry('blue')]")
+    bank.switch(
+        "z: list[Entry] = []\ny: Entry | None = None\ndef upgrade(self, old): self.z = old['x']; self.z[1]['text'] = ''"
+    )
+    assert bank["a"].show("self.z[0] is self.y, self.z[1]") == "(True, Entry(text=''))"
+
+
 def test_the_arguments_of_a_timer_are_converted_as_fields_are(bank_of):
     body = "x: {0} = 1\ndef _add(self, amount: {0}): self.x += amount"
     bank = bank_of(body.format("float"))

@@ -59,9 +59,14 @@ def _write(value: Any, scope: Scope | None, room: int) -> tuple[bytes, list[Any]
     return written, writer.mutables
 
 
-def read(written: bytes | msgspec.Raw, scope: Scope | None) -> Any:
-    """The value that was written. Without a *scope*, instances come without their classes (`instances.plain`)."""
-    return _Reader(scope).read(written)
+def read(written: bytes | msgspec.Raw, scope: Scope | None, mutables: list[Any] | None = None) -> Any:
+    """The value that was written. Without a *scope*, instances come without their classes (`instances.plain`).
+    *mutables* gets its mutable parts, in an order that does not depend on the scope."""
+    reader = _Reader(scope)
+    value = reader.read(written)
+    if mutables is not None:
+        mutables += (part for part, _ in reader._mutables)
+    return value
 
 
 def read_arguments(written: bytes | msgspec.Raw, scope: Scope) -> Any:

@@ -7,6 +7,7 @@ A container has None for its value. A field that the class has lost stays in the
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, MappingView
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
@@ -23,7 +24,7 @@ from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents, plain_value_of
 from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit
-from quorate.objects.instances import Scope
+from quorate.objects.instances import Scope, UnknownRecord
 from quorate.objects.migrations import Declared, History, Migration
 from quorate.objects.rows import Entry, Rows, encode
 from quorate.objects.surroundings import surround
@@ -178,12 +179,12 @@ class StoredClass:
         declared = self.kind.types[name]
         return value if not self.is_lenient and declared.fits(value) else declared.adapt(value)
 
-    def read(self, row: bytes) -> Fields:
+    def read(self, row: bytes, mutables: list[Any] | None = None) -> Fields:
         """The fields of a row. One whose annotation has changed is converted, if that is possible."""
         kind, fields = self.kind, Fields({}, {}, {})
         if row.startswith(_ROW):
             _, shapes, written = _read_row(row)
-            found = zip(codec.read(written, self.scope).items(), shapes, strict=True)
+            found = zip(codec.read(written, self.scope, mutables).items(), shapes, strict=True)
         else:
             raws = {name: raw for name, raw in _read_fields(row).items() if name != SHAPE}
             values = {name: kind.types.get(name, ANY).read_format_2(raw) for name, raw in raws.items()}
@@ -283,7 +284,10 @@ class StoredClass:
     ) -> tuple[bytes, Collection[str]]:
         """Run this version's `upgrade`. Fields that it does not set stay, unless they are of another type by now."""
         before = self if migration.replaced is None else replace(self, level=migration.replaced.level)
-        kind, fields, old = self.kind, self.read(row), _Old(before._plain_fields(rows, key, row))
+        twins = _Twins()
+        kind, fields = self.kind, self.read(row, twins.typed)
+        old = _Old(before._plain_fields(rows, key, row, twins.plain))
+        twins.pair()
         old.earlier = dict(seen)
         seen |= old
         is_of_format_2 = migration.of_format_2 is not None  # then it began with the defaults, and may rely on that
@@ -299,12 +303,13 @@ class StoredClass:
             elif name in fields.misfits and old[name] and not is_of_format_2:
                 title = f"{kind.cls.__name__}.{name}"
                 raise TypeError(f"`upgrade` has to set {title}: {fields.misfits[name].at(title)}")
+        twins.rejoin(loaded.instance.__dict__)
         return loaded.stored_alone(), kind.containers
 
-    def _plain_fields(self, rows: Rows, key: bytes, row: bytes) -> dict[str, Any]:
+    def _plain_fields(self, rows: Rows, key: bytes, row: bytes, mutables: list[Any]) -> dict[str, Any]:
         """What `upgrade` gets as `old`."""
         if row.startswith(_ROW):
-            old: dict[str, Any] = codec.read(_read_row(row)[2], None)
+            old: dict[str, Any] = codec.read(_read_row(row)[2], None, mutables)
         else:
             old = msgspec.msgpack.decode(row) | dict.fromkeys(self.history.containers_of_format_2)
             old.pop(SHAPE, None)
@@ -356,6 +361,32 @@ def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str]) -
     alone = [name for name in immutable if name not in own]
     own |= {name: immutable[name] for name in alone}
     return alone + [name for name, one in mutable.items() if own.get(name) is one and codec.write(one) == written[name]]
+
+
+class _Twins:
+    """A migration has each record twice: with its class in `self`, and without in `old`. One that it moves unchanged
+    from `old` to a field is the same again as that in a field which stays."""
+
+    def __init__(self) -> None:
+        self.typed: Final[list[Any]] = []
+        self.plain: Final[list[Any]] = []
+        self._pairs: dict[int, tuple[Any, bytes]] = {}
+        self._seen: set[int] = set()
+
+    def pair(self) -> None:
+        """Both lists are filled, and the migration begins."""
+        pairs = zip(self.plain, self.typed, strict=True)
+        self._pairs = {id(one): (typed, codec.write(one)) for one, typed in pairs if isinstance(one, UnknownRecord)}
+
+    def rejoin(self, value: Any) -> Any:
+        """The value with the typed records in place of the others. Lists and dictionaries are changed in place."""
+        if (pair := self._pairs.get(id(value))) is not None and codec.write(value) == pair[1]:
+            return pair[0]
+        if isinstance(value, list | deque | dict) and id(value) not in self._seen:
+            self._seen.add(id(value))
+            for place, part in list(value.items() if isinstance(value, dict) else enumerate(value)):
+                value[place] = self.rejoin(part)
+        return value
 
 
 class _Old(dict[str, Any]):
