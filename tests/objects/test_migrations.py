@@ -312,6 +312,7 @@ def test_the_containers_that_a_migration_drops_are_swept_in_the_order_of_their_f
     assert [end for _, _, end in discarded] == list(range(101, 109))
 
 
+CLASSES = "Step = Enum('Step', '{}')\n@dataclass(frozen=True)\nclass Key: a: int{}\n"
 MAP = "quorate.Map[str, {}] = quorate.Map()"
 WHOLE, ENTRIES = "def upgrade(self, old): self.y = repr({})", "@staticmethod\ndef upgrade_x(old): return {}"
 
@@ -465,6 +466,21 @@ def test_a_record_in_two_fields_stays_one_when_one_of_them_is_renamed(bank_of):
         "z: list[Entry] = []\ny: Entry | None = None\ndef upgrade(self, old): self.z = old['x']; self.z[1]['text'] = ''"
     )
     assert bank["a"].show("self.z[0] is self.y, self.z[1]") == "(True, Entry(text=''))"
+
+
+@pytest.mark.parametrize("key", ["Key(1)", "(2, Key(1))", "frozenset([Key(1)])", "Step.PAID"])
+def test_a_key_whose_class_has_changed_is_refused_whatever_the_annotation_says(bank_of, key):
+    def head(steps, more):
+        return HEAD.replace("@quorate.replicated", CLASSES.format(steps, more) + "@quorate.replicated")
+
+    bank = bank_of("pass")
+    bank.switch("m: quorate.Map = quorate.Map()", head("PAID", ""))
+    bank["a"].do(f"self.m[{key}] = 5")
+    bank.switch("m: quorate.Map = quorate.Map()", head("NEW PAID", "; b: int = 0"))
+    with pytest.raises(TypeError, match="had other fields or members"):
+        bank["a"].do(f"self.m.setdefault({key}, 0)")
+    bank["a"].do("self.m = dict(self.m.items())")
+    assert bank["a"].show(f"self.m[{key}], len(self.m)") == "(5, 1)"
 
 
 def test_the_arguments_of_a_timer_are_converted_as_fields_are(bank_of):

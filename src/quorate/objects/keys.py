@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
@@ -11,13 +11,14 @@ from fractions import Fraction
 from math import inf
 from typing import Any, Final
 from uuid import UUID
+from zlib import crc32
 from zoneinfo import ZoneInfo
 
 import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.codec import DEPTH_MAX, write
-from quorate.objects.instances import StandIn, parts_of
+from quorate.objects.instances import MEMBER, StandIn, parts_of
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
 """The place of such a key is its encoding."""
@@ -42,6 +43,23 @@ def place_of(key: Any) -> bytes:
     """The place of a key. Keys of different types may have the same one, as an enum and its value do. Raises TypeError
     for a key whose equality cannot be told from its parts."""
     return write(key) if type(key) in OWN_PLACE else _encode(_normal(key, DEPTH_MAX // 2))
+
+
+def classes_in_key(key: Any) -> Iterator[tuple[str, int]]:
+    """Checksums of what the place of a key takes from its classes: the fields of records, and the values of members.
+    If one of them changes, stored keys have other places than the keys that equal them."""
+    if type(key) in (tuple, list, frozenset, set):
+        yield from (found for part in key for found in classes_in_key(part))
+    elif (parts := parts_of(key)) is not None:
+        fields = parts.attributes or {}
+        if not parts.base:
+            yield parts.name, crc32(write(compared := _compared(key, fields)))
+            yield from classes_in_key([fields.get(name) for name in compared])
+        elif MEMBER in fields:
+            yield f"{parts.name}.{fields[MEMBER]}", (value := crc32(place_of(parts.base[0])))
+            yield f"{parts.name}.{value}", crc32(write(fields[MEMBER]))
+        else:
+            yield from classes_in_key(parts.base)
 
 
 def _normal(key: Any, room: int) -> Any:

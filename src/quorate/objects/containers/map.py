@@ -27,12 +27,13 @@ from quorate.objects import calls, codec
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
 from quorate.objects.forms import Form, add_form, paired, pairs_in_a_row
 from quorate.objects.hints import VARIABLE, Misfit
-from quorate.objects.instances import UnknownRecord
-from quorate.objects.keys import OWN_PLACE, place_of
+from quorate.objects.keys import OWN_PLACE, classes_in_key, place_of
 from quorate.objects.rows import ALIAS, Entry, encode, new_prefix, read_entry
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
+
+_CLASSES_MAX: Final = 64
 
 
 class _Head(msgspec.Struct, array_like=True):
@@ -41,6 +42,8 @@ class _Head(msgspec.Struct, array_like=True):
     last: bytes | None = None
     prefix: bytes | None = None
     """None: it is the key of the head, as in state format 2."""
+    classes: dict[str, int] = {}
+    """What the places of its keys have taken from their classes (`keys.classes_in_key`)."""
 
 
 _read_head: Final = msgspec.msgpack.Decoder(_Head).decode
@@ -177,12 +180,16 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         if not is_untyped and not contents.is_lenient:
             hash(key)
         place = place_of(key)
+        if head.classes and (
+            changed := [name for name, one in classes_in_key(key) if head.classes.get(name, one) != one]
+        ):
+            raise TypeError(
+                f"the keys of {contents.title} were stored when {min(changed).partition('.')[0]} had other fields or "
+                "members: copy its items to a new field or object"
+            )
         entry = self._entry(head, place)
         if entry is None and head.count and (head.prefix is None or is_untyped):
-            found = self._find_in_format_2(head, key)
-            if found is None and isinstance(key, UnknownRecord) and head.first is not None:
-                _refuse_other_fields(key, self._key(head.first, self._known(head.first)))
-            return found or (place, None)
+            return self._find_in_format_2(head, key) or (place, None)
         is_same = entry is None or is_untyped or entry.key is None or (not entry.key and type(key) in OWN_PLACE)
         if is_same or entry is None or (other := self._key(place, entry)) == key:
             return place, entry
@@ -226,6 +233,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         if entry.alias is not None:
             self._rows.put(self._prefix(head) + entry.alias, place)
         head.count, head.last = head.count + 1, place
+        if written and len(head.classes) < _CLASSES_MAX:
+            head.classes |= sorted(classes_in_key(key))[:_CLASSES_MAX]
         self._rows.put(self._head_key, encode(head))
         self._keys[place] = key
 
@@ -300,12 +309,6 @@ def _alias_of(key: Any, place: bytes) -> bytes | None:
     with suppress(TypeError, OverflowError, ValueError):
         return None if (untyped := calls.encode(key)) == place else ALIAS + untyped
     return None
-
-
-def _refuse_other_fields(key: UnknownRecord, stored: Any) -> None:
-    """Replicas do not have the class, so they cannot tell which stored key an instance with more fields equals."""
-    if isinstance(stored, UnknownRecord) and stored.parts.name == key.parts.name and stored.keys() != key.keys():
-        raise TypeError(f"the keys were stored when {key.parts.name} had other fields: copy the items to a new object")
 
 
 class _Keys(_View, KeysView[Any]):
