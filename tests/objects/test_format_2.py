@@ -149,6 +149,8 @@ def test_a_dict_whose_classes_gain_fields_compares_values_and_refuses_keys():
     replica.open(quorate.Dict[int, before], "values")[1] = before("b")
     values = replica.open(quorate.Dict[int, after], "values")
     assert [values.compare_and_set(1, one, after("c")) for one in (after("x"), values[1])] == [False, True]
+    with pytest.raises(TypeError, match="open the object with the types that it holds"):
+        replica.open(quorate.Dict[int, make_dataclass("Job", ["to", "cents"])], "values").get(1)
     with pytest.raises(TypeError, match="stored when Job had other fields"):
         replica.open(quorate.Dict[after, after], "keys").get(after("a"))
 

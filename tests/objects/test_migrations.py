@@ -483,6 +483,27 @@ def test_a_key_whose_class_has_changed_is_refused_whatever_the_annotation_says(b
     assert bank["a"].show(f"self.m[{key}], len(self.m)") == "(5, 1)"
 
 
+@pytest.mark.parametrize("empty", ["self.x.clear()", "self.x.pop('a')", "self.x['a'] = 9; del self.x['a']"])
+def test_old_keeps_its_entries_whatever_the_migration_does_to_the_field(bank_of, empty):
+    body = f"x: {MAP.format('int')}"
+    bank = bank_of(body)
+    bank["a"].do("self.x['a'] = 1")
+    bank.switch(f"{body}\ndef upgrade(self, old): {empty}; self.x.update((k.upper(), v) for k, v in old['x'].items())")
+    bank.service.tick(Context(b"", bank.time, b"", 1))
+    assert bank["a"].show("self.x") == "{'A': 1}"
+
+
+def test_an_upgrade_is_refused_if_a_timer_or_the_objects_of_a_class_would_be_lost(bank_of):
+    body = "def _ring(self, entry: Entry): ..."
+    bank = bank_of(body)
+    bank["a"].do("quorate.call_later(1, self._ring, Entry('x'))")
+    with pytest.raises(ValueError, match=r"a timer that is set could not call Account\._ring"):
+        bank.switch(body, HEAD.replace("text: str", "text: str\n    cents: int"))
+    bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
+    with pytest.raises(ValueError, match="Account has objects, which do not move"):
+        bank.switch(body, HEAD.replace("Account", "Wallet"))
+
+
 def test_the_arguments_of_a_timer_are_converted_as_fields_are(bank_of):
     body = "x: {0} = 1\ndef _add(self, amount: {0}): self.x += amount"
     bank = bank_of(body.format("float"))

@@ -7,7 +7,7 @@ raises changes nothing, and what a method keeps elsewhere is no part of the stat
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, Final, Protocol
@@ -15,9 +15,10 @@ from typing import Any, Final, Protocol
 from quorate.core.ports import Context
 from quorate.objects import calls, codec, timers
 from quorate.objects.calls import Call
-from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, Kind
+from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.hints import ANY
+from quorate.objects.instances import Scope
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.rows import ChangedRows, Rows, next_number
@@ -31,6 +32,9 @@ _LIFE: Final = b"\0\0life"
 _TOKEN: Final = b"\0token\0"
 """With the name of a class: the highest `Token` of its deleted objects."""
 _DUE_MAX: Final = 1 << 62
+_TIMERS_TRIED: Final = 10_000
+"""An upgrade tries the arguments of so many timers. That takes a part of a second."""
+_KEEP_IT: Final = "keep that method as it is until they have run, if only to call a new one"
 
 
 class Service(Protocol):
@@ -109,11 +113,8 @@ class Execution:
             return
         if stored is None or not inspect.isfunction(function):
             raise LookupError("the version in force has no such method")
-        method, bound = _method(stored.kind.cls, timer.method), codec.read(timer.arguments, stored.scope)
-        types = {name: method.types.get(name, ANY) for name in bound}
-        bound |= {name: one.adapt(bound[name]) for name, one in types.items() if one.shape != timer.parameters[name]}
-        method.check(bound)
-        self._run(stored, timer.name, method, bound, lambda _: b"")
+        method = _method(stored.kind.cls, timer.method)
+        self._run(stored, timer.name, method, _arguments_of(timer, method, stored.scope), lambda _: b"")
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
         self._used, self._changes = {}, self._rows.changes
@@ -145,8 +146,7 @@ class Execution:
             row = stored.migrate(rows, key, row)
         finally:
             self._is_migrating = False
-        for changed in rows.changed.items():
-            self._rows.put(*changed)
+        rows.pass_on()
         self._changes += len(rows.changed)
         return row
 
@@ -240,16 +240,34 @@ class Execution:
             raise RuntimeError("a migration uses no other objects and no timers: do that in an ordinary method")
 
 
-def lost_timers(rows: Rows, kinds: Mapping[str, Kind]) -> Iterator[str]:
-    """Why timers that are set could not run with these classes, which are by the names that they are stored under."""
+def _arguments_of(timer: Timer, method: Method, scope: Scope) -> dict[str, Any]:
+    """Those whose annotation has changed since are converted. Raises TypeError if the method does not take them."""
+    bound: dict[str, Any] = codec.read(timer.arguments, scope)
+    types = {name: method.types.get(name, ANY) for name in bound}
+    bound |= {name: one.adapt(bound[name]) for name, one in types.items() if one.shape != timer.parameters[name]}
+    method.check(bound)
+    return bound
+
+
+def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str]:
+    """What would be lost if the classes *after* were put into force."""
+    for name in (name for name in before.classes if name not in after.classes):
+        if after.classes.keys() - before.classes.keys() and Names(rows, name).after(None, 1):
+            yield f"{name} has objects, which do not move to a class of another name: keep it, or remove it by itself"
+    methods = {}
     for (name, method, *parameters), count in timers.awaited(rows).items():
-        function = getattr(kinds[name].cls, method, None) if name in kinds else None
-        found = _method(kinds[name].cls, method) if inspect.isfunction(function) else None
+        cls: Any = after.classes[name].kind.cls if name in after.classes else None
+        found = _method(cls, method) if inspect.isfunction(getattr(cls, method, None)) else None
         if found is None or not found.types.keys() - found.defaults.keys() <= set(parameters) <= found.types.keys():
-            yield (
-                f"{count} timers wait for {name}.{method}({', '.join(parameters)}): keep that method until they have "
-                "run, if only to call the new one"
-            )
+            yield f"{count} timers wait for {name}.{method}({', '.join(parameters)}): {_KEEP_IT}"
+            return
+        methods[name, method] = found
+    for timer in timers.some(rows, _TIMERS_TRIED):
+        try:
+            _arguments_of(timer, methods[timer.kind, timer.method], after.classes[timer.kind].scope)
+        except TypeError as error:
+            yield f"a timer that is set could not call {error}: {_KEEP_IT}"
+            return
 
 
 @cache

@@ -127,7 +127,15 @@ class Method:
         """The result that travelled. The items of a `Queue[Job]` may be from older clients, or from programs whose
         class has another name: they are converted to `Job`."""
         result = codec.read(written, scope) if has_types else self.returns.read_format_2(written)
-        return self.returns.adapt(result) if self._is_generic else result
+        if not self._is_generic:
+            return result
+        result = self.returns.adapt(result)
+        try:
+            if self.owner.__module__ == "quorate.batteries":  # others return what they like, as in Python
+                self.returns.check(result)
+        except Misfit as misfit:
+            raise TypeError(f"{misfit.at(self.title + '()')}: open the object with the types that it holds") from None
+        return result
 
     def refuse_change(self) -> NoReturn:
         """A method that only reads has changed something."""

@@ -65,6 +65,11 @@ class ChangedRows:
         self.changed[key] = row
         self.changes += 1
 
+    def pass_on(self) -> None:
+        """Make the changes in the rows beneath."""
+        for key, row in self.changed.items():
+            self._table.put(key, row)
+
 
 class Entry(msgspec.Struct, array_like=True):
     """The row of an entry of a Map or of an item of a Log. State format 2 wrote the first three fields."""

@@ -26,7 +26,7 @@ from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit
 from quorate.objects.instances import Scope, UnknownRecord
 from quorate.objects.migrations import Declared, History, Migration
-from quorate.objects.rows import Entry, Rows, encode
+from quorate.objects.rows import ChangedRows, Entry, Rows, encode
 from quorate.objects.surroundings import surround
 
 _ROW: Final = b"\x93"
@@ -293,7 +293,8 @@ class StoredClass:
         is_of_format_2 = migration.of_format_2 is not None  # then it began with the defaults, and may rely on that
         kept = {name: one for name, one in fields.values.items() if name in kind.containers or not is_of_format_2}
         stored = self if row.startswith(_ROW) else replace(self, is_lenient=True)  # `old` has lists for sets then
-        loaded = stored._loaded(rows, key, Fields(kept, {}, {}))
+        changed = ChangedRows(rows)  # the containers of `old` stay as they were meanwhile
+        loaded = stored._loaded(changed, key, Fields(kept, {}, {}))
         reset = [name for name in kind.fields if name not in kept and name not in kind.containers]
         for name in _left_alone_by(
             partial(call_nested, kind.upgrades[""], loaded.instance, old), loaded.instance, reset
@@ -304,7 +305,9 @@ class StoredClass:
                 title = f"{kind.cls.__name__}.{name}"
                 raise TypeError(f"`upgrade` has to set {title}: {fields.misfits[name].at(title)}")
         twins.rejoin(loaded.instance.__dict__)
-        return loaded.stored_alone(), kind.containers
+        row = loaded.stored_alone()
+        changed.pass_on()
+        return row, kind.containers
 
     def _plain_fields(self, rows: Rows, key: bytes, row: bytes, mutables: list[Any]) -> dict[str, Any]:
         """What `upgrade` gets as `old`."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
@@ -87,6 +88,12 @@ def awaited(rows: Rows) -> dict[tuple[str, ...], int]:
     """How many timers there are for each class, method and names of arguments. An upgrade must keep these methods."""
     row = rows.get(_AWAITED)
     return {} if row is None else _read_awaited(row)
+
+
+def some(rows: Rows, most: int) -> Iterator[Timer]:
+    """Up to so many of the timers."""
+    for index in range(min(rows.get(_HEAP) or 0, most)):
+        yield _read_timer(rows.get(_CALL + encode(rows.get(_HEAP + encode(index))[1])))
 
 
 def _count(rows: Rows, timer: Timer, change: int) -> None:

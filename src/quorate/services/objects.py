@@ -34,7 +34,7 @@ from quorate.objects.calls import (
 from quorate.objects.classes import VERSION, Kind
 from quorate.objects.direct import DirectHost, plans_of
 from quorate.objects.exceptions import without_addresses, write_exception
-from quorate.objects.execution import Execution, lost_timers, method_of
+from quorate.objects.execution import Execution, losses_of_upgrade, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.migrations import CATALOGUE, Catalogue, read_catalogue, updated
@@ -308,7 +308,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if context.state_format >= 3:
             try:
                 catalogue, objections = updated(read_catalogue(rows.get(CATALOGUE)), kinds, *arguments)
-                objections += lost_timers(rows, {catalogue.name_of(kind): kind for kind in kinds.values()})
+                assert self._served is not None
+                objections += losses_of_upgrade(rows, self._served[1], Served(kinds, catalogue, self._versions.kinds))
             finally:
                 self._versions.kinds(self._version)  # for the rest of the operation
             if objections:
