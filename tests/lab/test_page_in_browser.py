@@ -165,6 +165,12 @@ def test_anything_can_be_clicked_and_leads_to_its_rule(page: Page, link: str) ->
     open_at(page, link, "/tour/9")
 
 
+def test_the_proposals_of_an_earlier_view_are_not_shown_as_the_new_primarys(page: Page, link: str) -> None:
+    open_at(page, link, "/break/7-1-2/lie,0,40000,equivocate/lie,1,40000,null-for-prepared")
+    page.evaluate("lab.goTo(lab.run.messages.map(({ t }) => t).find((t) => lab.run.views.at(t) === 2))")
+    expect(page.locator("#position")).to_contain_text(re.compile(r"view 2.*proposed in view 0"), timeout=20_000)
+
+
 def test_what_users_wrote_stays_text(page: Page, link: str) -> None:
     open_at(page, link, "/watch")
     page.keyboard.press("ArrowRight")

@@ -70,7 +70,7 @@ export function lentKey({ run, who, since }) {
   return (
     vote && {
       t: vote.t,
-      text: `Replica ${vote.from} votes with its key for number ${vote.n}. The others cannot tell that from its own vote.`,
+      text: `Replica ${vote.from} votes for number ${vote.n} with the key of replica ${who}. The others cannot tell who sent it.`,
     }
   );
 }

@@ -14,10 +14,11 @@ export function showPosition(run, now) {
     place ? " or " : " ",
     element("span", { className: `chip story-${story}` }, label),
   ];
-  refresh($("position"), [view, run.n, number, chips], () => [
+  const earlier = chips.length && round.view !== view ? ` (proposed in view ${round.view})` : "";
+  refresh($("position"), [view, run.n, number, chips, earlier], () => [
     fact("view", view),
     element("span", { className: "role" }, "primary ", element("b", {}, `replica ${run.views.primaryOf(view)}`)),
-    fact("sequence number", number, ...chips.flatMap(chip)),
+    fact("sequence number", number, ...chips.flatMap(chip), earlier),
   ]);
 }
 
