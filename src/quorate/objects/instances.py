@@ -277,7 +277,9 @@ def _private_maker(attribute: Any) -> Callable[[], Any] | None:
 
 
 def _maker(default: Any) -> Callable[[], Any] | None:
-    if type(default).__name__ in ("_MISSING_TYPE", "NoDefaultType", "_Nothing", "PydanticUndefinedType"):
+    if default is dataclasses.MISSING or default is msgspec.NODEFAULT:
+        return None
+    if type(default).__name__ in ("_Nothing", "PydanticUndefinedType"):
         return None
     return default.factory if type(default).__name__ == "Factory" else partial(deepcopy, default)
 
