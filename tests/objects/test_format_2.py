@@ -121,7 +121,11 @@ def test_the_items_of_ready_made_classes_get_their_types_back():
 VALUES_OF_OTHER_TYPES = [Decimal("1.50"), (Decimal(1), 2), frozenset("ab"), shop.Spot(1, frozenset()), UUID(int=5)]
 
 
-@pytest.mark.parametrize("value", [*VALUES_OF_OTHER_TYPES, shop.Line(Decimal(3), {"a"})], ids=repr)
+def type_of(value):
+    return type(value).__name__  # the repr of a set differs between processes, which must collect the same tests
+
+
+@pytest.mark.parametrize("value", [*VALUES_OF_OTHER_TYPES, shop.Line(Decimal(3), {"a"})], ids=type_of)
 def test_what_was_read_from_a_dict_compares_as_equal(value):
     cls, replica = quorate.Dict[str, type(value)], Older(quorate.Dict)
     replica.open(cls, "d").set("k", value)
@@ -131,7 +135,7 @@ def test_what_was_read_from_a_dict_compares_as_equal(value):
     assert dict(values) == {"k": value}
 
 
-@pytest.mark.parametrize("key", VALUES_OF_OTHER_TYPES, ids=repr)
+@pytest.mark.parametrize("key", VALUES_OF_OTHER_TYPES, ids=type_of)
 def test_an_older_client_finds_the_keys_of_a_newer_one(key):
     replica = Replica(quorate.Dict)
     values = replica.open(quorate.Dict[type(key), int], "d")
