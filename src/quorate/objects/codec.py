@@ -20,6 +20,7 @@ from msgspec.msgpack import Ext
 
 from quorate.objects.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
 from quorate.objects.instances import Layout, Parts, Scope, StandIn, layout_of, parts_of, plain, stand_in
+from quorate.objects.rows import encode
 
 DEPTH_MAX: Final = 200
 """Values may be nested so deep. An instance or a set counts twice, as reading it nests twice as many calls. The limit
@@ -35,7 +36,6 @@ _TAGS: Final = [Ext(tag, b"") for tag in range(AGAIN + 1)]
 _SETS: Final = (FORMS[set].tag, FORMS[frozenset].tag)
 _NEGATIVE_NAN: Final = b"\xcb\xff\xf8"
 
-_encode: Final = msgspec.msgpack.Encoder().encode
 _decode: Final = msgspec.msgpack.Decoder().decode
 
 
@@ -50,12 +50,12 @@ def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, 
 def _write(value: Any, scope: Scope | None, room: int) -> tuple[bytes, list[Any]]:
     writer = _Writer(scope, ATOMS)
     try:
-        written = _encode(writer.lower(value, room))
+        written = encode(writer.lower(value, room))
     except (OverflowError, UnicodeEncodeError):
         written = _NEGATIVE_NAN
     if _NEGATIVE_NAN in written:  # these cases are rare, so numbers and text are looked at only now
         writer = _Writer(scope, _ALWAYS_FIT)
-        written = _encode(writer.lower(value, room))
+        written = encode(writer.lower(value, room))
     return written, writer.mutables
 
 
@@ -190,7 +190,7 @@ class _Writer:
 
 def _element(element: Any, scope: Scope | None, room: int) -> bytes:
     if type(element) in ATOMS:
-        return _encode(_atom(element))
+        return encode(_atom(element))
     cls: Any = type(element)
     if cls.__hash__ is object.__hash__ and layout_of(cls) is not None:
         raise TypeError(f"a {cls.__name__} equals only itself, so no set can keep it; use a frozen dataclass")

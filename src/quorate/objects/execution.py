@@ -7,9 +7,7 @@ raises changes nothing, and what a method keeps elsewhere is no part of the stat
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import cache
 from typing import Any, Final, Protocol
 
 from quorate.core.ports import Context
@@ -17,14 +15,13 @@ from quorate.objects import calls, codec, timers
 from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES
 from quorate.objects.format_2.classes import in_format_2
-from quorate.objects.hints import ANY
-from quorate.objects.instances import Scope
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
-from quorate.objects.rows import ChangedRows, Rows, next_number
+from quorate.objects.rows import ChangedRows, next_number
 from quorate.objects.served import Served
 from quorate.objects.stored import Loaded, StoredClass
-from quorate.objects.timers import Timer
+from quorate.objects.timers import Timer, arguments_of, method_named
+from quorate.objects.upgrade import migrate
 
 _LIVES: Final = b"\0lives"
 _LIFE: Final = b"\0\0life"
@@ -32,9 +29,6 @@ _LIFE: Final = b"\0\0life"
 _TOKEN: Final = b"\0token\0"
 """With the name of a class: the highest `Token` of its deleted objects."""
 _DUE_MAX: Final = 1 << 62
-_TIMERS_TRIED: Final = 10_000
-"""An upgrade tries the arguments of so many timers. That takes a part of a second."""
-_KEEP_IT: Final = "keep that method as it is until they have run, if only to call a new one"
 
 
 class Service(Protocol):
@@ -113,8 +107,8 @@ class Execution:
             return
         if stored is None or not inspect.isfunction(function):
             raise LookupError("the version in force has no such method")
-        method = _method(stored.kind.cls, timer.method)
-        self._run(stored, timer.name, method, _arguments_of(timer, method, stored.scope), lambda _: b"")
+        method = method_named(stored.kind.cls, timer.method)
+        self._run(stored, timer.name, method, arguments_of(timer, method, stored.scope), lambda _: b"")
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
         self._used, self._changes = {}, self._rows.changes
@@ -143,7 +137,7 @@ class Execution:
         _ = self._context.sequence_number  # a query has none, and is ordered instead: a migration runs once
         rows, self._is_migrating = ChangedRows(self._rows), True  # the caller may catch what it raises
         try:
-            row = stored.migrate(rows, key, row)
+            row = migrate(stored, rows, key, row)
         finally:
             self._is_migrating = False
         rows.pass_on()
@@ -212,7 +206,7 @@ class Execution:
         stored = used.loaded.stored
         if getattr(stored.kind.cls, method.__name__, None) is not method.__func__:
             raise TypeError("a timer calls a method under its own name, as in `quorate.call_later(5, self.close)`")
-        found = _method(stored.kind.cls, method.__name__)
+        found = method_named(stored.kind.cls, method.__name__)
         bound = found.bind(arguments, named)
         written = found.write_arguments(bound, stored.scope)
         due = min(max(due, self._context.time + 1), _DUE_MAX)  # not in the past, where it would overtake all others
@@ -238,38 +232,3 @@ class Execution:
     def _refuse_in_migration(self) -> None:
         if self._is_migrating:
             raise RuntimeError("a migration uses no other objects and no timers: do that in an ordinary method")
-
-
-def _arguments_of(timer: Timer, method: Method, scope: Scope) -> dict[str, Any]:
-    """Those whose annotation has changed since are converted. Raises TypeError if the method does not take them."""
-    bound: dict[str, Any] = codec.read(timer.arguments, scope)
-    types = {name: method.types.get(name, ANY) for name in bound}
-    bound |= {name: one.adapt(bound[name]) for name, one in types.items() if one.shape != timer.parameters[name]}
-    method.check(bound)
-    return bound
-
-
-def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str]:
-    """What would be lost if the classes *after* were put into force."""
-    for name in (name for name in before.classes if name not in after.classes):
-        if after.classes.keys() - before.classes.keys() and Names(rows, name).after(None, 1):
-            yield f"{name} has objects, which do not move to a class of another name: keep it, or remove it by itself"
-    methods = {}
-    for (name, method, *parameters), count in timers.awaited(rows).items():
-        cls: Any = after.classes[name].kind.cls if name in after.classes else None
-        found = _method(cls, method) if inspect.isfunction(getattr(cls, method, None)) else None
-        if found is None or not found.types.keys() - found.defaults.keys() <= set(parameters) <= found.types.keys():
-            yield f"{count} timers wait for {name}.{method}({', '.join(parameters)}): {_KEEP_IT}"
-            return
-        methods[name, method] = found
-    for timer in timers.some(rows, _TIMERS_TRIED):
-        try:
-            _arguments_of(timer, methods[timer.kind, timer.method], after.classes[timer.kind].scope)
-        except TypeError as error:
-            yield f"a timer that is set could not call {error}: {_KEEP_IT}"
-            return
-
-
-@cache
-def _method(cls: type, name: str) -> Method:
-    return Method(cls, name, getattr(cls, name))

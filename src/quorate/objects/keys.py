@@ -19,6 +19,7 @@ from msgspec.msgpack import Ext
 
 from quorate.objects.codec import DEPTH_MAX, write
 from quorate.objects.instances import MEMBER, StandIn, parts_of
+from quorate.objects.rows import encode
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
 """The place of such a key is its encoding."""
@@ -36,13 +37,11 @@ _COMPARED_BY: Final[dict[type, Callable[[Any], tuple[Any, ...]]]] = {
     msgspec.UnsetType: lambda _: (),
 }
 
-_encode: Final = msgspec.msgpack.Encoder().encode
-
 
 def place_of(key: Any) -> bytes:
     """The place of a key. Keys of different types may have the same one, as an enum and its value do. Raises TypeError
     for a key whose equality cannot be told from its parts."""
-    return write(key) if type(key) in OWN_PLACE else _encode(_normal(key, DEPTH_MAX // 2))
+    return write(key) if type(key) in OWN_PLACE else encode(_normal(key, DEPTH_MAX // 2))
 
 
 def classes_in_key(key: Any) -> Iterator[tuple[str, int]]:
@@ -81,7 +80,7 @@ def _normal(key: Any, room: int) -> Any:
     if kind is tuple or kind is list:
         return [_normal(part, room - 1) for part in key]
     if kind is frozenset or kind is set:
-        return [_SET, *map(msgspec.Raw, sorted(_encode(_normal(part, room - 1)) for part in key))]
+        return [_SET, *map(msgspec.Raw, sorted(encode(_normal(part, room - 1)) for part in key))]
     if kind is dict:
         return {name: _normal(part, room - 1) for name, part in key.items()}
     parts = parts_of(key)

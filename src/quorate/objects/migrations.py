@@ -192,7 +192,8 @@ def _title_of(kind: Kind, target: str) -> str:
 
 
 def _level_of(history: History, own: list[Migration], shapes: dict[str, int], version: str) -> int:
-    """A version is from before a migration if it is the very one that this replaced."""
+    """How many migrations a version has behind it. It has those that it contains, and those whose fields it has. Only
+    the very version that a migration replaced goes back to before that migration."""
     migrations, level = history.migrations, history.level
     for number, one in enumerate(migrations):
         if one in own or (not one.is_abandoned and one.before != one.after == shapes.get(one.target)):

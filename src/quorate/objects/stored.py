@@ -1,4 +1,4 @@
-"""The objects of a class in their rows, and how they are migrated.
+"""The objects of a class in their rows. `objects.upgrade` migrates them.
 
     Class/name    [number of migrations, [shape of each field], {field: value}]
 
@@ -7,7 +7,6 @@ A container has None for its value. A field that the class has lost stays in the
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Collection, Iterable, MappingView
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
@@ -24,9 +23,9 @@ from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents, plain_value_of
 from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit
-from quorate.objects.instances import Scope, UnknownRecord
+from quorate.objects.instances import Scope
 from quorate.objects.migrations import Declared, History, Migration
-from quorate.objects.rows import ChangedRows, Entry, Rows, encode
+from quorate.objects.rows import Entry, Rows, encode
 from quorate.objects.surroundings import surround
 
 _ROW: Final = b"\x93"
@@ -34,6 +33,24 @@ _ROW: Final = b"\x93"
 _NONE: Final = msgspec.Raw(b"\xc0")
 _read_row: Final = msgspec.msgpack.Decoder(tuple[int, list[int], msgspec.Raw]).decode
 _read_fields: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
+
+
+def has_types(row: bytes) -> bool:
+    """Whether a row is of state format 3."""
+    return row.startswith(_ROW)
+
+
+def shapes_in(row: bytes) -> dict[str, int]:
+    """By name the shapes of a row's fields. State format 2 has none."""
+    if not has_types(row):
+        return {}
+    _, shapes, written = _read_row(row)
+    return dict(zip(_read_fields(written), shapes, strict=True))
+
+
+def with_level(row: bytes, level: int) -> bytes:
+    """The row, saying that it has so many migrations behind it."""
+    return encode((level, *_read_row(row)[1:]))
 
 
 class Fields(NamedTuple):
@@ -161,9 +178,10 @@ class StoredClass:
                 f"{misfit.at(f'{self.kind.cls.__name__}.{name}')}; give the class a method "
                 "`def upgrade(self, old: dict)` that sets the fields from the old ones"
             )
-        return self._loaded(rows, key, fields)
+        return self.assemble(rows, key, fields)
 
-    def _loaded(self, rows: Rows, key: bytes, fields: Fields) -> Loaded:
+    def assemble(self, rows: Rows, key: bytes, fields: Fields) -> Loaded:
+        """The object with these fields. Those that are missing have their defaults."""
         kind, values, attached = self.kind, fields.values, {}
         if len(values) < len(kind.fields):
             values = values | self._new_fields(name for name in kind.fields if name not in values)
@@ -182,7 +200,7 @@ class StoredClass:
     def read(self, row: bytes, mutables: list[Any] | None = None) -> Fields:
         """The fields of a row. One whose annotation has changed is converted, if that is possible."""
         kind, fields = self.kind, Fields({}, {}, {})
-        if row.startswith(_ROW):
+        if has_types(row):
             _, shapes, written = _read_row(row)
             found = zip(codec.read(written, self.scope, mutables).items(), shapes, strict=True)
         else:
@@ -203,6 +221,16 @@ class StoredClass:
             except Misfit as misfit:
                 fields.misfits[name] = misfit
         return fields
+
+    def read_plain(self, rows: Rows, key: bytes, row: bytes, mutables: list[Any]) -> dict[str, Any]:
+        """The fields of a row without their classes, as `upgrade` gets them in `old`."""
+        if has_types(row):
+            old: dict[str, Any] = codec.read(_read_row(row)[2], None, mutables)
+        else:
+            old = msgspec.msgpack.decode(row) | dict.fromkeys(self.history.containers_of_format_2)
+            old.pop(SHAPE, None)
+        containers = (name for name in self.history.containers if old.get(name, ...) is None)
+        return old | {name: self.container(rows, key, name, is_plain=True) for name in containers}
 
     def write(self, values: dict[str, Any], lost: dict[str, tuple[int, Any]], owners: codec.Owners | None) -> bytes:
         """The row of an object. Raises TypeError if a field cannot be stored, or is not what the class declares."""
@@ -244,7 +272,7 @@ class StoredClass:
         as after a `dict` has become a `Map`."""
         if not self.history.migrations or row.startswith(self.header):
             return []
-        level, _, written = _read_row(row) if row.startswith(_ROW) else (self._level_in_format_2(row), [], row)
+        level, _, written = _read_row(row) if has_types(row) else (self._level_in_format_2(row), [], row)
         in_the_row = (name for name, value in _read_fields(written).items() if value != _NONE)
         return self._missed(level, {"", *in_the_row})
 
@@ -257,68 +285,6 @@ class StoredClass:
                 return number + 1 if has_the_names or bytes(found[SHAPE]) == encode(shape) else 0
         return 0
 
-    def migrate(self, rows: Rows, key: bytes, row: bytes) -> bytes:
-        """Let an object go through the migrations that it has missed, and store it. Returns its row."""
-        seen: dict[str, Any] = {}
-        containers: Collection[str] = self.history.containers
-        for level, migration in self.missed_by(row):
-            if migration.replaced is not None and _shapes_in(row) != migration.replaced.fields:
-                complete = partial(StoredClass._completed, rows=rows, key=key, row=row)
-                row = self.in_version(self, migration.replaced, complete)
-            if not migration.target:
-                run = partial(StoredClass._upgrade, rows=rows, key=key, row=row, seen=seen, migration=migration)
-                written, containers = self.in_version(self, migration, run)
-                row = encode((level, *_read_row(written)[1:]))
-        for name in (name for name in self.history.containers if name not in containers):
-            self.container(rows, key, name).clear()
-        rows.put(key, row)
-        return row
-
-    def _completed(self, rows: Rows, key: bytes, row: bytes) -> bytes:
-        """The row as this version would have written it, had the object been used: a migration expects that."""
-        fields = self.read(row)
-        return row if fields.misfits else self._loaded(rows, key, fields).stored_alone()
-
-    def _upgrade(
-        self, rows: Rows, key: bytes, row: bytes, seen: dict[str, Any], migration: Migration
-    ) -> tuple[bytes, Collection[str]]:
-        """Run this version's `upgrade`. Fields that it does not set stay, unless they are of another type by now."""
-        before = self if migration.replaced is None else replace(self, level=migration.replaced.level)
-        twins = _Twins()
-        kind, fields = self.kind, self.read(row, twins.typed)
-        old = _Old(before._plain_fields(rows, key, row, twins.plain))
-        twins.pair()
-        old.earlier = dict(seen)
-        seen |= old
-        is_of_format_2 = migration.of_format_2 is not None  # then it began with the defaults, and may rely on that
-        kept = {name: one for name, one in fields.values.items() if name in kind.containers or not is_of_format_2}
-        stored = self if row.startswith(_ROW) else replace(self, is_lenient=True)  # `old` has lists for sets then
-        changed = ChangedRows(rows)  # the containers of `old` stay as they were meanwhile
-        loaded = stored._loaded(changed, key, Fields(kept, {}, {}))
-        reset = [name for name in kind.fields if name not in kept and name not in kind.containers]
-        for name in _left_alone_by(
-            partial(call_nested, kind.upgrades[""], loaded.instance, old), loaded.instance, reset
-        ):
-            if name in fields.values:
-                setattr(loaded.instance, name, fields.values[name])
-            elif name in fields.misfits and old[name] and not is_of_format_2:
-                title = f"{kind.cls.__name__}.{name}"
-                raise TypeError(f"`upgrade` has to set {title}: {fields.misfits[name].at(title)}")
-        twins.rejoin(loaded.instance.__dict__)
-        row = loaded.stored_alone()
-        changed.pass_on()
-        return row, kind.containers
-
-    def _plain_fields(self, rows: Rows, key: bytes, row: bytes, mutables: list[Any]) -> dict[str, Any]:
-        """What `upgrade` gets as `old`."""
-        if row.startswith(_ROW):
-            old: dict[str, Any] = codec.read(_read_row(row)[2], None, mutables)
-        else:
-            old = msgspec.msgpack.decode(row) | dict.fromkeys(self.history.containers_of_format_2)
-            old.pop(SHAPE, None)
-        containers = (name for name in self.history.containers if old.get(name, ...) is None)
-        return old | {name: self.container(rows, key, name, is_plain=True) for name in containers}
-
     def _migrated_entry(self, name: str, entry: Entry) -> Entry:
         for _, migration in self._missed(0 if entry.stamp is None else entry.stamp[0], [name]):
             before = migration.replaced
@@ -328,7 +294,7 @@ class StoredClass:
         return entry
 
     def _completed_entry(self, name: str, entry: Entry) -> Entry:
-        """As `_completed`."""
+        """The entry as this version would have written it, had it been used: a migration expects that."""
         with suppress(KeyError, TypeError):  # this version could not read it either
             contents = replace(self._contents[name], migrate=None)
             return Entry(msgspec.Raw(contents.write(contents.read(entry))), stamp=(self.level, contents.value.shape))
@@ -343,60 +309,3 @@ class StoredClass:
         finally:
             surround(before)
         return Entry(msgspec.Raw(contents.write(value)), stamp=(self.level, contents.value.shape))
-
-
-def _shapes_in(row: bytes) -> dict[str, int]:
-    """By name the shapes of a row's fields. State format 2 has none."""
-    if not row.startswith(_ROW):
-        return {}
-    _, shapes, written = _read_row(row)
-    return dict(zip(_read_fields(written), shapes, strict=True))
-
-
-def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str]) -> list[str]:
-    """Those of these fields, which have their defaults, that *run* neither sets nor changes."""
-    own = instance.__dict__
-    mutable = {name: own[name] for name in names if own[name] is not getattr(type(instance), name)}
-    written = {name: codec.write(value) for name, value in mutable.items()}
-    # The class has the others. Without them here, one that is set to its default is noticed too.
-    immutable = {name: own.pop(name) for name in names if name not in mutable}
-    run()
-    alone = [name for name in immutable if name not in own]
-    own |= {name: immutable[name] for name in alone}
-    return alone + [name for name, one in mutable.items() if own.get(name) is one and codec.write(one) == written[name]]
-
-
-class _Twins:
-    """A migration has each record twice: with its class in `self`, and without in `old`. One that it moves unchanged
-    from `old` to a field is the same again as that in a field which stays."""
-
-    def __init__(self) -> None:
-        self.typed: Final[list[Any]] = []
-        self.plain: Final[list[Any]] = []
-        self._pairs: dict[int, tuple[Any, bytes]] = {}
-        self._seen: set[int] = set()
-
-    def pair(self) -> None:
-        """Both lists are filled, and the migration begins."""
-        pairs = zip(self.plain, self.typed, strict=True)
-        self._pairs = {id(one): (typed, codec.write(one)) for one, typed in pairs if isinstance(one, UnknownRecord)}
-
-    def rejoin(self, value: Any) -> Any:
-        """The value with the typed records in place of the others. Lists and dictionaries are changed in place."""
-        if (pair := self._pairs.get(id(value))) is not None and codec.write(value) == pair[1]:
-            return pair[0]
-        if isinstance(value, list | deque | dict) and id(value) not in self._seen:
-            self._seen.add(id(value))
-            for place, part in list(value.items() if isinstance(value, dict) else enumerate(value)):
-                value[place] = self.rejoin(part)
-        return value
-
-
-class _Old(dict[str, Any]):
-    """The fields of an object before a migration. `old[name]` also finds those that the migrations just before it have
-    dropped."""
-
-    earlier: dict[str, Any]
-
-    def __missing__(self, name: str) -> Any:
-        return self.earlier[name]

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from functools import cache
+from typing import Any, Final
 
 import msgspec
 
+from quorate.objects import codec
+from quorate.objects.hints import ANY
+from quorate.objects.instances import Scope
+from quorate.objects.methods import Method
 from quorate.objects.rows import Rows, encode, next_number
 
 TIMERS_MAX: Final = 10_000_000
@@ -40,6 +45,21 @@ class Timer(msgspec.Struct, array_like=True):
 
 _read_timer: Final = msgspec.msgpack.Decoder(Timer).decode
 _read_awaited: Final = msgspec.msgpack.Decoder(dict[tuple[str, ...], int]).decode
+
+
+@cache
+def method_named(cls: type, name: str) -> Method:
+    """A method that a timer calls. It may be a private one."""
+    return Method(cls, name, getattr(cls, name))
+
+
+def arguments_of(timer: Timer, method: Method, scope: Scope) -> dict[str, Any]:
+    """Those whose annotation has changed since are converted. Raises TypeError if the method does not take them."""
+    bound: dict[str, Any] = codec.read(timer.arguments, scope)
+    types = {name: method.types.get(name, ANY) for name in bound}
+    bound |= {name: one.adapt(bound[name]) for name, one in types.items() if one.shape != timer.parameters[name]}
+    method.check(bound)
+    return bound
 
 
 def next_due(rows: Rows) -> int | None:

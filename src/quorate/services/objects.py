@@ -34,9 +34,10 @@ from quorate.objects.calls import (
 from quorate.objects.classes import VERSION, Kind
 from quorate.objects.direct import DirectHost, plans_of
 from quorate.objects.exceptions import without_addresses, write_exception
-from quorate.objects.execution import Execution, losses_of_upgrade, method_of
+from quorate.objects.execution import Execution, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
+from quorate.objects.losses import losses_of_upgrade
 from quorate.objects.migrations import CATALOGUE, Catalogue, read_catalogue, updated
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.samples import sample_call

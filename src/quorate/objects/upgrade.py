@@ -1,0 +1,121 @@
+"""How an object goes through the methods `upgrade(self, old)` that it has missed."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Collection
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+
+from quorate.nesting import call_nested
+from quorate.objects import codec
+from quorate.objects.instances import UnknownRecord
+from quorate.objects.migrations import Migration
+from quorate.objects.rows import ChangedRows, Rows
+from quorate.objects.stored import Fields, StoredClass, has_types, shapes_in, with_level
+
+
+def migrate(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
+    """Let an object go through the migrations that it has missed, and store it. Returns its row."""
+    seen: dict[str, Any] = {}
+    containers: Collection[str] = stored.history.containers
+    for level, migration in stored.missed_by(row):
+        if migration.replaced is not None and shapes_in(row) != migration.replaced.fields:
+            row = stored.in_version(stored, migration.replaced, partial(_completed, rows=rows, key=key, row=row))
+        if not migration.target:
+            run = partial(_upgrade, rows=rows, key=key, row=row, seen=seen, migration=migration)
+            written, containers = stored.in_version(stored, migration, run)
+            row = with_level(written, level)
+    for name in (name for name in stored.history.containers if name not in containers):
+        stored.container(rows, key, name).clear()
+    rows.put(key, row)
+    return row
+
+
+def _completed(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
+    """The row as this version would have written it, had the object been used: a migration expects that."""
+    fields = stored.read(row)
+    return row if fields.misfits else stored.assemble(rows, key, fields).stored_alone()
+
+
+def _upgrade(
+    stored: StoredClass, rows: Rows, key: bytes, row: bytes, seen: dict[str, Any], migration: Migration
+) -> tuple[bytes, Collection[str]]:
+    """Run this version's `upgrade`. Returns the row, and the names of the containers that the version has."""
+    before = stored if migration.replaced is None else replace(stored, level=migration.replaced.level)
+    twins = _Twins()
+    fields = stored.read(row, twins.typed)
+    old = _Old(before.read_plain(rows, key, row, twins.plain))
+    twins.pair()
+    old.earlier = dict(seen)
+    seen |= old
+
+    kind, is_of_format_2 = stored.kind, migration.of_format_2 is not None
+    # Under state format 2 a migration began with the defaults, and it may rely on that.
+    given = {name: one for name, one in fields.values.items() if name in kind.containers or not is_of_format_2}
+    writer = stored if has_types(row) else replace(stored, is_lenient=True)  # `old` has lists for sets then
+    changed = ChangedRows(rows)  # the containers of `old` stay as they were meanwhile
+    loaded = writer.assemble(changed, key, Fields(given, {}, {}))
+    defaults = [name for name in kind.fields if name not in given and name not in kind.containers]
+    run = partial(call_nested, kind.upgrades[""], loaded.instance, old)
+
+    for name in _left_alone_by(run, loaded.instance, defaults):
+        if name in fields.values:
+            setattr(loaded.instance, name, fields.values[name])
+        elif name in fields.misfits and old[name] and not is_of_format_2:
+            title = f"{kind.cls.__name__}.{name}"
+            raise TypeError(f"`upgrade` has to set {title}: {fields.misfits[name].at(title)}")
+    twins.rejoin(loaded.instance.__dict__)
+    row = loaded.stored_alone()
+    changed.pass_on()
+    return row, kind.containers
+
+
+def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str]) -> list[str]:
+    """Those of these fields, which have their defaults, that *run* neither sets nor changes."""
+    own = instance.__dict__
+    mutable = {name: own[name] for name in names if own[name] is not getattr(type(instance), name)}
+    written = {name: codec.write(value) for name, value in mutable.items()}
+    # The class has the others. Without them here, one that is set to its default is noticed too.
+    immutable = {name: own.pop(name) for name in names if name not in mutable}
+    run()
+    alone = [name for name in immutable if name not in own]
+    own |= {name: immutable[name] for name in alone}
+    return alone + [name for name, one in mutable.items() if own.get(name) is one and codec.write(one) == written[name]]
+
+
+class _Twins:
+    """Keeps a record that two fields share from becoming two. A migration sees each record twice: as an instance in
+    `self`, and as a dictionary in `old`. If it stores that dictionary unchanged, the instance is stored instead."""
+
+    def __init__(self) -> None:
+        self.typed: Final[list[Any]] = []
+        self.plain: Final[list[Any]] = []
+        self._pairs: dict[int, tuple[Any, bytes]] = {}
+        self._seen: set[int] = set()
+
+    def pair(self) -> None:
+        """Both lists are filled, and the migration begins."""
+        pairs = zip(self.plain, self.typed, strict=True)
+        self._pairs = {id(one): (typed, codec.write(one)) for one, typed in pairs if isinstance(one, UnknownRecord)}
+
+    def rejoin(self, value: Any) -> Any:
+        """The value with the typed records in place of the others. Lists and dictionaries are changed in place."""
+        if (pair := self._pairs.get(id(value))) is not None and codec.write(value) == pair[1]:
+            return pair[0]
+        if isinstance(value, list | deque | dict) and id(value) not in self._seen:
+            self._seen.add(id(value))
+            for place, part in list(value.items() if isinstance(value, dict) else enumerate(value)):
+                value[place] = self.rejoin(part)
+        return value
+
+
+class _Old(dict[str, Any]):
+    """The fields of an object before a migration. `old[name]` also finds those that the migrations just before it have
+    dropped."""
+
+    earlier: dict[str, Any]
+
+    def __missing__(self, name: str) -> Any:
+        return self.earlier[name]
