@@ -35,6 +35,8 @@ _RENEWALS: Final = 3
 _LOOK_AGAIN_SECONDS: Final = 1.0
 """Formats 1 and 2 have no timers, so no watch hears that a time is up. A client that waits tries again this often."""
 _BLOCKS: Final = "__quorate_blocks__"
+_UNDOING: Final[set[asyncio.Task[None]]] = set()
+"""The event loop does not keep its tasks alive."""
 
 
 def span_of(seconds: float) -> timedelta:
@@ -91,7 +93,8 @@ def _run(steps: Steps[_Result]) -> _Result:
             resume, value = steps.throw, error
 
 
-async def _run_later(steps: Steps[_Result]) -> _Result:
+async def _run_later(steps: Steps[_Result], undo: Callable[[Any], Steps[None]] | None = None) -> _Result:
+    """If the task is cancelled during a call, *undo* gets that call's result in the background."""
     resume: Callable[[Any], Any] = steps.send
     value: Any = None
     while True:
@@ -103,10 +106,28 @@ async def _run_later(steps: Steps[_Result]) -> _Result:
             if isinstance(step, _Wait):
                 value = await _wait_later(step)
             else:
-                value = (await perform_later((step,), step.cluster.ask_later))[0]
+                value = await (_call_later(step) if undo is None else _call_or_undo(step, undo))
             resume = steps.send
         except Exception as error:  # noqa: BLE001 - the steps get it
             resume, value = steps.throw, error
+
+
+async def _call_later(step: Pending[Any]) -> Any:
+    return (await perform_later((step,), step.cluster.ask_later))[0]
+
+
+async def _call_or_undo(step: Pending[Any], undo: Callable[[Any], Steps[None]]) -> Any:
+    async def clean_up() -> None:
+        with suppress(Exception):  # nobody is left to tell
+            await _run_later(undo(await sent))
+
+    sent = asyncio.create_task(_call_later(step))
+    try:
+        return await asyncio.shield(sent)
+    except asyncio.CancelledError:
+        _UNDOING.add(task := asyncio.create_task(clean_up(), context=Context()))
+        task.add_done_callback(_UNDOING.discard)
+        raise
 
 
 def _wait(step: _Wait) -> bool:
@@ -277,7 +298,7 @@ class Held:
         return self
 
     async def __aenter__(self) -> Held:
-        await _run_later(self._acquire())
+        await _run_later(self._acquire(), self._give_back)
         if self._renews and not self._renew_by_clock():
             self._stop = asyncio.create_task(self._keep_later(), context=Context()).cancel
         return self
@@ -297,6 +318,10 @@ class Held:
         if grant is None:
             raise WatchTimeout(f"{self._opened!r} did not become free in time; `hold(wait=...)` says how long to wait")
         self.token, self.until, self._sure_until = grant.token, grant.until, sent + self._seconds
+
+    def _give_back(self, grant: Any) -> Steps[None]:
+        if grant is not None:
+            yield call(self._opened.release, grant.token)
 
     def _renew_by_clock(self) -> bool:
         clock = _clock_of(self._cluster)

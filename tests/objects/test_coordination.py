@@ -218,6 +218,34 @@ def test_a_block_releases_although_its_task_is_cancelled(cluster):
     assert lock.available() == 1
 
 
+@pytest.mark.parametrize("turns", range(1, 6))
+@pytest.mark.parametrize("cls", LEASED)
+def test_a_block_that_is_cancelled_while_its_answer_is_on_the_way_leaves_no_lease(cluster, monkeypatch, cls, turns):
+    it = cluster.open(cls, "x")
+
+    async def ask_later(operation, only_reads, timeout=None):
+        answer = cluster.ask(operation, only_reads)
+        for _ in range(3):
+            await asyncio.sleep(0)
+        return answer
+
+    async def work():
+        async with it:
+            await asyncio.Event().wait()
+
+    async def main():
+        task = asyncio.create_task(work())
+        for turn in range(30):
+            await asyncio.sleep(0)
+            if turn == turns:
+                task.cancel()
+        assert task.cancelled()
+
+    monkeypatch.setattr(cluster, "ask_later", ask_later)
+    asyncio.run(main())
+    assert it.available() == 1
+
+
 def test_tasks_share_one_opened_semaphore(cluster):
     semaphore, inside, most, start = cluster.open(quorate.Semaphore, "x"), set(), [], cluster.now
     semaphore.resize(2)

@@ -544,3 +544,91 @@ def test_a_model_keeps_all_that_it_has_through_a_migration(bank_of):
     )
     shown = bank["a"].show("self.y[0].model_dump(exclude_unset=True), self.y[0]._seen, self.y[0]._new")
     assert shown == "({'n': 1, 'more': 2}, 3, 4)"
+
+
+RING = "x: int = 0\ny: quorate.Log[int] = quorate.Log()\ndef _ring(self): self.x += 1 + self.y[0]"
+
+
+@pytest.mark.parametrize(
+    "faulty",
+    [
+        '@quorate.migration("m")\ndef upgrade(self, old): self.x = 1 // {}',
+        '@quorate.migration("m")\n@staticmethod\ndef upgrade_y(old): return old // {}',
+    ],
+)
+def test_a_timer_waits_until_a_migration_that_raises_is_corrected(bank_of, faulty):
+    bank = bank_of(RING)
+    bank["a"].do("self.x = 1; self.y.append(5); quorate.call_later(1, self._ring)")
+    bank.switch(f"{RING}\n{faulty.format(0)}")
+    times = []
+    for _ in range(12):
+        times.append(bank.service.next_deadline())
+        bank.service.tick(Context(b"", times[-1], b"", 1))
+    assert (times[1] - times[0], times[-1] - times[-2]) == (10**6, 300 * 10**6)
+    with pytest.raises(ZeroDivisionError, match="could not be brought up to date"):
+        bank["a"].show("self.y[0]")
+    bank.restart()
+    bank.switch(f"{RING}\n{faulty.format(1)}")
+    bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
+    assert (bank["a"].show("self.x"), bank.service.next_deadline()) == ("7", None)
+
+
+def test_a_timer_whose_arguments_an_upgrade_did_not_try_waits_for_a_method_that_takes_them(bank_of, monkeypatch):
+    monkeypatch.setattr("quorate.objects.losses._TIMERS_TRIED", 0)
+    body = "x: str = ''\ndef _ring(self, text: {}): self.x += text"
+    bank = bank_of(body.format("str"))
+    bank["a"].do("quorate.call_later(1, self._ring, 'kept'); quorate.call_later(1, self._ring, 'cancelled')")
+    bank.switch(body.format("int"))
+    bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
+    bank["a"].do("assert quorate.cancel_call(2)")
+    bank.switch(body.format("str"))
+    bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
+    assert (bank["a"].show("self.x"), bank.service.next_deadline()) == ("'kept'", None)
+
+
+def test_a_field_that_timers_hold_is_not_renamed(bank_of):
+    body = "def _ring(self, entries: list[Entry]): ..."
+    bank = bank_of(body)
+    bank["a"].do("quorate.call_later(1, self._ring, [Entry('x')])")
+    with pytest.raises(ValueError, match=r"Entry has lost `text` and gained `words`"):
+        bank.switch(body, HEAD.replace("text: str", "words: str = ''"))
+    bank.switch(body, HEAD.replace("text: str", "text: str\n    words: str = ''"))
+
+
+@pytest.mark.parametrize(
+    ("before", "value", "after"),
+    [
+        ("quorate.Map[str, int] = quorate.Map()", {"k": 1}, "dict[str, int] = {}"),
+        ("quorate.Map[str, int] = quorate.Map()", {"k": 1}, "dict[str, int] | None = None"),
+        ("quorate.Log[int] = quorate.Log()", [1], "list[int] = []"),
+        ("quorate.Log[int] = quorate.Log()", [1], "object = None"),
+    ],
+)
+def test_a_container_does_not_become_a_plain_field_by_itself(bank_of, before, value, after):
+    bank = bank_of(f"x: {before}")
+    bank["a"].do(f"self.x = {value}")
+    with pytest.raises(ValueError, match=r'Account\.x is no Map or Log any more.*old\["x"\]'):
+        bank.switch(f"x: {after}")
+    body = f'x: {after}\n@quorate.migration("m")\ndef upgrade(self, old): '
+    bank.switch(body + "pass")
+    with pytest.raises(TypeError, match=r"`upgrade` has to set Account\.x"):
+        bank["a"].show("self.x")
+    bank.switch(body + "self.x = old['x'].copy()")
+    assert bank["a"].show("self.x") == repr(value)
+
+
+def test_a_correction_counts_although_entries_have_changed_their_type_since(bank_of):
+    upgrade = '\n@quorate.migration("m")\ndef upgrade(self, old): self.n = {}'
+    later = "n: int = 0\nx: quorate.Log[str] = quorate.Log()\n" + ENTRIES.format("str(old)")
+    bank = bank_of("x: quorate.Log[int] = quorate.Log()")
+    bank["a"].do("self.x.append(2)")
+    bank.switch("n: int = 0\nx: quorate.Log[int] = quorate.Log()" + upgrade.format(1))
+    bank.switch(later + upgrade.format(1))
+    bank.switch(later + upgrade.format(2))
+    assert bank["a"].show("self.n, self.x") == "(2, ['2'])"
+
+
+@pytest.mark.parametrize("use", ["open_object(Account, 'b')", "call_later(1, self.do, '')", "cancel_call(1)"])
+def test_a_migration_that_uses_other_objects_or_timers_is_refused(bank, use):
+    with pytest.raises(ValueError, match="a migration uses no other objects and no timers"):
+        bank.switch(f"{EUROS}\ndef upgrade(self, old): quorate.{use}")

@@ -168,7 +168,7 @@ def test_the_heap_gives_what_sorting_gives(seed):
             number = random.choice([random.choice(list(expected)), min(expected, key=expected.get)])
             assert timers.remove(rows, number).life == expected.pop(number)[1]
         assert timers.next_due(rows) == min((due for due, _ in expected.values()), default=None)
-    assert [timers.take_due(rows, 50).life for _ in expected] == [step for _, step in sorted(expected.values())]
+    assert [timers.take_due(rows, 50)[1].life for _ in expected] == [step for _, step in sorted(expected.values())]
     assert list(rows._rows) == [b"\0timer numbers"]
 
 

@@ -24,6 +24,7 @@ from quorate.client.aio import AsyncClient, connect
 from quorate.config import Settings
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.errors import ConfigurationError, QuorateError
+from quorate.folder import DEFAULT_DURABILITY
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.class_callers import callers_of_classes
 from quorate.lab.chaos.course import Course, Work
@@ -218,7 +219,7 @@ async def _cluster(
         addresses = [(namespaces.address_of(replica), _NAMESPACE_PORT) for replica in range(terms.replicas)]
     else:
         addresses = [(LOOPBACK, port) for port in free_ports(terms.replicas)]
-    settings = Settings(durability="sync") if terms.has_default_settings else SETTINGS
+    settings = Settings(durability=DEFAULT_DURABILITY) if terms.has_default_settings else SETTINGS
     cluster = make_members(folder / "cluster", addresses, terms.service, settings)
     logs = folder / "logs"
     logs.mkdir()

@@ -83,8 +83,8 @@ def encode_all(value: Any, parts: Iterable[Any]) -> bytes:
 
 
 def stands_for(stored: Any, given: Any) -> bool:
-    """Whether a client that has read *stored* may hold it as *given*. It gives values their types back, and records
-    the fields that their classes have gained."""
+    """Whether *given* is *stored* as a client reads it. The two need not be equal: a client restores the types that
+    state format 2 has dropped, and fills in the fields that a record's class has gained."""
     if stored == given:
         return True
     if isinstance(given, UnknownRecord) and isinstance(stored, dict):

@@ -26,7 +26,7 @@ from typing import Annotated, Any, ClassVar, Final, TypeVar, dataclass_transform
 
 from quorate.objects import codec
 from quorate.objects.containers import Log, Map
-from quorate.objects.fingerprints import LABEL, fingerprint
+from quorate.objects.fingerprints import LABEL, digest_of_code, fingerprint, names_of_quorate
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
 from quorate.objects.instances import OpenScope, classes_in, layout_of, maker_of, module_of
 from quorate.objects.methods import READS, Method
@@ -174,6 +174,16 @@ class Kind:
         return {target: fingerprint(function) for target, function in self.upgrades.items()}
 
     @cached_property
+    def code_of_migrations(self) -> dict[str, str]:
+        """A digest of each of its `upgrades`."""
+        return {target: digest_of_code(function) for target, function in self.upgrades.items()}
+
+    @cached_property
+    def used_by_migrations(self) -> set[str]:
+        """The functions of Quorate that its `upgrades` name."""
+        return {name for function in self.upgrades.values() for name in names_of_quorate(function)}
+
+    @cached_property
     def classes(self) -> list[type]:
         """The classes that its values may be instances of: those of its annotations, and of its module."""
         methods = self.methods.values()
@@ -198,7 +208,14 @@ class Kind:
     def check(self) -> None:
         """Raise TypeError or NameError for what is wrong with the class, although nobody has used it yet. All that
         depends on its module is found out now, while that is the one in `sys.modules`."""
-        _ = self.classes, self.migrations, self.containers, [one.shape for one in self.types.values()]
+        _ = (
+            self.classes,
+            self.migrations,
+            self.code_of_migrations,
+            self.used_by_migrations,
+            self.containers,
+            [one.shape for one in self.types.values()],
+        )
         for target in self.upgrades.keys() - {"", *self.containers}:
             raise TypeError(f"{self.cls.__name__}.{target} is no Map or Log: migrate it in `upgrade(self, old)`")
         for name in self.fields:

@@ -16,7 +16,9 @@ from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.methods import Method
+from quorate.objects.migrations import ONLY_IN_METHODS
 from quorate.objects.names import Names
+from quorate.objects.outdated import mark_outdated
 from quorate.objects.rows import ChangedRows, next_number
 from quorate.objects.served import Served
 from quorate.objects.stored import Loaded, StoredClass
@@ -101,14 +103,18 @@ class Execution:
 
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""
-        stored = self._served.classes.get(timer.kind)
-        function = None if stored is None else getattr(stored.kind.cls, timer.method, None)
         if self._rows.get(f"{timer.kind}/{timer.name}".encode() + _LIFE) != timer.life:
             return
-        if stored is None or not inspect.isfunction(function):
-            raise LookupError("the version in force has no such method")
-        method = method_named(stored.kind.cls, timer.method)
-        self._run(stored, timer.name, method, arguments_of(timer, method, stored.scope), lambda _: b"")
+        try:
+            stored = self._served.classes.get(timer.kind)
+            if stored is None or not inspect.isfunction(getattr(stored.kind.cls, timer.method, None)):
+                raise LookupError("the version in force has no such method")
+            method = method_named(stored.kind.cls, timer.method)
+            arguments = arguments_of(timer, method, stored.scope)
+        except Exception as error:
+            mark_outdated(error)
+            raise
+        self._run(stored, timer.name, method, arguments, lambda _: b"")
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
         self._used, self._changes = {}, self._rows.changes
@@ -125,13 +131,18 @@ class Execution:
         key, rows = stored.key_of(name), self._rows
         if key not in self._used:
             row = rows.get(key)
-            if row is not None and stored.missed_by(row):
-                row = self._migrate(stored, key, row)
-            loaded = stored.load(rows, key, row)
+            loaded = stored.load(rows, key, None) if row is None else self._up_to_date(stored, key, row)
             for field in stored.kind.tokens if row is None else ():
                 loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0
             self._used[key] = _Used(name, loaded, row is None, None if is_stored else loaded.row(is_stored=False))
         return self._used[key].loaded.instance
+
+    def _up_to_date(self, stored: StoredClass, key: bytes, row: bytes) -> Loaded:
+        try:
+            return stored.load(self._rows, key, self._migrate(stored, key, row) if stored.missed_by(row) else row)
+        except Exception as error:
+            mark_outdated(error)
+            raise
 
     def _migrate(self, stored: StoredClass, key: bytes, row: bytes) -> bytes:
         _ = self._context.sequence_number  # a query has none, and is ordered instead: a migration runs once
@@ -231,4 +242,4 @@ class Execution:
 
     def _refuse_in_migration(self) -> None:
         if self._is_migrating:
-            raise RuntimeError("a migration uses no other objects and no timers: do that in an ordinary method")
+            raise RuntimeError(ONLY_IN_METHODS)

@@ -18,6 +18,11 @@ def fingerprint(function: Callable[..., Any]) -> str:
     """The name of a migration."""
     if (label := getattr(function, LABEL, None)) is not None:
         return str(label)
+    return digest_of_code(function)
+
+
+def digest_of_code(function: Callable[..., Any]) -> str:
+    """What the code of a migration says, whatever its name is."""
     function = inspect.unwrap(function)
     definition, code = _definition_of(function), function.__code__
     if definition is None:
@@ -26,6 +31,13 @@ def fingerprint(function: Callable[..., Any]) -> str:
         body = definition.body[1:] if ast.get_docstring(definition) is not None else definition.body
         words = [word for statement in body for word in _words(statement)]
     return sha256("\0".join(words).encode(errors="surrogatepass")).hexdigest()[:8]
+
+
+def names_of_quorate(function: Callable[..., Any]) -> set[str]:
+    """What the source of a function takes from the package, as "now" for `quorate.now`."""
+    definition = _definition_of(inspect.unwrap(function))
+    nodes = () if definition is None else ast.walk(definition)
+    return {node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value) == "quorate"}
 
 
 def _definition_of(function: Any) -> ast.FunctionDef | None:

@@ -7,12 +7,17 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from quorate.objects import timers
+from quorate.objects.hints import classes_of
+from quorate.objects.instances import layout_of
+from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.rows import Rows
 from quorate.objects.served import Served
+from quorate.objects.stored import StoredClass
 
 _TIMERS_TRIED: Final = 10_000
-"""An upgrade tries the arguments of so many timers. That takes a part of a second."""
+"""An upgrade tries the arguments of so many timers. That takes a part of a second. One of the others that does not
+fit waits for a later version (`objects.outdated`)."""
 _KEEP_IT: Final = "keep that method as it is until they have run, if only to call a new one"
 
 
@@ -29,9 +34,21 @@ def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str
             yield f"{count} timers wait for {name}.{method}({', '.join(parameters)}): {_KEEP_IT}"
             return
         methods[name, method] = found
+        for problem in _renamed_fields(before.classes.get(name), found):
+            yield f"{count} timers wait for {name}.{method}, and {problem}: keep both fields until they have run"
     for timer in timers.some(rows, _TIMERS_TRIED):
         try:
             timers.arguments_of(timer, methods[timer.kind, timer.method], after.classes[timer.kind].scope)
         except TypeError as error:
             yield f"a timer that is set could not call {error}: {_KEEP_IT}"
             return
+
+
+def _renamed_fields(before: StoredClass | None, method: Method) -> Iterator[str]:
+    """Timers have no migrations. The new field of a record would have its default, and not the old one's value."""
+    for new in filter(None, map(layout_of, dict.fromkeys(classes_of(method.types.values())))):
+        old = None if before is None else before.scope.find(new.name, new.module)
+        if old is not None and new.base is None:
+            lost, gained = old.fields.keys() - new.fields.keys(), new.fields.keys() - old.fields.keys()
+            if lost and gained:
+                yield f"{new.name} has lost `{min(lost)}` and gained `{min(gained)}`"

@@ -25,6 +25,8 @@ from quorate.objects.instances import layout_of
 
 CATALOGUE: Final = b"\0classes"
 """The key of its row."""
+ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers: do that in an ordinary method"
+_FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call"})
 _UNCLEAR: Final = (
     "{title} has changed, and the fields have not. If it is a correction, for objects that are not migrated yet, write "
     '`@quorate.migration("{name}")` above it. If it is a new migration, for all objects, give it any other name there'
@@ -68,6 +70,8 @@ class Migration(msgspec.Struct, array_like=True):
     have them in an earlier form."""
     is_abandoned: bool = False
     """It was rolled back, and another migration followed. Nothing goes through it any more."""
+    code: str = ""
+    """A digest of the code that runs it."""
 
 
 class History(msgspec.Struct, array_like=True):
@@ -119,6 +123,8 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
         is_of_format_2 = catalogue.version is None and catalogue.lenient == version
         objections += _note_migrations(history, kind, version, is_of_format_2)
         objections += _note_containers(history, kind, is_of_format_2)
+        if kind.used_by_migrations & _FUNCTIONS_OF_METHODS:  # a use that is hidden from this raises when it runs
+            objections.append(f"{kind.cls.__name__}: {ONLY_IN_METHODS}")
         for name, method in kind.methods.items():
             earlier = [names for names in history.signatures.get(name, ()) if len(names) != len(method.types)]
             history.signatures[name] = [list(method.types), *earlier]
@@ -175,16 +181,37 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
     if len(migrations) > known:
         for one in migrations[history.level : known]:
             one.is_abandoned = one.is_abandoned or one not in own
-    history.level = _level_of(history, own, shapes, version)
-    objections += _unclear_direction(history, kind, shapes)
+    level, history.level = history.level, _level_of(history, own, shapes, version)
+    objections += _unclear_direction(history, kind, shapes) + _stranded_entries(history, kind, level)
     for one in own:
-        # What `upgrade` stores has yet to go through later migrations of entries, and has their old types.
-        later = migrations[one.level : history.level] if one.version and not one.target else []
-        one.level, one.after = one.level if later else history.level, shapes[one.target]
-        one.version = one.version if any(other.before != other.after for other in later) else version
+        _choose_code(one, history, version, kind.code_of_migrations[one.target])
+        one.after = shapes[one.target]
     fields = {name: declared.shape for name, declared in kind.types.items()}
     history.shapes, history.declared = shapes, Declared(version, history.level, fields)
     return objections
+
+
+def _choose_code(migration: Migration, history: History, version: str, code: str) -> None:
+    """Let this version run a migration that it contains. But the entries that `upgrade` stores have yet to go through
+    the later migrations of entries. If those change their type, the earlier version goes on running it, until it is
+    corrected: the correction is written for the present types."""
+    later = history.migrations[migration.level : history.level] if migration.version and not migration.target else []
+    changes_types = any(one.before != one.after for one in later)
+    if changes_types and code == migration.code:
+        return
+    migration.level = migration.level if later and not changes_types else history.level
+    migration.version, migration.code = version, code
+
+
+def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[str]:
+    """Entries do not move into their object's row by themselves."""
+    if history.level < level_before or any(not one.target for one in history.migrations[level_before : history.level]):
+        return []
+    return [
+        f'{kind.cls.__name__}.{name} is no Map or Log any more: set it from `old["{name}"]` in a new `upgrade`'
+        for name in kind.fields
+        if name in history.shapes and name not in kind.containers
+    ]
 
 
 def _title_of(kind: Kind, target: str) -> str:

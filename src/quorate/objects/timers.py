@@ -15,6 +15,8 @@ from quorate.objects.methods import Method
 from quorate.objects.rows import Rows, encode, next_number
 
 TIMERS_MAX: Final = 10_000_000
+_PAUSE_MIN: Final = 1_000_000
+_PAUSE_MAX: Final = 300_000_000
 _NUMBERS: Final = b"\0timer numbers"
 _HEAP: Final = b"\0timers"
 """The key of their count. With an index, it is that of a place in the heap."""
@@ -41,6 +43,8 @@ class Timer(msgspec.Struct, array_like=True):
     """Tells its object from one that is deleted and made again."""
     parameters: dict[str, int] = msgspec.field(default_factory=dict)
     """The names of its arguments, with the shapes that their annotations had."""
+    pause: int = 0
+    """The microseconds for which it was last put off."""
 
 
 _read_timer: Final = msgspec.msgpack.Decoder(Timer).decode
@@ -70,15 +74,24 @@ def next_due(rows: Rows) -> int | None:
 
 def add(rows: Rows, due: int, timer: Timer) -> int:
     """Set a timer. Returns its number."""
-    count = next_number(rows, _HEAP)
-    if count > TIMERS_MAX:
-        rows.put(_HEAP, count - 1)
+    if (rows.get(_HEAP) or 0) >= TIMERS_MAX:
         raise OverflowError(f"{TIMERS_MAX:,} timers are set already: cancel some, or let one timer do more")
     number = next_number(rows, _NUMBERS)
-    rows.put(_CALL + encode(number), encode(timer))
-    _count(rows, timer, 1)
-    _settle(rows, count - 1, (due, number), count)
+    _insert(rows, (due, number), timer)
     return number
+
+
+def put_off(rows: Rows, time: int, number: int, timer: Timer) -> None:
+    """Set a timer again that was taken out. The pause doubles each time."""
+    pause = min(max(2 * timer.pause, _PAUSE_MIN), _PAUSE_MAX)
+    _insert(rows, (time + pause, number), msgspec.structs.replace(timer, pause=pause))
+
+
+def _insert(rows: Rows, place: _Place, timer: Timer) -> None:
+    count = next_number(rows, _HEAP)
+    rows.put(_CALL + encode(place[1]), encode(timer))
+    _count(rows, timer, 1)
+    _settle(rows, count - 1, place, count)
 
 
 def remove(rows: Rows, number: int) -> Timer | None:
@@ -98,10 +111,11 @@ def remove(rows: Rows, number: int) -> Timer | None:
     return timer
 
 
-def take_due(rows: Rows, time: int) -> Timer | None:
-    """Take out the first timer, if it is due."""
+def take_due(rows: Rows, time: int) -> tuple[int, Timer] | None:
+    """Take out the first timer, if it is due. Returns it with its number."""
     first = rows.get(_FIRST)
-    return None if first is None or first[0] > time else remove(rows, first[1])
+    timer = None if first is None or first[0] > time else remove(rows, first[1])
+    return None if timer is None else (first[1], timer)
 
 
 def awaited(rows: Rows) -> dict[tuple[str, ...], int]:

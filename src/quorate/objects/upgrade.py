@@ -10,6 +10,8 @@ from typing import Any, Final
 
 from quorate.nesting import call_nested
 from quorate.objects import codec
+from quorate.objects.containers.base import Container
+from quorate.objects.hints import Misfit
 from quorate.objects.instances import UnknownRecord
 from quorate.objects.migrations import Migration
 from quorate.objects.rows import ChangedRows, Rows
@@ -52,6 +54,10 @@ def _upgrade(
     seen |= old
 
     kind, is_of_format_2 = stored.kind, migration.of_format_2 is not None
+    for name in (name for name in kind.fields if name not in kind.containers):
+        if isinstance(old.get(name), Container) and old[name]:
+            fields.values.pop(name, None)
+            fields.misfits[name] = Misfit(f"it was a {type(old[name]).__name__}")
     # Under state format 2 a migration began with the defaults, and it may rely on that.
     given = {name: one for name, one in fields.values.items() if name in kind.containers or not is_of_format_2}
     writer = stored if has_types(row) else replace(stored, is_lenient=True)  # `old` has lists for sets then

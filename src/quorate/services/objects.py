@@ -39,6 +39,7 @@ from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.losses import losses_of_upgrade
 from quorate.objects.migrations import CATALOGUE, Catalogue, read_catalogue, updated
+from quorate.objects.outdated import is_outdated
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.samples import sample_call
 from quorate.objects.served import Served
@@ -183,13 +184,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self._write(rows)
         for _ in range(_TIMERS_A_TICK):
             rows = ChangedRows(self.table)
-            timer = timers.take_due(rows, context.time)
+            due = timers.take_due(rows, context.time)
             self._write(rows)
-            if timer is None:
+            if due is None:
                 return
-            call_nested(self._fire, served, timer, context._replace(client=timer.client))
+            number, timer = due
+            call_nested(self._fire, served, number, timer, context._replace(client=timer.client))
 
-    def _fire(self, served: Served, timer: timers.Timer, context: Context) -> None:
+    def _fire(self, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
         rows = ChangedRows(self.table)
         execution = Execution(served, self, context, rows)
         before = surround(Surroundings(context, execution))
@@ -197,6 +199,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             execution.fire(timer)
         except Exception as error:  # noqa: BLE001 - there is no caller
             self._raise_own_trouble(error)
+            if is_outdated(error):
+                timers.put_off(rows := ChangedRows(self.table), context.time, number, timer)
+                self._write(rows)
             self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
         else:
             self._write(rows)

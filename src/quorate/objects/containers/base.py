@@ -15,6 +15,7 @@ import msgspec
 from quorate.objects import codec
 from quorate.objects.hints import ANY, Misfit, Type, classes_of, type_of
 from quorate.objects.instances import OpenScope, Scope
+from quorate.objects.outdated import mark_outdated
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
 
 UNWRITTEN: Final = msgspec.Raw(b"\xc0")
@@ -45,6 +46,13 @@ class Contents:
 
     def read(self, entry: Entry) -> Any:
         """The value of an entry. Raises TypeError if it is not what the class declares by now."""
+        try:
+            return self._read(entry)
+        except Exception as error:
+            mark_outdated(error)
+            raise
+
+    def _read(self, entry: Entry) -> Any:
         if self.migrate is not None:
             entry = self.migrate(entry)
         if self.is_plain:
