@@ -138,10 +138,13 @@ class Bench:
         return longest, batches
 
     async def _order(self, writes: int) -> Times:
-        """One batch. What the client does is not timed, nor that a reply waits for the disk."""
         self._version += 1
         numbers = self._draw.sample(range(self._keys), writes)
-        self._session.begin(tuple(_set(number, self._version) for number in numbers), _now())
+        return await self.order(tuple(_set(number, self._version) for number in numbers))
+
+    async def order(self, operations: tuple[bytes, ...]) -> Times:
+        """One batch. What the client does is not timed, nor that a reply waits for the disk."""
+        self._session.begin(operations, _now())
         taken = Times(0.0, 0.0)
         while frames := [each.frame for each in self._session.settle(_now()) if isinstance(each, SendRequest)]:
             for frame in frames:

@@ -27,9 +27,28 @@ const OK: &[u8] = b"+OK\r\n";
 /// What a key holds, if that is no string.
 pub struct Classes {
     entry: Py<PyAny>,
-    hash: Py<PyAny>,
-    list: Py<PyAny>,
-    set: Py<PyAny>,
+    hash: Kind,
+    list: Kind,
+    set: Kind,
+}
+
+/// The classes of one kind of container: `quorate.redis.engine.splitting`.
+pub struct Kind {
+    pub whole: Py<PyAny>,
+    pub large: Py<PyAny>,
+    /// With more elements, Python splits it before it changes.
+    pub most_whole: usize,
+}
+
+impl Kind {
+    fn new(whole: Bound<'_, PyAny>) -> PyResult<Self> {
+        let splitting = whole.py().import("quorate.redis.engine.splitting")?;
+        Ok(Kind {
+            large: splitting.getattr("LARGE")?.get_item(&whole)?.unbind(),
+            most_whole: splitting.getattr("MOST_WHOLE")?.get_item(&whole)?.extract()?,
+            whole: whole.unbind(),
+        })
+    }
 }
 
 impl Classes {
@@ -37,9 +56,9 @@ impl Classes {
         let values = py.import("quorate.redis.engine.values")?;
         Ok(Classes {
             entry: values.getattr("Entry")?.unbind(),
-            hash: py.get_type::<PyDict>().into_any().unbind(),
-            list: py.import("collections")?.getattr("deque")?.unbind(),
-            set: values.getattr("MemberSet")?.unbind(),
+            hash: Kind::new(py.get_type::<PyDict>().into_any())?,
+            list: Kind::new(py.import("collections")?.getattr("deque")?)?,
+            set: Kind::new(values.getattr("MemberSet")?)?,
         })
     }
 }
@@ -75,7 +94,7 @@ impl<'py> Run<'_, 'py> {
                 self.integer(length as i64)
             }
             (b"hget", [key, field]) => {
-                let fields = self.database.container(key, self.classes.hash.bind(self.py))?;
+                let fields = self.database.container(key, &self.classes.hash)?;
                 let value = fields.map(|fields| fields.call_method1(intern!(self.py, "get"), (self.bytes(field),)));
                 self.bulk(value.transpose()?.filter(|value| !value.is_none()))
             }
@@ -167,8 +186,8 @@ impl<'py> Run<'_, 'py> {
     }
 
     /// The container of a key, to be changed in place.
-    fn change(&mut self, key: &[u8], class: &Py<PyAny>) -> Result<Bound<'py, PyAny>, Stop> {
-        self.database.change(key, class.bind(self.py), self.classes.entry.bind(self.py))
+    fn change(&mut self, key: &[u8], kind: &Kind) -> Result<Bound<'py, PyAny>, Stop> {
+        self.database.change(key, kind, self.classes.entry.bind(self.py))
     }
 
     fn push(&mut self, key: &[u8], values: &[&[u8]], method: &str) -> Result<(), Stop> {
@@ -180,7 +199,7 @@ impl<'py> Run<'_, 'py> {
     }
 
     fn pop(&mut self, key: &[u8], place: isize, method: &str) -> Result<(), Stop> {
-        let Some(list) = self.database.container(key, self.classes.list.bind(self.py))? else {
+        let Some(list) = self.database.container(key, &self.classes.list)? else {
             return self.reply(self.null);
         };
         self.bulk(Some(list.get_item(place)?))?;
@@ -197,7 +216,7 @@ impl<'py> Run<'_, 'py> {
     }
 
     fn add_members(&mut self, key: &[u8], members: &[&[u8]]) -> Result<(), Stop> {
-        let present = self.database.container(key, self.classes.set.bind(self.py))?;
+        let present = self.database.container(key, &self.classes.set)?;
         let mut are_in = present.is_some();
         for member in members {
             are_in = are_in && present.as_ref().map_or(Ok(false), |present| present.contains(self.bytes(member)))?;
@@ -234,7 +253,7 @@ impl<'py> Run<'_, 'py> {
             return self.reply(self.null);
         }
         if keeps_deadline {
-            self.database.replace(key, value, present.unwrap_or(0));
+            self.database.replace(key, value, present.unwrap_or(0))?;
         } else {
             self.database.put(key, value, deadline.unwrap_or(0))?;
         }
@@ -261,7 +280,7 @@ impl<'py> Run<'_, 'py> {
             Some(entry) => (integer(entry.value).ok_or(Stop::Unusual)?, entry.deadline),
         };
         let value = present.checked_add(amount).ok_or(Stop::Unusual)?;
-        self.database.replace(key, value.to_string().as_bytes(), deadline);
+        self.database.replace(key, value.to_string().as_bytes(), deadline)?;
         self.integer(value)
     }
 

@@ -4,7 +4,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict};
 
-use super::commands::Stop;
+use super::commands::{Kind, Stop};
 use crate::state::leaf::{NewItem, Value};
 use crate::state::table::Table;
 use crate::state::values::StringEntry;
@@ -26,6 +26,8 @@ pub struct Database<'py> {
     table: PyRefMut<'py, Table>,
     /// The deadlines of the keys that have one, as Python keeps them.
     deadlines: Bound<'py, PyDict>,
+    /// The keys that hold large values: `splitting.LargeKeys.values`.
+    large: Bound<'py, PyDict>,
     python: Bound<'py, PyAny>,
     pub moment: Moment,
 }
@@ -34,10 +36,11 @@ impl<'py> Database<'py> {
     pub fn new(
         table: &Bound<'py, Table>,
         deadlines: Bound<'py, PyDict>,
+        large: Bound<'py, PyDict>,
         python: Bound<'py, PyAny>,
         moment: Moment,
     ) -> PyResult<Self> {
-        Ok(Database { table: table.try_borrow_mut()?, deadlines, python, moment })
+        Ok(Database { table: table.try_borrow_mut()?, deadlines, large, python, moment })
     }
 
     /// The string that a key holds, with its version and deadline. None: there is no such key.
@@ -85,25 +88,26 @@ impl<'py> Database<'py> {
         } else {
             self.forget_deadline(key)?;
         }
-        self.replace(key, value, deadline);
-        Ok(())
+        self.replace(key, value, deadline)
     }
 
     /// Sets the string of a key whose deadline is known and stays.
-    pub fn replace(&mut self, key: &[u8], value: &[u8], deadline: u64) {
+    pub fn replace(&mut self, key: &[u8], value: &[u8], deadline: u64) -> Result<(), Stop> {
+        self.release_large(key)?;
         let entry = StringEntry { value, version: self.moment.version, deadline };
         self.table.set(&NewItem::written(key, value.len(), |into| entry.write(into)));
+        Ok(())
     }
 
-    /// The container of this class that a key holds, to look at. None: there is no such key.
-    pub fn container(&self, key: &[u8], class: &Bound<'py, PyAny>) -> Result<Option<Bound<'py, PyAny>>, Stop> {
+    /// The container of this kind that a key holds, to look at. None: there is no such key.
+    pub fn container(&self, key: &[u8], kind: &Kind) -> Result<Option<Bound<'py, PyAny>>, Stop> {
         let py = self.python.py();
         let Some(item) = self.table.find(key) else { return Ok(None) };
         let Value::Object(object) = item.value() else { return Err(Stop::Unusual) };
         let entry = object.value.bind(py);
         self.moment.check(entry.getattr(intern!(py, "deadline"))?.extract()?)?;
         let value = entry.getattr(intern!(py, "value"))?;
-        if value.get_type().is(class) {
+        if value.get_type().is(&kind.whole) || value.get_type().is(&kind.large) {
             Ok(Some(value))
         } else {
             Err(Stop::Unusual)
@@ -111,18 +115,16 @@ impl<'py> Database<'py> {
     }
 
     /// The container of a key, to be changed in place. If there is no such key, it gets a new one in an `entry`.
-    pub fn change(
-        &mut self,
-        key: &[u8],
-        class: &Bound<'py, PyAny>,
-        entry: &Bound<'py, PyAny>,
-    ) -> Result<Bound<'py, PyAny>, Stop> {
+    pub fn change(&mut self, key: &[u8], kind: &Kind, entry: &Bound<'py, PyAny>) -> Result<Bound<'py, PyAny>, Stop> {
         let py = self.python.py();
-        if self.container(key, class)?.is_none() {
-            let value = class.call0()?;
+        let Some(present) = self.container(key, kind)? else {
+            let value = kind.whole.bind(py).call0()?;
             self.forget_deadline(key)?;
             self.table.set_object(key, entry.call1((&value, self.moment.version))?.unbind());
             return Ok(value);
+        };
+        if self.moment.state_format >= 3 && present.get_type().is(&kind.whole) && present.len()? > kind.most_whole {
+            return Err(Stop::Unusual);
         }
         let entry = self.table.own(py, key)?.ok_or(Stop::Unusual)?.into_bound(py);
         entry.setattr(intern!(py, "version"), self.moment.version)?;
@@ -132,10 +134,23 @@ impl<'py> Database<'py> {
     /// Removes a key that exists.
     pub fn delete(&mut self, key: &[u8]) -> Result<(), Stop> {
         self.forget_deadline(key)?;
+        self.release_large(key)?;
         self.table.remove(key);
         if self.moment.state_format >= 2 {
             let py = self.python.py();
             self.python.call_method1(intern!(py, "note_removal"), (PyBytes::new(py, key),))?;
+        }
+        Ok(())
+    }
+
+    /// If the key holds a large value, that loses its pages.
+    fn release_large(&mut self, key: &[u8]) -> Result<(), Stop> {
+        if !self.large.is_empty() {
+            let py = self.python.py();
+            let name = PyBytes::new(py, key);
+            if self.large.contains(&name)? {
+                self.python.getattr(intern!(py, "large"))?.call_method1(intern!(py, "release"), (name,))?;
+            }
         }
         Ok(())
     }

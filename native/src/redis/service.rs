@@ -61,6 +61,7 @@ struct Known {
     database: Py<PyAny>,
     table: Py<Table>,
     deadlines: Py<PyDict>,
+    large: Py<PyDict>,
 }
 
 #[pymethods]
@@ -78,6 +79,7 @@ impl HotCommands {
             Ok(Known {
                 table: database.getattr("table")?.cast_into()?.unbind(),
                 deadlines: database.getattr("deadlines")?.cast_into()?.unbind(),
+                large: database.getattr("large")?.getattr("values")?.cast_into()?.unbind(),
                 database: database.unbind(),
             })
         });
@@ -238,7 +240,8 @@ impl HotCommands {
         let is_it = |known: &&Known| known.database.is(&database);
         let known = self.known.get(number).filter(is_it).or_else(|| self.known.iter().find(is_it));
         let known = known.expect("SWAPDB exchanges databases, and nobody adds any");
-        Database::new(known.table.bind(py), known.deadlines.bind(py).clone(), database, moment)
+        let (deadlines, large) = (known.deadlines.bind(py).clone(), known.large.bind(py).clone());
+        Database::new(known.table.bind(py), deadlines, large, database, moment)
     }
 
     /// The replies to the first commands of a pipeline, and how many were executed.

@@ -7,12 +7,33 @@ from typing import Final, NamedTuple
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import ONE_KEY, Call, Command, Kind
 from quorate.redis.engine.errors import SYNTAX, CommandError
+from quorate.redis.engine.large_string import Text
 from quorate.redis.engine.numbers import INTEGER_MAX, parse_integer
 from quorate.redis.engine.reply import array, integer
 
 _TYPE: Final = "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."
 _OFFSET: Final = "ERR bit offset is not an integer or out of range"
 _LARGEST: Final = {b"i": 64, b"u": 63}
+
+
+class _Draft:
+    """A string with changes that its key does not have yet. They are made only if the reply has room."""
+
+    def __init__(self, value: Text) -> None:
+        self._value = value
+        self._changed: dict[int, int] = {}
+        self.parts: list[tuple[int, bytes]] = []
+        """The changes, for `Database.overwrite`."""
+
+    def read(self, first: int, stop: int) -> bytes:
+        """Some bytes. Behind the end of the string there are zeros."""
+        stored = self._value[first:stop].ljust(stop - first, b"\0")
+        return bytes(map(self._changed.get, range(first, stop), stored)) if self._changed else stored
+
+    def write(self, first: int, part: bytes) -> None:
+        """Change some bytes."""
+        self._changed.update(enumerate(part, first))
+        self.parts.append((first, part))
 
 
 class _Field(NamedTuple):
@@ -22,20 +43,20 @@ class _Field(NamedTuple):
     bits: int
     offset: int
 
-    def read(self, value: bytes | bytearray) -> int:
-        """The integer. Behind the end of the string there are zeros."""
+    def read(self, value: _Draft) -> int:
+        """The integer."""
         first, stop = self.offset // 8, -(-(self.offset + self.bits) // 8)
-        whole = int.from_bytes(value[first:stop].ljust(stop - first, b"\0"))
+        whole = int.from_bytes(value.read(first, stop))
         number = (whole >> -(self.offset + self.bits) % 8) & ((1 << self.bits) - 1)
         return number - (1 << self.bits) if self.is_signed and number >> (self.bits - 1) else number
 
-    def write(self, value: bytearray, number: int) -> None:
-        """Put the integer into a string that is long enough."""
+    def write(self, value: _Draft, number: int) -> None:
+        """Put the integer into the string."""
         first, stop = self.offset // 8, -(-(self.offset + self.bits) // 8)
         behind = -(self.offset + self.bits) % 8
         mask = ((1 << self.bits) - 1) << behind
-        whole = int.from_bytes(value[first:stop]) & ~mask
-        value[first:stop] = (whole | ((number << behind) & mask)).to_bytes(stop - first)
+        whole = int.from_bytes(value.read(first, stop)) & ~mask
+        value.write(first, (whole | ((number << behind) & mask)).to_bytes(stop - first))
 
     def fitted(self, number: int, overflow: bytes) -> int | None:
         """The number as the field can hold it. None: it cannot, and the client wants that to fail."""
@@ -96,18 +117,17 @@ def _steps(call: Call, arguments: list[bytes]) -> list[_Step]:
 def bitfield(call: Call, arguments: list[bytes]) -> bytes:
     """BITFIELD key [GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET | INCRBY type offset number ...]"""
     steps = _steps(call, arguments[2:])
-    value = bytearray(call.database.read(arguments[1], bytes) or b"")
+    present = call.database.read_text(arguments[1]) or b""
+    value = _Draft(present)
     ends = [step.field.offset + step.field.bits for step in steps if step.name != b"GET"]
-    if ends:
-        value = value.ljust(-(-max(ends) // 8), b"\0")
     reply = array([_perform(call, value, step) for step in steps])
     if ends:
         call.check_room(reply)
-        call.database.replace(arguments[1], bytes(value))
+        call.database.overwrite(arguments[1], present, [(-(-max(ends) // 8), b""), *value.parts])
     return reply
 
 
-def _perform(call: Call, value: bytearray, step: _Step) -> bytes:
+def _perform(call: Call, value: _Draft, step: _Step) -> bytes:
     before = step.field.read(value)
     if step.name == b"GET":
         return integer(before)
@@ -128,7 +148,7 @@ def bitfield_ro(call: Call, arguments: list[bytes]) -> bytes:
     steps = _steps(call, arguments[2:])
     if any(step.name != b"GET" for step in steps):
         raise CommandError("ERR BITFIELD_RO only supports the GET subcommand")
-    value = call.database.read(arguments[1], bytes) or b""
+    value = _Draft(call.database.read_text(arguments[1]) or b"")
     return array(integer(step.field.read(value)) for step in steps)
 
 

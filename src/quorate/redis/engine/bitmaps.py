@@ -25,34 +25,30 @@ def setbit(call: Call, arguments: list[bytes]) -> bytes:
     offset = _offset_argument(call, place)
     if bit not in (b"0", b"1"):
         raise CommandError(_BIT_VALUE)
-    present = call.database.read(key, bytes) or b""
-    value = bytearray(present.ljust(offset // 8 + 1, b"\0"))
-    mask = 0x80 >> offset % 8
-    before = value[offset // 8] & mask
-    if bit == b"1":
-        value[offset // 8] |= mask
-    else:
-        value[offset // 8] &= ~mask
-    if value != present or call.keyspace.clock.state_format < 2:
-        call.database.replace(key, bytes(value))
-    return ONE if before else ZERO
+    present = call.database.read_text(key) or b""
+    at, mask = offset // 8, 0x80 >> offset % 8
+    before = int.from_bytes(present[at : at + 1])
+    after = before | mask if bit == b"1" else before & ~mask
+    if after != before or at >= len(present) or call.keyspace.clock.state_format < 2:
+        call.database.overwrite(key, present, [(at, after.to_bytes())])
+    return ONE if before & mask else ZERO
 
 
 def getbit(call: Call, arguments: list[bytes]) -> bytes:
     """GETBIT key offset"""
     offset = _offset_argument(call, arguments[2])
-    value = call.database.read(arguments[1], bytes) or b""
-    is_set = offset // 8 < len(value) and value[offset // 8] & (0x80 >> offset % 8)
+    value = call.database.read_text(arguments[1]) or b""
+    is_set = int.from_bytes(value[offset // 8 : offset // 8 + 1]) & (0x80 >> offset % 8)
     return ONE if is_set else ZERO
 
 
 def bitcount(call: Call, arguments: list[bytes]) -> bytes:
     """BITCOUNT key [start end [BYTE | BIT]]"""
-    value = call.database.read(arguments[1], bytes)
+    value = call.database.read_text(arguments[1])
     if value is None:
         return ZERO
     if len(arguments) == 2:
-        return integer(_ones(value))
+        return integer(_ones(value[:]))
     if len(arguments) not in (4, 5):
         raise CommandError(SYNTAX)
     start, end = integer_argument(arguments[2]), integer_argument(arguments[3])
@@ -107,7 +103,7 @@ def bitpos(call: Call, arguments: list[bytes]) -> bytes:
     bit = integer_argument(arguments[2])
     if bit not in (0, 1):
         raise CommandError("ERR The bit argument must be 1 or 0.")
-    value = call.database.read(arguments[1], bytes)
+    value = call.database.read_text(arguments[1])
     if value is None:
         return integer(-1 if bit else 0)
     if len(arguments) > 6:

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import TWO_KEYS, Call, Command, Kind
 from quorate.redis.engine.errors import SYNTAX, CommandError
+from quorate.redis.engine.large_string import Text
 from quorate.redis.engine.reply import array, bulk, integer, integers
 
 CELLS_MAX: Final = 1 << 27
@@ -84,11 +85,12 @@ def lcs(call: Call, arguments: list[bytes]) -> bytes:
     """LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]"""
     entries = [call.database.find(key) for key in arguments[1:3]]
     one, other = (b"" if entry is None else entry.value for entry in entries)
-    if not (isinstance(one, bytes) and isinstance(other, bytes)):
+    if not (isinstance(one, Text) and isinstance(other, Text)):
         raise CommandError("ERR The specified keys must contain string values")
     options, shortest = _options(arguments[3:])
     if len(one) * len(other) > CELLS_MAX or max(len(one), len(other)) > LONGEST:
         raise CommandError(_TOO_LARGE)
+    one, other = one[:], other[:]
     rows = _rows(one, other)
     length = len(other) - rows[-1].bit_count() if rows else 0
     if b"LEN" in options:

@@ -10,16 +10,21 @@ The compiled commands (`hot`) must cost nothing here, as long as they meet no lo
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from itertools import chain
+from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 
 from quorate.redis.engine.catalogue import command_for
 from quorate.redis.engine.command import Call, Kind
+from quorate.redis.engine.large_list import LargeList
+from quorate.redis.engine.large_records import LargeHash
+from quorate.redis.engine.large_stream import LargeGroup
+from quorate.redis.engine.large_string import LargeString, Text
 from quorate.redis.engine.limits import LONGEST_SCAN_COUNT, MOST_RANDOM_ELEMENTS
 from quorate.redis.engine.numbers import parse_integer
 from quorate.redis.engine.permission import keys_of
 from quorate.redis.engine.sorted_set import SortedSet
-from quorate.redis.engine.stream import Stream
+from quorate.redis.engine.splitting import MOST_WHOLE
+from quorate.redis.engine.stream import Group, Stream
 from quorate.redis.engine.values import MemberSet
 from quorate.redis.engine.work import A_NEW_BYTE
 
@@ -47,18 +52,18 @@ def _values(call: Call, arguments: list[bytes]) -> Iterator[Any]:
 
 
 def _count(value: Any) -> int:
-    return 0 if type(value) is bytes else len(value)
+    return 0 if isinstance(value, Text) else len(value)
 
 
 def _length(value: Any) -> int:
-    return len(value) if type(value) is bytes else 0
+    return len(value) if isinstance(value, Text) else 0
 
 
 def _bytes_in(value: Any) -> int:
     match value:
-        case bytes():
+        case bytes() | LargeString():
             return len(value)
-        case dict():
+        case dict() | LargeHash():
             return sum(map(len, value)) + sum(map(len, value.values()))
         case MemberSet():
             return sum(map(len, value.members))
@@ -102,11 +107,14 @@ def _scanned_string(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 
 def _rewritten(end: Callable[[list[bytes]], int]) -> Amounts:
-    """A string is copied, and grows up to *end*. Beyond the longest string the command fails by itself."""
+    """A string grows up to *end*, and is copied unless it is in pages. Beyond the longest string the command fails by
+    itself."""
 
     def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
-        length, wanted = _length(_value(call, arguments[1])), end(arguments)
-        yield 2 * length + (A_NEW_BYTE * (wanted - length) if length < wanted <= call.longest_string else 0)
+        value, wanted = _value(call, arguments[1]), end(arguments)
+        length = _length(value)
+        yield 4000 if type(value) is LargeString else 2 * length
+        yield (A_NEW_BYTE * (wanted - length) if length < wanted <= call.longest_string else 0)
 
     return amounts
 
@@ -143,24 +151,34 @@ def _long_double(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 def _walk(call: Call, arguments: list[bytes]) -> Iterator[int]:
     """A place in a list is reached from the nearer end."""
-    count, place = _count(_value(call, arguments[1])), abs(_number(arguments, 2))
-    yield 8 * max(min(place, count - place), 0)
+    value, place = _value(call, arguments[1]), abs(_number(arguments, 2))
+    if type(value) is not LargeList:
+        yield 8 * max(min(place, _count(value) - place), 0)
+    else:
+        yield 2000 + (0 if value.is_dense else 100 * min(place, max(len(value) - place, 0), value.page_count // 2))
 
 
-def _search(an_element: int) -> Amounts:
+def _search(an_element: int, wanted: Callable[[list[bytes]], tuple[bytes, int]]) -> Amounts:
+    """*wanted* gives an element and a count as LREM takes them. A large list is searched no further than that."""
+
     def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
-        yield (an_element + max(map(len, arguments[2:])) // 8) * _count(_value(call, arguments[1]))
+        value, each = _value(call, arguments[1]), an_element + max(map(len, arguments[2:])) // 8
+        element, count = wanted(arguments)
+        if type(value) is not LargeList or not count:
+            yield each * _count(value)
+            return
+        elements, left = reversed(value) if count < 0 else iter(value), abs(count)
+        while left > 0 and (block := list(islice(elements, 64))):
+            yield 2 * each * len(block)
+            left -= block.count(element)
 
     return amounts
 
 
 def _shift(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    """Each member of a sorted set, or entry of a stream, that comes or goes shifts those behind it."""
-    yield (len(arguments) - 1) * (700 + _count(_value(call, arguments[1])) // 32)
-
-
-def _append_entry(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    yield 5000 + (0 if arguments[2] == b"*" else _count(_value(call, arguments[1])) // 16)
+    """Each member of a sorted set, or entry of a stream, that comes or goes shifts those behind it. In a large one
+    these are few, and a value is split before it is changed."""
+    yield (len(arguments) - 1) * (2000 if _count(_value(call, arguments[1])) > MOST_WHOLE[SortedSet] else 700)
 
 
 def _picks(call: Call, arguments: list[bytes]) -> Iterator[int]:
@@ -173,14 +191,14 @@ def _intersection(call: Call, arguments: list[bytes]) -> Iterator[int]:
     """Each member of the smallest input is looked up in the others. A set becomes a sorted set first."""
     name, smallest = command_for(arguments).name, None
     for value in (_value(call, key) for key in _inputs(arguments)):
-        yield _length(value) + (60 * len(value) if name[0] == "z" and type(value) is MemberSet else 0)
+        yield _length(value) + (60 * len(value) if name[0] == "z" and isinstance(value, MemberSet) else 0)
         smallest = value if smallest is None or _count(value) < _count(smallest) else smallest
     yield from _looked_up(smallest or b"", arguments)
 
 
 def _difference(call: Call, arguments: list[bytes]) -> Iterator[int]:
     for value in (_value(call, key) for key in _inputs(arguments)):
-        yield _length(value) + (60 * len(value) if arguments[0][:1] in b"zZ" and type(value) is MemberSet else 0)
+        yield _length(value) + (60 * len(value) if arguments[0][:1] in b"zZ" and isinstance(value, MemberSet) else 0)
     yield from _looked_up(_value(call, next(iter(_inputs(arguments)), b"")), arguments)
 
 
@@ -200,9 +218,13 @@ def _groups(call: Call, key: bytes) -> dict[bytes, Any]:
 
 
 def _pending(call: Call, key: bytes, name: bytes) -> int:
-    """The entries that a group waits for are sorted whenever they are looked through."""
     group = _groups(call, key).get(name)
-    return 5000 + (0 if group is None else 400 * len(group.pending))
+    return 5000 + (0 if group is None else _sorting(group))
+
+
+def _sorting(group: Group) -> int:
+    """Unless a stream is split, the entries that a group waits for are sorted whenever they are looked through."""
+    return 0 if type(group) is LargeGroup else 400 * len(group.pending)
 
 
 def _read_group(call: Call, arguments: list[bytes]) -> Iterator[int]:
@@ -210,12 +232,18 @@ def _read_group(call: Call, arguments: list[bytes]) -> Iterator[int]:
     yield 10_000 * len(keys) + 50 * len(keys) ** 2
     for key, after in zip(keys, arguments[len(arguments) - len(keys) :], strict=True):
         yield call.database.cost_of_look(key)
-        if after != b">" or len(keys) > len(set(keys)):
+        if len(keys) > len(set(keys)):
             yield sum(1 + 400 * len(group.pending) for group in _groups(call, key).values())
+        elif after != b">":
+            yield sum(50 + _sorting(group) for group in _groups(call, key).values())
 
 
 def _change_group(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    yield _pending(call, *arguments[2:4]) if len(arguments) > 3 and arguments[1].lower() == b"delconsumer" else 5000
+    yield 20_000
+    if len(arguments) > 4 and arguments[1].lower() == b"delconsumer":
+        yield _pending(call, *arguments[2:4])
+        group = _groups(call, arguments[2]).get(arguments[3])
+        yield 0 if group is None else 50 * len(group.consumers) + 2000 * group.pending_counts().get(arguments[4], 0)
 
 
 def _describe_stream(call: Call, arguments: list[bytes]) -> Iterator[int]:
@@ -287,8 +315,9 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("hgetall hkeys hvals hscan", Cost(_elements(10), _LINE)),
     **_rows("hrandfield spop srandmember zrandmember", Cost(_picks, _LINE)),
     **_rows("lindex lset lrange", Cost(_walk, _LINE // 2)),
-    **_rows("linsert lpos", Cost(_search(40), _LINE)),
-    "lrem": Cost(_search(80)),
+    "lpos": Cost(_search(40, lambda arguments: (arguments[2], int(len(arguments) == 3))), _LINE),
+    "linsert": Cost(_search(40, lambda arguments: (arguments[3], 1))),
+    "lrem": Cost(_search(80, lambda arguments: (arguments[3], _number(arguments, 2)))),
     **_rows("blmove brpoplpush blpop brpop bzpopmax bzpopmin", Cost(_flat(30_000))),
     **_rows("blmpop bzmpop lmpop zmpop", Cost(_flat(30_000), 2 * _LINE)),
     **_rows("sinter sintercard sinterstore zinter zintercard zinterstore", Cost(_intersection, _LINE)),
@@ -306,7 +335,7 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("sort sort_ro", Cost(_first_key(2000, 4), _LINE)),
     "pfadd": Cost(_flat(20_000, 3000, 100)),
     **_rows("pfcount pfmerge", Cost(_flat(0, 500_000))),
-    "xadd": Cost(_append_entry),
+    "xadd": Cost(_flat(5000)),
     **_rows("xdel xtrim", Cost(_shift)),
     **_rows("xrange xrevrange", Cost(_flat(5000), 2 * _LINE)),
     "xread": Cost(_both(_flat(5000, 1000), _looks), 2 * _LINE),

@@ -9,6 +9,9 @@ from quorate.redis import rdb
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import Call, Command, Kind
 from quorate.redis.engine.errors import SYNTAX, CommandError
+from quorate.redis.engine.large_list import LargeList
+from quorate.redis.engine.large_records import LargeHash
+from quorate.redis.engine.large_string import LargeString
 from quorate.redis.engine.numbers import INTEGER_MAX
 from quorate.redis.engine.reply import OK, bulk
 from quorate.redis.engine.sorted_set import SortedSet
@@ -24,7 +27,9 @@ _FORMS_OF_FORMAT_2: Final = frozenset({*range(6), *range(10, 22)})
 def as_plain(value: Any) -> rdb.Value:
     """The value of a key for `quorate.redis.rdb`."""
     match value:
-        case deque():
+        case LargeString() | LargeHash():
+            return as_plain(value.copy())
+        case deque() | LargeList():
             return rdb.List(list(value))
         case MemberSet():
             return rdb.Set(value.members)

@@ -12,6 +12,7 @@ from quorate.redis.engine.errors import (
     CommandError,
     wrong_arity,
 )
+from quorate.redis.engine.large_records import LargeHash
 from quorate.redis.engine.numbers import INTEGER_MAX, INTEGER_MIN, parse_long_double
 from quorate.redis.engine.reply import EMPTY_ARRAY, OK, ONE, ZERO, array, bulk, bulks, check_room, integer
 from quorate.redis.engine.strings import add_long_double
@@ -150,13 +151,18 @@ def hrandfield(call: Call, arguments: list[bytes]) -> bytes:
         place = call.choices.below(len(fields)) if fields else 0
         return bulk(between(fields, place, place + 1)[0]) if fields else call.dialect.null
     count, with_values = random_count_argument(arguments[2], arguments[3:], b"WITHVALUES")
-    pairs = list(_read(call, key).items())
-    if not pairs:
+    fields = _read(call, key)
+    if not fields:
         return EMPTY_ARRAY
-    chosen = [pairs[place] for place in call.choices.places(len(pairs), count)]
+    names = _names(fields)
+    chosen = [names[place] for place in call.choices.places(len(names), count)]
     if with_values:
-        return call.dialect.pairs(_flat(chosen))
-    return bulks([field for field, _ in chosen])
+        return call.dialect.pairs(_flat((field, fields[field]) for field in chosen))
+    return bulks(chosen)
+
+
+def _names(fields: Hash | LargeHash) -> list[bytes]:
+    return fields.names if isinstance(fields, LargeHash) else list(fields)
 
 
 COMMANDS: list[Command] = [

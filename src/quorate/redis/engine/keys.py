@@ -23,7 +23,7 @@ from quorate.redis.engine.reply import OK, ONE, ZERO, bulk, bulks, integer
 from quorate.redis.engine.settings import POLICY
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
-from quorate.redis.engine.values import Entry, EntryCodec, MemberSet, type_name
+from quorate.redis.engine.values import Entry, MemberSet, kind_of, type_name
 
 _CANDIDATES = 16
 """RANDOMKEY chooses among so many neighbours, so that keys with large gaps before them are not chosen much more
@@ -130,8 +130,7 @@ def copy(call: Call, arguments: list[bytes]) -> bytes:
     entry = call.database.find(source)
     if entry is None or (database.find(target) is not None and not replace):
         return ZERO
-    twin = EntryCodec().copy(entry)
-    database.put(target, twin.value, twin.deadline)
+    database.put(target, entry.value if type(entry.value) is bytes else entry.value.copy(), entry.deadline)
     return ONE
 
 
@@ -186,11 +185,11 @@ _INTSET_ENTRIES = 512
 def _encoding(entry: Entry) -> bytes:
     """How redis-server would store a value of such contents if it had just been made."""
     value = entry.value
-    if isinstance(value, bytes):
-        if len(value) <= _SHORT_STRING and parse_integer(value) is not None:
+    if kind_of(value) is bytes:
+        if len(value) <= _SHORT_STRING and parse_integer(value[:]) is not None:
             return b"int"
         return b"embstr" if len(value) <= _EMBEDDED_STRING else b"raw"
-    if isinstance(value, deque):
+    if kind_of(value) is deque:
         return b"quicklist"
     if isinstance(value, MemberSet):
         is_small = len(value) <= _INTSET_ENTRIES

@@ -12,11 +12,13 @@ from quorate.redis.engine.clock import Clock
 from quorate.redis.engine.errors import WRONG_TYPE, CommandError, NeedsOrder
 from quorate.redis.engine.events import EVICTED, EXPIRED
 from quorate.redis.engine.journal import Journal, Level
+from quorate.redis.engine.large_string import LargeString, Text
 from quorate.redis.engine.libraries import Libraries
 from quorate.redis.engine.limits import EXPIRED_KEYS_A_LOOK, EXPIRED_KEYS_A_STEP, LONGEST_STRING_BY_DEFAULT
 from quorate.redis.engine.lines import Lines
 from quorate.redis.engine.memory import Memory
 from quorate.redis.engine.operation import DATABASES
+from quorate.redis.engine.pages import SHAPE, PageCodec, Paged, Pages
 from quorate.redis.engine.pieces import Pieces
 from quorate.redis.engine.publications import Publications
 from quorate.redis.engine.recording import recording
@@ -24,6 +26,7 @@ from quorate.redis.engine.removals import Removals
 from quorate.redis.engine.script_access import DeniedClients
 from quorate.redis.engine.script_cache import ScriptCache
 from quorate.redis.engine.settings import EVENTS, LONGEST, SharedSettings
+from quorate.redis.engine.splitting import LARGE, MOST_WHOLE, LargeKeys, has_outgrown
 from quorate.redis.engine.values import Entry, EntryCodec
 from quorate.redis.engine.watcher import Watcher, wanted_events
 from quorate.redis.engine.work import LONG_STRING, Work
@@ -35,6 +38,8 @@ _VOID_DEADLINES = 1000
 """The heap may hold so many outdated deadlines, and as many more as there are valid ones."""
 _A_REMEMBERED_KEY: Final = 1500
 """The work of remembering a key of a database that a script or transaction empties."""
+_PAGES: Final = DATABASES + 3
+"""The number of the table that holds the pages of large values."""
 _copy: Final = EntryCodec().copy
 
 
@@ -47,18 +52,19 @@ class Database:
     """
 
     def __init__(
-        self, number: int, clock: Clock, deadlines: Deadlines, removals: Removals, journal: Journal, work: Work
+        self, number: int, clock: Clock, deadlines: Deadlines, removals: Removals, journal: Journal, pages: Pages
     ) -> None:
         self.number = number
         self.table: Table[Entry] = Table(EntryCodec(), prefix=(number,))
         self.deadlines: dict[bytes, int] = {}
         """The deadlines of all keys that have one. They follow from the table, and are kept here so that nobody has to
         search for them."""
+        self.large = LargeKeys(pages)
         self._clock = clock
         self._schedule = deadlines
         self._removals = removals
         self._journal = journal
-        self._work = work
+        self._work = pages.work
         self._get = self.table.get
 
     def find(self, key: bytes) -> Entry | None:
@@ -98,10 +104,40 @@ class Database:
         entry = self.find(key)
         if entry is None:
             return None
-        if type(entry.value) is not kind:
-            raise CommandError(WRONG_TYPE)
         value: Kind = entry.value
+        if type(value) is kind:
+            return value
+        if type(value) is not LARGE[kind]:
+            raise CommandError(WRONG_TYPE)
+        if kind is bytes:
+            self._work.looked_at += len(entry.value)
+            value = entry.value.copy()
         return value
+
+    def read_text(self, key: bytes) -> Text | None:
+        """`read` for a command that needs only parts of a string."""
+        entry = self.find(key)
+        if entry is not None and not isinstance(entry.value, Text):
+            raise CommandError(WRONG_TYPE)
+        return None if entry is None else cast(Text, entry.value)
+
+    def overwrite(self, key: bytes, present: Text, parts: list[tuple[int, bytes]]) -> None:
+        """Put bytes at offsets into the string that `read_text` has given, which grows by zeros where it has to. If
+        there is no such key, *present* is empty."""
+        length = max(len(present), *(offset + len(part) for offset, part in parts))
+        if isinstance(present, LargeString):
+            self._own(key)
+        elif length > MOST_WHOLE[bytes] and self._clock.state_format >= 3:
+            present = cast(LargeString, self.large.split(present))
+            self.replace(key, present)
+        else:
+            whole = bytearray(present.ljust(length, b"\0"))
+            for offset, part in parts:
+                whole[offset : offset + len(part)] = part
+            self.replace(key, bytes(whole))
+            return
+        for offset, part in parts:
+            present.write(offset, part)
 
     def change(self, key: bytes, kind: type[Kind]) -> Kind | None:
         """The value of a key, to be changed in place. Call this only if you really change it. The deadline stays. None:
@@ -109,7 +145,7 @@ class Database:
         if self.read(key, kind) is None:
             return None
         value, level = self._own(key).value, self._journal.level
-        return cast(Kind, value if level is None else recording(value, level, self._work))
+        return cast(Kind, value if level is None or isinstance(value, Paged) else recording(value, level, self._work))
 
     def change_or_create(self, key: bytes, kind: type[Kind]) -> Kind:
         """The value of a key, to be changed in place. If there is no such key, it gets a new empty value."""
@@ -138,6 +174,7 @@ class Database:
             self.deadlines.pop(key, None)
         if self._clock.watcher is not None:
             self._clock.watcher.note(self, key)
+        self.large.assign(key, value)
         self.table.put(key, Entry(value, self._clock.version, deadline))
 
     def replace(self, key: bytes, value: object) -> None:
@@ -146,6 +183,7 @@ class Database:
             self._remember(self._journal.level, key)
         if self._clock.watcher is not None:
             self._clock.watcher.note(self, key)
+        self.large.assign(key, value)
         self.table.put(key, Entry(value, self._clock.version, self.deadlines.get(key, 0)))
 
     def set_deadline(self, key: bytes, deadline: int) -> None:
@@ -187,6 +225,7 @@ class Database:
             self._remember(self._journal.level, key)
         if self.deadlines:
             self.deadlines.pop(key, None)
+        self.large.assign(key, None)
         is_removed = self.table.delete(key)
         if is_removed and self._clock.state_format >= 2:
             self.note_removal(key)
@@ -214,6 +253,8 @@ class Database:
             self._clock.watcher.note_all(self)
         if len(self.table) and self._clock.state_format >= 2:
             self._removals.note_all(self.number, self._clock.version)
+        for key in list(self.large.values):
+            self.large.release(key)
         self.table.clear()
 
     def settle(self) -> None:
@@ -245,7 +286,11 @@ class Database:
         return len(self.table) - expired, len(self.deadlines) - expired
 
     def _own(self, key: bytes) -> Entry:
-        """The entry of an existing key, to be changed in place. It gets its new version here."""
+        """The entry of an existing key, to be changed in place. It gets its new version here, and a container that
+        has grown large is split. That is not charged: else a script could never write to a key that was large
+        before the state got format 3."""
+        if self._clock.state_format >= 3 and (present := self._get(key)) is not None and has_outgrown(present.value):
+            self.replace(key, self.large.split(present.value))
         if self._clock.watcher is not None:
             self._clock.watcher.note(self, key)
         entry = self.table.modify(key)
@@ -281,13 +326,16 @@ class Database:
             else:
                 self.deadlines.pop(key, None)
 
-    def learn_deadlines(self) -> None:
-        """Read all deadlines again, after a table was installed."""
+    def learn(self, unchanged: dict[int, Paged]) -> None:
+        """Read all deadlines and large values again, after a table was installed. The *unchanged* values can stay."""
         self.deadlines.clear()
+        self.large.values.clear()
         for key in self.table:
             entry = self.table.get(key)
             if entry is not None and entry.deadline:
                 self.deadlines[key] = entry.deadline
+            if entry is not None and type(entry.value) is not bytes:
+                self.large.learn(key, entry, unchanged)
 
 
 class Deadlines:
@@ -391,8 +439,9 @@ class Keyspace:
         """The events that clients want messages about (`notify-keyspace-events`)."""
         self.longest_string = LONGEST_STRING_BY_DEFAULT
         """The most bytes of a string since format 2 of the state (`proto-max-bulk-len`)."""
+        self._pages = Pages(Table(PageCodec(), SHAPE, prefix=(_PAGES,)), self.work)
         self._tables = [
-            Database(number, self.clock, self.deadlines, self._removals, self.journal, self.work)
+            Database(number, self.clock, self.deadlines, self._removals, self.journal, self._pages)
             for number in range(DATABASES)
         ]
         """The databases in the order of their tables."""
@@ -403,7 +452,7 @@ class Keyspace:
         self._large: Table[Any] = Table(PlainCodec(), prefix=(DATABASES + 1,))
         self.pieces = Pieces(self._large)
         tables = [*(database.table for database in self._tables), self.whole, self._large, self._messages]
-        self._forest = Forest(tables, later=2)
+        self._forest = Forest([*tables, self._pages.table], later=3)
         self.digest = self._forest.digest
         self.release = self._forest.release
         self.fetch = self._forest.fetch
@@ -448,12 +497,14 @@ class Keyspace:
             self.whole.put(self._MEMORY, self.memory.plain)
         else:
             self.whole.delete(self._MEMORY)
+        self._pages.write()
         self._forest.freeze(sequence_number)
 
     def revert(self) -> None:
         """Go back to the newest checkpoint."""
         for database in self._tables:
             database.revert()
+        self._pages.revert()
         self.whole.revert()
         self._large.revert()
         self._messages.revert()
@@ -462,10 +513,14 @@ class Keyspace:
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Replace the contents of the given leaves and hold the result as the checkpoint *sequence_number*."""
         self.whole.put(self._VERSION, self.clock.version)
+        self._pages.write()
         self._forest.install(sequence_number, leaves)
         self._learn_whole()
+        changed = self._pages.installed(leaves, _PAGES)
+        present = (value for database in self._tables for value in database.large.values.values())
+        unchanged = {value.number: value for value in present if changed.isdisjoint(value.numbers())}
         for database in self._tables:
-            database.learn_deadlines()
+            database.learn(unchanged)
         self.deadlines.watch(self._tables)
 
     def _learn_whole(self) -> None:
@@ -484,10 +539,11 @@ class Keyspace:
         if watcher is not None:
             memory, noted = self.memory.plain, (watcher.keys, watcher.are_all_changed)
             watcher.keys = set()
-        level = self.journal.open()
+        level, steps = self.journal.open(), len(self._pages.steps)
         try:
             result = run(*arguments)
         except BaseException:
+            self._pages.undo(steps)
             self.journal.undo(level)
             self._learn_settings(memory)
             self.clock.watcher = watcher

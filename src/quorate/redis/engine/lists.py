@@ -1,13 +1,15 @@
-"""Commands on lists. They are deques: both ends are fast, and a place in the middle takes as long as the way to it."""
+"""Commands on lists. Both ends are fast, and a place in the middle may take as long as the way to it."""
 
 from __future__ import annotations
 
 from collections import deque
 from itertools import islice
+from operator import countOf
 
 from quorate.redis.engine.arguments import integer_argument, positive_argument, slice_of
 from quorate.redis.engine.command import TWO_KEYS, Call, Command, Handler, Kind
 from quorate.redis.engine.errors import INDEX_OUT_OF_RANGE, NO_SUCH_KEY, SYNTAX, CommandError, wrong_arity
+from quorate.redis.engine.large_list import LargeList
 from quorate.redis.engine.numbers import INTEGER_MIN
 from quorate.redis.engine.reply import EMPTY_ARRAY, OK, ZERO, bulk, bulks, integer
 from quorate.redis.engine.values import List, between
@@ -71,10 +73,17 @@ def elements_at_end(values: List, count: int, from_left: bool) -> list[bytes]:
 def remove_from_end(call: Call, key: bytes, count: int, from_left: bool) -> None:
     """Remove so many elements from an end of a list. It has to have as many."""
     values = call.database.change_or_create(key, deque)
+    _shorten(values, count, from_left)
+    call.database.delete_if_empty(key, values)
+
+
+def _shorten(values: List | LargeList, count: int, from_left: bool) -> None:
+    if isinstance(values, LargeList):
+        values.remove_from_end(count, from_left)
+        return
     take = values.popleft if from_left else values.pop
     for _ in range(count):
         take()
-    call.database.delete_if_empty(key, values)
 
 
 def lrange(call: Call, arguments: list[bytes]) -> bytes:
@@ -130,11 +139,20 @@ def lrem(call: Call, arguments: list[bytes]) -> bytes:
     """LREM key count element"""
     _, key, number, element = arguments
     count = integer_argument(number)
-    found = _read(call, key).count(element)
-    if not found:
+    present = _read(call, key)
+    if element not in (reversed(present) if count < 0 else present):
         return ZERO
-    removed = min(found, abs(count)) if count else found
     values = call.database.change_or_create(key, deque)
+    removed = _remove_equal(values, element, count)
+    call.database.delete_if_empty(key, values)
+    return integer(removed)
+
+
+def _remove_equal(values: List | LargeList, element: bytes, count: int) -> int:
+    if isinstance(values, LargeList):
+        return values.remove_equal(element, count)
+    found = countOf(values, element)
+    removed = min(found, abs(count)) if count else found
     # From the head the first ones go, from the tail the last ones: then the others stay from the head on.
     kept_before = found - removed if count < 0 else 0
     kept: List = deque()
@@ -147,8 +165,7 @@ def lrem(call: Call, arguments: list[bytes]) -> bytes:
         kept.append(value)
     values.clear()
     values.extend(kept)
-    call.database.delete_if_empty(key, values)
-    return integer(removed)
+    return removed
 
 
 def ltrim(call: Call, arguments: list[bytes]) -> bytes:
@@ -161,10 +178,8 @@ def ltrim(call: Call, arguments: list[bytes]) -> bytes:
     start, stop = slice_of(first, last, len(present))
     if stop - start < len(present):
         values = call.database.change_or_create(key, deque)
-        for _ in range(len(values) - stop):
-            values.pop()
-        for _ in range(start):
-            values.popleft()
+        _shorten(values, len(values) - stop, from_left=False)
+        _shorten(values, start, from_left=True)
         call.database.delete_if_empty(key, values)
     elif call.keyspace.clock.watcher is not None:
         call.keyspace.clock.watcher.add(b"ltrim", call.database, key)  # told even if nothing has changed

@@ -16,10 +16,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from quorate.redis.engine.choice import Choices
 from quorate.redis.engine.frequency import Frequencies
+from quorate.redis.engine.large_records import LargeHash
 from quorate.redis.engine.settings import MEMORY, POLICY, SAMPLES, SharedSettings
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
-from quorate.redis.engine.values import MemberSet
+from quorate.redis.engine.values import MemberSet, kind_of
 
 if TYPE_CHECKING:
     from quorate.redis.engine.keyspace import Database, Deadlines
@@ -59,17 +60,18 @@ expires next has to go."""
 
 def size_of(key: bytes, value: Any) -> int:
     """About how many bytes a key and its value take."""
-    if type(value) is bytes:
+    kind = kind_of(value)
+    if kind is bytes:
         return _KEY + len(key) + len(value)
     count = len(value)
     seen = [sum(map(len, element)) for element in islice(_elements(value), _LOOKED_AT)]
-    return _KEY + _CONTAINER + len(key) + count * _ELEMENTS[type(value)] + count * sum(seen) // max(len(seen), 1)
+    return _KEY + _CONTAINER + len(key) + count * _ELEMENTS[kind] + count * sum(seen) // max(len(seen), 1)
 
 
 def _elements(value: Any) -> Iterable[Iterable[bytes]]:
     """The strings of each element."""
     match value:
-        case dict():
+        case dict() | LargeHash():
             return value.items()
         case SortedSet():
             return ((member,) for _, member in value.ordered)

@@ -7,7 +7,6 @@ mostly have similar scores, and a search looks at a few ranges of scores only.
 from __future__ import annotations
 
 import math
-from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from functools import lru_cache
 from math import degrees, pi, sqrt
@@ -113,7 +112,7 @@ class Area(NamedTuple):
 
     def candidates(self, members: SortedSet) -> list[range]:
         """The ranks of the members that may be inside."""
-        return [range(*(bisect_left(members.ordered, (float(end), b"")) for end in ends)) for ends in self._ranges()]
+        return [range(*(members.count_before((float(end), b"")) for end in ends)) for ends in self._ranges()]
 
     def members(self, members: SortedSet, candidates: list[range]) -> Iterator[tuple[float, bytes, float]]:
         """The members inside: their scores, their names, and how far they are from the centre."""

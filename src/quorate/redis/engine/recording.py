@@ -2,6 +2,8 @@
 
 A stand-in has only the methods that commands use. So a command that changes a container in a new way fails in a script
 or transaction, where it would otherwise leave a change that cannot be undone.
+
+Only values that are stored whole need one. A large value notes the reverse of its changes itself (`pages`).
 """
 
 from __future__ import annotations
@@ -209,6 +211,7 @@ class _Stream(_StandIn):
     _value: Stream
     last, added, deleted = map(_recorded, ("last", "added", "deleted"))
     ids, entries, has_gap_after, read_until = map(_read, ("ids", "entries", "has_gap_after", "read_until"))
+    count_before = _read("count_before")
 
     @property
     def groups(self) -> _Groups:
@@ -222,6 +225,12 @@ class _Stream(_StandIn):
         if identity in self._value.entries:
             self._note_removal([identity])
         return self._value.remove(identity)
+
+    def add_group(self, name: bytes, group: Group) -> None:
+        self.groups[name] = group
+
+    def remove_group(self, name: bytes) -> None:
+        del self.groups[name]
 
     def remove_first(self, count: int) -> None:
         self._note_removal(self._value.ids[:count])
@@ -257,7 +266,7 @@ class _Group(_StandIn):
     __slots__ = ()
     _value: Group
     last, read = map(_recorded, ("last", "read"))
-    pending_ids = _read("pending_ids")
+    pending_from = _read("pending_from")
 
     @property
     def pending(self) -> _Mapping:

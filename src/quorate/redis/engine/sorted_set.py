@@ -9,8 +9,8 @@ from collections.abc import Iterable
 class SortedSet:
     """It finds a score in constant time, and a place in the order in logarithmic time.
 
-    Adding, moving or removing a member shifts a part of a list. With a hundred thousand members that takes 5 us. This
-    is fine up to some millions. Up to there a skip list in Python is slower.
+    Adding, moving or removing a member shifts a part of a list. With a hundred thousand members that takes 5 us.
+    Since format 3 of the state a large one is a `LargeSortedSet`, which shifts less.
     """
 
     __slots__ = ("ordered", "scores")
@@ -60,4 +60,8 @@ class SortedSet:
     def rank(self, member: bytes) -> int | None:
         """How many members are before it. None: it is not in the set."""
         score = self.scores.get(member)
-        return None if score is None else bisect_left(self.ordered, (score, member))
+        return None if score is None else self.count_before((score, member))
+
+    def count_before(self, bound: tuple[float, bytes]) -> int:
+        """How many members are before this score and member."""
+        return bisect_left(self.ordered, bound)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable
 from enum import Enum
+from math import inf, nextafter
 from operator import itemgetter
 from typing import NamedTuple
 
@@ -19,7 +20,6 @@ from quorate.redis.engine.sorted_sets import read
 Find = Callable[[SortedSet], tuple[int, int]]
 """Finds the places in a sorted set at which a range starts and stops."""
 
-_score_of: Callable[[tuple[float, bytes]], float] = itemgetter(0)
 _member_of: Callable[[tuple[float, bytes]], bytes] = itemgetter(1)
 
 
@@ -45,11 +45,16 @@ def score_range(low: bytes, high: bytes) -> Find:
     (first, first_open), (last, last_open) = _score_end(low), _score_end(high)
 
     def find(members: SortedSet) -> tuple[int, int]:
-        start = (bisect_right if first_open else bisect_left)(members.ordered, first, key=_score_of)
-        stop = (bisect_left if last_open else bisect_right)(members.ordered, last, key=_score_of)
+        start, stop = _count_below(members, first, first_open), _count_below(members, last, not last_open)
         return start, max(start, stop)
 
     return find
+
+
+def _count_below(members: SortedSet, score: float, or_equal: bool) -> int:
+    if or_equal and score == inf:
+        return len(members)
+    return members.count_before((nextafter(score, inf) if or_equal else score, b""))
 
 
 def _member_end(text: bytes) -> tuple[int, bytes, bool]:

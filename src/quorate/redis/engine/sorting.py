@@ -10,10 +10,11 @@ from typing import Any, Final, NamedTuple
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import ONE_KEY, Call, Command, Handler, Kind
 from quorate.redis.engine.errors import SYNTAX, WRONG_TYPE, CommandError
+from quorate.redis.engine.large_list import LargeList
 from quorate.redis.engine.numbers import parse_double_loosely
 from quorate.redis.engine.reply import array, bulk, integer
 from quorate.redis.engine.sorted_set import SortedSet
-from quorate.redis.engine.values import MemberSet
+from quorate.redis.engine.values import MemberSet, kind_of
 from quorate.redis.engine.work import A_NEW_BYTE
 
 _A_LOOK: Final = 600
@@ -77,7 +78,7 @@ def _elements(call: Call, key: bytes) -> tuple[list[bytes], bool]:
     match None if entry is None else entry.value:
         case None:
             return [], True
-        case deque() as values:
+        case (deque() | LargeList()) as values:
             return list(values), True
         case SortedSet() as members:
             return [member for _, member in members.ordered], True
@@ -99,10 +100,10 @@ def _look_up(call: Call, pattern: bytes, element: bytes) -> bytes | None:
         rest, field = after, b""
     entry = call.database.find(before + element + rest)
     value: Any = None if entry is None else entry.value
-    call.work.spend(len(value) if isinstance(value, bytes) else 0)
+    call.work.spend(len(value) if kind_of(value) is bytes else 0)
     if field:
-        return value.get(field) if isinstance(value, dict) else None
-    return value if isinstance(value, bytes) else None
+        return value.get(field) if kind_of(value) is dict else None
+    return value[:] if kind_of(value) is bytes else None
 
 
 def _order(call: Call, request: _Request, elements: list[bytes]) -> Callable[[bytes], Any]:

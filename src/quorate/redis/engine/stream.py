@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
+from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
 Identity = tuple[int, int]
@@ -64,9 +66,19 @@ class Group:
         twin.consumers = self.consumers.copy()
         return twin
 
-    def pending_ids(self, consumer: bytes | None = None) -> list[Identity]:
-        """The entries that are not acknowledged yet, in order: those of all consumers, or those of one."""
-        return sorted(each for each, entry in self.pending.items() if consumer is None or entry.consumer == consumer)
+    def pending_from(self, start: Identity = ZERO, consumer: bytes | None = None) -> Iterator[Identity]:
+        """The entries from *start* on that are not acknowledged yet, in order: those of all consumers, or those of one.
+        The group must not change meanwhile."""
+        ids = sorted(each for each, entry in self.pending.items() if consumer is None or entry.consumer == consumer)
+        return iter(ids[bisect_left(ids, start) :])
+
+    def pending_counts(self) -> dict[bytes, int]:
+        """How many such entries there are, for each consumer that has some."""
+        return Counter(entry.consumer for entry in self.pending.values())
+
+    def newest_pending(self) -> Identity:
+        """The last entry that is not acknowledged yet. There has to be one."""
+        return max(self.pending)
 
     def plain(self, name: bytes) -> list[Any]:
         """The group as plain data."""
@@ -98,7 +110,7 @@ class Stream:
     def copy(self) -> Stream:
         """Another stream with the same contents."""
         twin = Stream()
-        twin.ids = self.ids.copy()
+        twin.ids = list(self.ids)
         twin.entries = self.entries.copy()  # the fields of an entry never change
         twin.last, twin.deleted, twin.added = self.last, self.deleted, self.added
         twin.groups = {name: group.copy() for name, group in self.groups.items()}
@@ -145,6 +157,14 @@ class Stream:
             del self.entries[identity]
         del self.ids[:count]
 
+    def add_group(self, name: bytes, group: Group) -> None:
+        """Add a group whose name is new."""
+        self.groups[name] = group
+
+    def remove_group(self, name: bytes) -> None:
+        """Remove a group."""
+        del self.groups[name]
+
     def count_before(self, identity: Identity) -> int:
         """How many entries are older."""
         return bisect_left(self.ids, identity)
@@ -161,7 +181,7 @@ class Stream:
 
     def _places(self, start: Identity, end: Identity) -> tuple[int, int]:
         after = following(end)
-        return bisect_left(self.ids, start), len(self.ids) if after is None else bisect_left(self.ids, after)
+        return self.count_before(start), len(self.ids) if after is None else self.count_before(after)
 
     def read_until(self, identity: Identity) -> int | None:
         """How many entries there have ever been up to this one. None: that is unknown, since some were deleted."""

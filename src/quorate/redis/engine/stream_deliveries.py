@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
 from quorate.redis.engine.arguments import integer_argument
@@ -30,6 +31,8 @@ _CLAIMED_AT_ONCE: Final = 100
 _LOOKED_AT_FOR_ONE: Final = 10
 """For each entry that XAUTOCLAIM may claim, it looks at so many."""
 _MOST_CLAIMED: Final = (2**63 - 1) // 16
+_A_LOOK: Final = 500
+"""The work of looking at a pending entry."""
 
 
 def xreadgroup(call: Call, arguments: list[bytes]) -> bytes:
@@ -88,10 +91,10 @@ class _Plan:
                 return
             ids = stream.between(following(last) or LAST, LAST, self._reading.most)
         else:
-            waiting = group.pending_ids(self._consumer)
+            waiting = group.pending_from(known, self._consumer)
             if new and not self._reading.needs_no_acknowledgement:
-                waiting = sorted({*waiting, *new})
-            ids = [identity for identity in waiting if identity > known][: self._reading.most]
+                waiting = iter(sorted({*waiting, *new}))
+            ids = list(islice((identity for identity in waiting if identity > known), self._reading.most))
         self._deliveries.append(_Delivery(key, ids, known is None))
         entries = array(self._entry(stream, identity) for identity in ids)
         self._reply_bytes += len(entries)
@@ -161,24 +164,22 @@ def xpending(call: Call, arguments: list[bytes]) -> bytes:
     _, group = find_group(call, key, name)
     consumer = options[3] if len(options) > 3 else None
     replies: list[bytes] = []
-    for identity in group.pending_ids(consumer):
+    for identity in takewhile(lambda each: each <= end and len(replies) < count, group.pending_from(start, consumer)):
+        call.work.spend(_A_LOOK)
         entry = group.pending[identity]
         passed = now_of(call) - entry.delivered
-        if start <= identity <= end and len(replies) < count and passed >= idle:
+        if passed >= idle:
             parts = (bulk(text_of(identity)), bulk(entry.consumer), integer(passed), counter(call, entry.deliveries))
             replies.append(array(parts))
     return array(replies)
 
 
 def _summary(call: Call, group: Group) -> bytes:
-    ids = group.pending_ids()
-    if not ids:
+    if not group.pending:
         return array((NONE, call.dialect.null, call.dialect.null, call.dialect.null_array))
-    counts: dict[bytes, int] = {}
-    for entry in group.pending.values():
-        counts[entry.consumer] = counts.get(entry.consumer, 0) + 1
+    counts, first, last = group.pending_counts(), next(group.pending_from()), group.newest_pending()
     consumers = array(bulks([consumer, b"%d" % counts[consumer]]) for consumer in sorted(counts))
-    return array((integer(len(ids)), bulk(text_of(ids[0])), bulk(text_of(ids[-1])), consumers))
+    return array((integer(len(group.pending)), bulk(text_of(first)), bulk(text_of(last)), consumers))
 
 
 def xclaim(call: Call, arguments: list[bytes]) -> bytes:
@@ -274,18 +275,18 @@ def xautoclaim(call: Call, arguments: list[bytes]) -> bytes:
     start = start_argument(start_text)
     count, only_ids = _autoclaim_options(options)
     stream, group = find_group(call, key, name)
-    looked_at = [identity for identity in group.pending_ids() if identity >= start]
+    waiting = group.pending_from(start)
     claimed: list[Identity] = []
     gone: list[Identity] = []
-    place = 0
-    while place < min(len(looked_at), count * _LOOKED_AT_FOR_ONE) and len(claimed) + len(gone) < count:
-        identity = looked_at[place]
-        place += 1
+    for identity in islice(waiting, count * _LOOKED_AT_FOR_ONE):
+        call.work.spend(_A_LOOK)
         if identity not in stream.entries:
             gone.append(identity)
         elif now_of(call) - group.pending[identity].delivered >= idle:
             claimed.append(identity)
-    next_id = looked_at[place] if place < len(looked_at) else ZERO
+        if len(claimed) + len(gone) == count:
+            break
+    next_id = next(waiting, ZERO)
     entries = bulks(list(map(text_of, claimed))) if only_ids else entries_reply(stream, claimed)
     reply = array((bulk(text_of(next_id)), entries, bulks(list(map(text_of, gone)))))
     call.check_room(reply)

@@ -133,12 +133,12 @@ def _create_group(call: Call, arguments: list[bytes], stream: Stream | None, rea
     last = (ZERO if stream is None else stream.last) if text == b"$" else id_argument(text)
     if stream is not None and name in stream.groups:
         raise CommandError("BUSYGROUP Consumer Group name already exists")
-    change_stream(call, key).groups[name] = Group(last, read)
+    change_stream(call, key).add_group(name, Group(last, read))
     return OK
 
 
 def _destroy_group(call: Call, key: bytes, name: bytes) -> bytes:
-    del change_stream(call, key).groups[name]
+    change_stream(call, key).remove_group(name)
     return ONE
 
 
@@ -150,7 +150,7 @@ def _change_consumers(call: Call, key: bytes, name: bytes, consumer: bytes, is_n
     if is_new:
         changed.consumers[consumer] = now_of(call)
         return ONE
-    ids = changed.pending_ids(consumer)
+    ids = list(changed.pending_from(ZERO, consumer))
     for identity in ids:
         del changed.pending[identity]
     del changed.consumers[consumer]

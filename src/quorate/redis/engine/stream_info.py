@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import Final
 
 from quorate.redis.engine.arguments import integer_argument
@@ -73,13 +74,13 @@ def _consumers(call: Call, stream: Stream, key: bytes, name: bytes) -> bytes:
     group = stream.groups.get(name)
     if group is None:
         raise unknown_group(key, name)
-    now = call.keyspace.clock.milliseconds
+    now, counts = call.keyspace.clock.milliseconds, group.pending_counts()
     return array(
         _map(
             call,
             {
                 "name": bulk(consumer),
-                "pending": integer(len(group.pending_ids(consumer))),
+                "pending": integer(counts.get(consumer, 0)),
                 "idle": integer(max(now - group.consumers[consumer], 0)),
             },
         )
@@ -117,7 +118,7 @@ def _full_group(call: Call, stream: Stream, name: bytes, shown: int | None) -> d
     group = stream.groups[name]
     known = _group(call, stream, name)
     pending = []
-    for identity in group.pending_ids()[:shown]:
+    for identity in islice(group.pending_from(), shown):
         entry = group.pending[identity]
         numbers = (integer(entry.delivered), counter(call, entry.deliveries))
         pending.append(array((bulk(text_of(identity)), bulk(entry.consumer), *numbers)))
@@ -130,7 +131,7 @@ def _full_group(call: Call, stream: Stream, name: bytes, shown: int | None) -> d
 
 
 def _full_consumer(call: Call, group: Group, consumer: bytes, shown: int | None) -> dict[str, bytes]:
-    ids = group.pending_ids(consumer)
+    ids = list(group.pending_from(ZERO, consumer))
     pending = []
     for identity in ids[:shown]:
         entry = group.pending[identity]

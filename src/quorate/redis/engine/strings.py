@@ -23,6 +23,7 @@ from quorate.redis.engine.expiration import (
     TimeFormat,
     deadline_argument,
 )
+from quorate.redis.engine.large_string import LargeString, Text
 from quorate.redis.engine.numbers import (
     INTEGER_MAX,
     INTEGER_MIN,
@@ -39,11 +40,11 @@ def get(call: Call, arguments: list[bytes]) -> bytes:
     if entry is None:
         return call.dialect.null
     value = entry.value
-    if type(value) is not bytes:
+    if type(value) is not bytes and type(value) is not LargeString:
         raise CommandError(WRONG_TYPE)
     if len(value) > call.room and call.keyspace.clock.state_format >= 2:
         raise CommandError(REPLY_TOO_LARGE)  # as it would be in the end, but without a copy of a large value
-    return bulk(value)
+    return bulk(value[:])
 
 
 def _get_before_change(call: Call, arguments: list[bytes]) -> bytes:
@@ -156,7 +157,7 @@ def mget(call: Call, arguments: list[bytes]) -> bytes:
     entries = {key: call.database.find(key) for key in dict.fromkeys(keys)}  # each look may copy the value
     values = (None if entry is None else entry.value for entry in map(entries.get, keys))
     null = call.dialect.null
-    return array(bulk(value) if type(value) is bytes else null for value in values)
+    return array(bulk(value[:]) if isinstance(value, Text) else null for value in values)
 
 
 def mset(call: Call, arguments: list[bytes]) -> bytes:
@@ -182,22 +183,22 @@ def msetnx(call: Call, arguments: list[bytes]) -> bytes:
 def append(call: Call, arguments: list[bytes]) -> bytes:
     """APPEND key value"""
     _, key, suffix = arguments
-    value = (call.database.read(key, bytes) or b"") + suffix
-    call.check_length(len(value))
-    call.database.replace(key, value)
-    return integer(len(value))
+    value = call.database.read_text(key) or b""
+    call.check_length(length := len(value) + len(suffix))
+    call.database.overwrite(key, value, [(len(value), suffix)])
+    return integer(length)
 
 
 def strlen(call: Call, arguments: list[bytes]) -> bytes:
     """STRLEN key"""
-    return integer(len(call.database.read(arguments[1], bytes) or b""))
+    return integer(len(call.database.read_text(arguments[1]) or b""))
 
 
 def getrange(call: Call, arguments: list[bytes]) -> bytes:
     """GETRANGE key start end"""
     _, key, first, last = arguments
     start, end = integer_argument(first), integer_argument(last)
-    value = call.database.read(key, bytes) or b""
+    value = call.database.read_text(key) or b""
     return bulk(value[slice(*substring_of(start, end, len(value)))])
 
 
@@ -207,11 +208,11 @@ def setrange(call: Call, arguments: list[bytes]) -> bytes:
     offset = integer_argument(place)
     if offset < 0:
         raise CommandError("ERR offset is out of range")
-    value = call.database.read(key, bytes) or b""
+    value = call.database.read_text(key) or b""
     if not part:
         return integer(len(value))
     call.check_length(offset + len(part))
-    call.database.replace(key, value[:offset].ljust(offset, b"\0") + part + value[offset + len(part) :])
+    call.database.overwrite(key, value, [(offset, part)])
     return integer(max(len(value), offset + len(part)))
 
 

@@ -12,6 +12,7 @@ from quorate.redis.engine.keyspace import Keyspace
 from quorate.redis.engine.operation import Turn, Waiting
 from quorate.redis.engine.permission import check_command, keys_of
 from quorate.redis.engine.sorted_set import SortedSet
+from quorate.redis.engine.values import kind_of
 
 _MOVING: Final = frozenset({"blmove", "brpoplpush"})
 """Of these only the first key is one that something is taken from."""
@@ -37,7 +38,7 @@ def take_in_turn(call: Call, waiting: Waiting, arguments: list[bytes], run: Call
 def _has_turn(call: Call, waiting: Waiting, keys: list[bytes]) -> bool:
     """Whether the first key that holds something has enough for everybody who was there before."""
     found = next(((key, entry) for key in keys if (entry := call.database.find(key)) is not None), None)
-    if found is None or not isinstance(found[1].value, deque | SortedSet):
+    if found is None or kind_of(found[1].value) not in (deque, SortedSet):
         return True  # there is nothing, or the command fails
     line = None if waiting.following is None else waiting.line
     now = call.keyspace.clock.milliseconds
@@ -50,7 +51,7 @@ def answer_turn(keyspace: Keyspace, question: Turn) -> bytes:
     kind = SortedSet if question.are_sorted else deque
     for key in dict.fromkeys(question.keys):
         entry = database.find(key)
-        if entry is not None and isinstance(entry.value, kind):
+        if entry is not None and kind_of(entry.value) is kind:
             turn = question.line, question.since
             is_first = keyspace.lines.has_turn(database.number, key, *turn, len(entry.value))
             return Turn.NOW if is_first else Turn.LATER

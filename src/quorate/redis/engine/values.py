@@ -3,6 +3,8 @@
 A string is bytes, a hash a dict, and a list a deque. Sets, sorted sets and streams have classes of their own. Commands
 show the order in hashes, lists and sets, so this order is part of their contents. A sorted set is in the order of its
 scores and members, whatever its history.
+
+A large value has another class, which stores it in `pages`. `kind_of` gives the class that it stands for.
 """
 
 from __future__ import annotations
@@ -10,10 +12,11 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable
 from itertools import islice
-from typing import Any
+from typing import Any, Final, cast
 
 import msgspec
 
+from quorate.redis.engine.pages import Paged
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
 
@@ -21,7 +24,7 @@ String = bytes
 Hash = dict[bytes, bytes]
 List = deque[bytes]
 
-_LIST, _SET, _SORTED_SET, _STREAM = range(4)
+_LIST, _SET, _SORTED_SET, _STREAM, _PAGED = range(5)
 
 
 class Entry(msgspec.Struct, array_like=True, gc=False):
@@ -79,9 +82,26 @@ class MemberSet:
         return True
 
 
-def between(values: List | Hash, start: int, stop: int) -> list[bytes]:
+class Reference:
+    """What is read of a large value from the leaf of its key. The value takes its place once the pages are there."""
+
+    __slots__ = ("kind", "number")
+
+    def __init__(self, kind: type, number: int) -> None:
+        self.kind = kind
+        self.number = number
+
+
+def kind_of(value: object) -> type:
+    """The class that a value has while it is stored whole."""
+    return value.kind if isinstance(value, Paged) else type(value)
+
+
+def between(values: Any, start: int, stop: int) -> list[bytes]:
     """The elements of a list, or the fields of a hash, from number *start* up to, not including, *stop*. They are
     reached from the nearer end."""
+    if type(values) not in (deque, dict):
+        return cast(list[bytes], values.between(start, stop))
     if start <= len(values) - stop:
         return list(islice(values, start, stop))
     found = list(islice(reversed(values), len(values) - stop, len(values) - start))
@@ -98,6 +118,8 @@ class EntryCodec:
     def simplify(self, part: Any) -> Any:
         """A container as plain data. Strings and hashes are plain already."""
         match part:
+            case Paged() | Reference():
+                return (_PAGED, (_KINDS.index(part.kind), part.number))
             case deque():
                 return (_LIST, list(part))
             case MemberSet():
@@ -118,9 +140,15 @@ class EntryCodec:
         return Entry(value, version, deadline)
 
     def copy(self, value: Entry) -> Entry:
-        """Another entry with an equal value, which can be changed on its own."""
+        """Another entry with an equal value, which can be changed on its own. A large value is not copied:
+        checkpoints hold its pages, and only its number here."""
         contents = value.value
-        return Entry(contents if type(contents) is bytes else contents.copy(), value.version, value.deadline)
+        is_shared = isinstance(contents, (bytes, Paged))
+        return Entry(contents if is_shared else contents.copy(), value.version, value.deadline)
+
+
+_KINDS: Final = (bytes, dict, deque, MemberSet, SortedSet, Stream)
+"""The place of a kind is written down with a large value."""
 
 
 _RESTORE: dict[int, Any] = {
@@ -128,12 +156,13 @@ _RESTORE: dict[int, Any] = {
     _SET: MemberSet,
     _SORTED_SET: lambda items: SortedSet((member, score) for score, member in items),
     _STREAM: Stream.restored,
+    _PAGED: lambda items: Reference(_KINDS[items[0]], items[1]),
 }
 
 
 def type_name(value: object) -> bytes:
     """What TYPE answers for a value."""
-    return _TYPE_NAMES[type(value)]
+    return _TYPE_NAMES[kind_of(value)]
 
 
 _TYPE_NAMES: dict[type, bytes] = {

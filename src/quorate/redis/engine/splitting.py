@@ -1,0 +1,74 @@
+"""When a value is split into `pages`, and which keys hold such values."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Any, Final
+
+from quorate.redis.engine.large_list import LargeList
+from quorate.redis.engine.large_records import LargeHash, LargeSet, LargeSortedSet
+from quorate.redis.engine.large_stream import LargeStream
+from quorate.redis.engine.large_string import LargeString
+from quorate.redis.engine.pages import Paged, Pages
+from quorate.redis.engine.sorted_set import SortedSet
+from quorate.redis.engine.stream import Stream
+from quorate.redis.engine.values import Entry, MemberSet, Reference
+
+MOST_WHOLE: Final[dict[type, int]] = {bytes: 4096, deque: 128, dict: 512, MemberSet: 128, SortedSet: 128, Stream: 128}
+"""A value with more elements is split. These numbers are part of format 3 of the state, as the sizes of pages are.
+Up to 512 fields, redis-server keeps a hash in the order of their arrival, as a dict does."""
+
+LARGE: Final[dict[type, type[Paged]]] = {
+    each.kind: each for each in (LargeString, LargeList, LargeHash, LargeSet, LargeSortedSet, LargeStream)
+}
+
+
+def has_outgrown(value: Any) -> bool:
+    """Whether a value is a container that is stored whole, and too large for that."""
+    kind = type(value)
+    if kind is bytes or kind not in MOST_WHOLE:
+        return False
+    size = len(value)
+    if kind is Stream:
+        size += sum(1 + len(group.pending) + len(group.consumers) for group in value.groups.values())
+    return size > MOST_WHOLE[kind]
+
+
+class LargeKeys:
+    """The keys of one database that hold large values. A value loses its pages when its key loses it."""
+
+    __slots__ = ("_store", "values")
+
+    def __init__(self, store: Pages) -> None:
+        self._store = store
+        self.values: dict[bytes, Paged] = {}
+        """It follows from the table, and is kept here so that a key can be overwritten without a look at it."""
+
+    def split(self, whole: Any) -> Paged:
+        """The same contents in pages. A key has to get them."""
+        return LARGE[type(whole)].split(self._store, whole)
+
+    def assign(self, key: bytes, value: object) -> None:
+        """A key gets any value."""
+        if key in self.values:
+            self.release(key)
+        if isinstance(value, Paged):
+            self._store.steps.append((self.values.__delitem__, key))
+            self.values[key] = value
+            value.keep(True)
+
+    def release(self, key: bytes) -> None:
+        """A key loses its large value."""
+        value = self.values.pop(key)
+        self._store.steps.append((self.values.__setitem__, key, value))
+        value.keep(False)
+
+    def learn(self, key: bytes, entry: Entry, unchanged: dict[int, Paged]) -> None:
+        """Look at an entry of a table that was installed. If its value is large, it is loaded from the pages, unless
+        it is among the *unchanged* ones."""
+        named = entry.value
+        if isinstance(named, Reference | Paged):
+            value = unchanged.get(named.number)
+            if value is None or value.kind is not named.kind:
+                value = LARGE[named.kind].load(self._store, named.number)
+            entry.value = self.values[key] = value
