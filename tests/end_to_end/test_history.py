@@ -127,6 +127,27 @@ def test_a_slow_batch_that_ends_after_skip_is_not_acknowledged_and_then_lost(up,
     assert ask(b"get") == b"2"
 
 
+def test_a_deadly_timer_is_skipped_and_runs_once_its_class_is_corrected(up, helpers) -> None:
+    later = """
+    def later(self, size: int) -> int:
+        return quorate.call_later(0, self._grow, size)
+
+    def _grow(self, size: int) -> None:
+        self.balance += len("x" * size)
+"""
+    Path("bank.py").write_text(BANK + later)
+    cluster = up("bank")
+    call("later(10**15)")
+    (number,) = re.findall(r"skip DIR (\d+)", helpers.eventually(lambda: troubles(helpers), "the timer")[0])
+    assert helpers.quorate("skip", "c", number).returncode == 0
+    assert call("deposit(1)") == 1
+    cluster.end()
+
+    Path("bank.py").write_text(BANK + later.replace('"x" * size', "str(size)"))
+    up("bank")
+    helpers.eventually(lambda: call("deposit(0)") == 17, "the corrected timer", 90)
+
+
 def test_disk_7_a_service_whose_code_is_edited_answers_nothing_until_it_is_put_back(up, helpers) -> None:
     Path("total.py").write_text(TOTAL)
     cluster = up("total:Total")

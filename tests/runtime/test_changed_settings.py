@@ -14,7 +14,7 @@ from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.config import SETTING_CLASSES, Settings
 from quorate.errors import ConfigurationError
 from quorate.folder import CLUSTER_FILE, ReplicaFolder, create_cluster, load_replica
-from quorate.runtime.changed_settings import DEPENDS_ON
+from quorate.runtime.changed_settings import DEPENDS_ON, MAY_GROW
 from quorate.runtime.durability import find, let_recover, owner_of, storage_of
 from quorate.runtime.lifetime import mark_started
 from quorate.storage.conditions import CONDITIONS_FILE
@@ -133,6 +133,13 @@ def test_disk_6_a_change_is_refused_or_loses_nothing(folder, name, is_back, batc
     group.submit(group.request((b"add 1",), session, batches))
     group.advance(2500)
     assert [total_of(service) for service in group.services[1:]] == [batches] * 3
+
+
+@pytest.mark.parametrize("name", sorted(MAY_GROW))
+def test_a_limit_that_is_too_high_to_run_with_can_be_set_back(folder, name) -> None:
+    history(folder, 11)
+    assert "above the limit" in refusal(edited(folder, settings=replace(USUAL, **{name: 1 << 30})))
+    assert start(folder).votes_lost is None
 
 
 @pytest.mark.parametrize("name", ["state_format", "clients", "replicas"])

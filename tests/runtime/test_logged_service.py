@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import signal
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -194,8 +196,14 @@ def test_what_is_no_exception_reaches_the_rules_as_one(kind, caplog) -> None:
             with pytest.raises(ServiceExit, match=f"{kind.__name__}: bad"):
                 call(*arguments)
         assert caplog.records[0].fields["error"] == f"{kind.__name__}: bad"
-        with pytest.raises(KeyboardInterrupt if kind is KeyboardInterrupt else ServiceExit):
+        with pytest.raises(ServiceExit):
             getattr(WithoutExits(raising(entry, kind)), entry)(*arguments)
+
+
+def test_ctrl_c_ends_a_service_outside_a_replica() -> None:
+    interrupted = SimpleNamespace(revert=lambda: signal.default_int_handler(signal.SIGINT, None))
+    with pytest.raises(KeyboardInterrupt):
+        WithoutExits(interrupted).revert()
 
 
 @pytest.mark.parametrize("entry", ENTRIES)

@@ -190,7 +190,7 @@ def run_requests(core: Core, sequence_number: int, batch: OpenBatch) -> list[Exe
     is_due = deadline is not None and deadline <= core.tables.time
     if is_due or batch.requests:
         core.reads.changed_at = sequence_number
-    if is_due and not core.guard.is_skipping:
+    if is_due:
         tables = core.tables
         guard.tick(core, Context(b"", tables.time, tables.seed, sequence_number, (), tables.state_format))
     return [execute_request(core, request, sequence_number, index) for index, request in enumerate(batch.requests)]

@@ -168,9 +168,12 @@ def raise_own_trouble(error: Exception) -> None:
 
 
 def tick(core: Core, context: Context) -> None:
-    """GUARD-1: run the service's tick."""
+    """GUARD-1: run the service's tick. GUARD-4: a batch that is skipped has none. But the tick may be what was deadly,
+    and is due in the next batch again. So a service may have `skip_tick(context)`, to put aside what is due."""
+    run = getattr(core.service, "skip_tick", None) if core.guard.is_skipping else core.service.tick
     try:
-        core.service.tick(context)
+        if run is not None:
+            run(context)
     except Exception as error:  # noqa: BLE001 - as in `requests.execute_operation`
         raise_own_trouble(error)
         core.refuse("SERVICE", f"raised {type(error).__name__}", "tick")

@@ -3,42 +3,38 @@
 from __future__ import annotations
 
 import builtins
-import re
 from contextlib import suppress
-from functools import cache
-from typing import Any, Final
+from functools import cache, partial
+from typing import Any
 
 import msgspec
 
 from quorate.errors import MethodFailed
 from quorate.objects import codec
 from quorate.objects.instances import Parts, Scope, layout_of
-
-_ADDRESS: Final = re.compile(r"(?<= at 0x)[0-9a-fA-F]+(?=[>;,])")
+from quorate.objects.messages import equal_everywhere
 
 
 def write_exception(error: Exception) -> bytes:
     """The bytes of an exception. It always arrives: a part that cannot travel is replaced by the name of its type."""
     layout: Any = layout_of(type(error))
     name, module, attributes, ((made_from, arguments),) = layout.take_apart(error)
-    attributes = {name: _sendable(value) for name, value in (attributes or {}).items()}
-    base = tuple(map(_sendable, made_from)), tuple(map(_sendable, arguments))
+    sendable = partial(_sendable, error=error)
+    attributes = {name: sendable(value) for name, value in (attributes or {}).items()}
+    base = tuple(map(sendable, made_from)), tuple(map(sendable, arguments))
     return codec.write((name, module, attributes, base, layout.base.__name__))
 
 
-def _sendable(value: Any) -> Any:
+def _sendable(value: Any, error: Exception) -> Any:
     if type(value) is str:
-        return without_addresses(value)
+        return equal_everywhere(value, error)
+    if type(value) is list and all(type(one) is str for one in value):  # as `__notes__`
+        return [equal_everywhere(one, error) for one in value]
     try:
         codec.write([[[value]]])  # as deep as it will be
     except TypeError:
         return f"<{type(value).__name__}>"
     return value
-
-
-def without_addresses(text: str) -> str:
-    """A message without the addresses that Python's `repr` puts into it: they differ from replica to replica."""
-    return _ADDRESS.sub("...", text)
 
 
 def read_exception(written: msgspec.Raw, scope: Scope, title: str) -> Exception:

@@ -21,7 +21,8 @@ class Served:
     ) -> None:
         self._catalogue: Final = catalogue
         self._use: Final = use
-        self._version = catalogue.version or ""
+        self.version: Final = catalogue.version or ""
+        self._version = self.version
         """The one whose modules are used."""
         self._earlier: Final[dict[tuple[str, str, int], StoredClass]] = {}
         self.trouble: NotReady | None = None

@@ -45,6 +45,8 @@ class Timer(msgspec.Struct, array_like=True):
     """The names of its arguments, with the shapes that their annotations had."""
     pause: int = 0
     """The microseconds for which it was last put off."""
+    skipped_under: str | None = None
+    """The version that was in force when its batch was skipped. It waits for another one."""
 
 
 _read_timer: Final = msgspec.msgpack.Decoder(Timer).decode

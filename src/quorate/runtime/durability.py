@@ -17,6 +17,7 @@ from quorate.folder import ReplicaFolder
 from quorate.folder_sync import sync_folder
 from quorate.messages.records import KeyRecord, Record, RecoveryRecord, StableRecord
 from quorate.messages.tree import Path as TreePath
+from quorate.net.framing import frame_bytes_max_of
 from quorate.runtime.changed_settings import refuse_unsafe_changes, stored_in
 from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.disk_writer import Keeper, PythonKeeper
@@ -81,6 +82,7 @@ def owner_of(folder: ReplicaFolder) -> Owner:
 def find(folder: ReplicaFolder) -> Found:
     """Read what the replica left, and get ready to go on. Raises ConfigurationError."""
     configuration = folder.configuration
+    frame_bytes_max_of(configuration)  # settings that cannot run are never recorded, as some could not be taken back
     service = load_service(configuration.service, configuration.settings)
     was_started = has_started(folder.path, configuration.incarnation)
     if configuration.settings.durability == "memory":

@@ -33,6 +33,7 @@ class KeptService:
         self.execution = getattr(inner, "execution", None)
         self.stored_checksums = getattr(inner, "stored_checksums", None)
         self.tick = inner.tick
+        self.skip_tick = getattr(inner, "skip_tick", None)
         self.fetch = inner.fetch
         self.next_deadline = inner.next_deadline
         self.revert = inner.revert

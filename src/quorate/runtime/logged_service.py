@@ -126,6 +126,11 @@ class WatchedService:
         """What falls due."""
         self._watch(Call("tick", None, context), self._service.tick, context)
 
+    def skip_tick(self, context: Context) -> None:
+        """What falls due in a batch that is skipped."""
+        if (skip := getattr(self._service, "skip_tick", None)) is not None:
+            self._watch(Call("tick", None, context), skip, context)
+
     def next_deadline(self) -> int | None:
         """When the service wants a tick."""
         return self._watch(Call("next_deadline"), self._service.next_deadline)

@@ -6,6 +6,7 @@ them. A panic of the native extension is not: it has to reach the top (`runtime.
 
 from __future__ import annotations
 
+import dis
 from typing import Any
 
 from quorate.core.ports import Service
@@ -23,8 +24,18 @@ def raise_as_exception(error: BaseException) -> None:
         raise ServiceExit(f"{type(error).__name__}: {error}".removesuffix(": ")) from error
 
 
+def _is_ctrl_c(error: BaseException) -> bool:
+    """Whether it is a `KeyboardInterrupt` that no `raise` of the service began. Asyncio raises it for the signal."""
+    if not isinstance(error, KeyboardInterrupt) or (last := error.__traceback__) is None:
+        return False
+    while last.tb_next is not None:
+        last = last.tb_next
+    is_raised = dis.opname[last.tb_frame.f_code.co_code[last.tb_lasti]] == "RAISE_VARARGS"
+    return not is_raised or last.tb_frame.f_globals.get("__name__") == "asyncio.runners"
+
+
 class WithoutExits:
-    """Wraps a service that is executed outside a replica. `KeyboardInterrupt` passes, as it may be Ctrl-C there."""
+    """Wraps a service that is executed outside a replica. Ctrl-C passes."""
 
     def __init__(self, service: Service) -> None:
         self._service = service
@@ -36,7 +47,7 @@ class WithoutExits:
             try:
                 return method(*arguments)
             except BaseException as error:
-                if not isinstance(error, KeyboardInterrupt):
+                if not _is_ctrl_c(error):
                     raise_as_exception(error)
                 raise
 

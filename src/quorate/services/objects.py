@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from array import array
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from random import Random
 from traceback import format_exception_only
@@ -33,11 +33,12 @@ from quorate.objects.calls import (
 )
 from quorate.objects.classes import VERSION, Kind
 from quorate.objects.direct import DirectHost, plans_of
-from quorate.objects.exceptions import without_addresses, write_exception
+from quorate.objects.exceptions import write_exception
 from quorate.objects.execution import Execution, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.losses import losses_of_upgrade
+from quorate.objects.messages import equal_everywhere
 from quorate.objects.migrations import CATALOGUE, Catalogue, read_catalogue, updated
 from quorate.objects.outdated import is_outdated
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
@@ -168,7 +169,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if has_types:
             return encode_plain(RaisedWithTypes(index, msgspec.Raw(write_exception(error))))
         arguments = [part if type(part) in _TRAVELS else f"<{type(part).__name__}>" for part in error.args]
-        arguments = [without_addresses(part) if type(part) is str else part for part in arguments]
+        arguments = [equal_everywhere(part, error) if type(part) is str else part for part in arguments]
         return encode(Raised(index, type(error).__name__, arguments))
 
     def next_deadline(self) -> int | None:
@@ -182,14 +183,32 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         rows = ChangedRows(self.table)
         sweep(rows, _SWEPT_A_TICK)
         self._write(rows)
+        for number, timer in self._take_due(context):
+            call_nested(self._fire, served, number, timer, context._replace(client=timer.client))
+
+    def skip_tick(self, context: Context) -> None:
+        """GUARD-4: any of the timers of this tick may be deadly. Those of the user's classes wait for a new version."""
+        served = self._prepare(context)
+        assert served is not None, "older formats have no deadlines"
+        for number, timer in self._take_due(context):
+            stored = served.classes.get(timer.kind)
+            if stored is not None and not stored.kind.is_built_in:
+                timer.skipped_under = served.version
+            self._put_off(number, timer, context)
+
+    def _take_due(self, context: Context) -> Iterator[tuple[int, timers.Timer]]:
         for _ in range(_TIMERS_A_TICK):
             rows = ChangedRows(self.table)
             due = timers.take_due(rows, context.time)
             self._write(rows)
             if due is None:
                 return
-            number, timer = due
-            call_nested(self._fire, served, number, timer, context._replace(client=timer.client))
+            yield due
+
+    def _put_off(self, number: int, timer: timers.Timer, context: Context) -> None:
+        rows = ChangedRows(self.table)
+        timers.put_off(rows, context.time, number, timer)
+        self._write(rows)
 
     def _fire(self, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
         rows = ChangedRows(self.table)
@@ -200,8 +219,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         except Exception as error:  # noqa: BLE001 - there is no caller
             self._raise_own_trouble(error)
             if is_outdated(error):
-                timers.put_off(rows := ChangedRows(self.table), context.time, number, timer)
-                self._write(rows)
+                self._put_off(number, timer, context)
             self.on_timer_failure(f"{timer.kind}.{timer.method} of {timer.name!r}", error)
         else:
             self._write(rows)

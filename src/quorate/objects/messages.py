@@ -1,0 +1,74 @@
+"""Makes the message of an exception equal at all replicas. Python writes things into messages that differ from process
+to process: addresses, the paths of modules, and sets in the order of their hashes. Replies are part of the state, so
+one such message would stop the cluster."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+_ADDRESS: Final = re.compile(r"(?<= at 0x)[0-9a-fA-F]+(?=[>;,])")
+_FOLDER: Final = r"/[^\n']{0,4096}?/(?=[^/\n']{1,255}\.(?:py|pyc|so)[')])"
+_FOLDER_OF_MODULE: Final = re.compile(rf"(<module '[\w.]{{1,255}}' from '){_FOLDER}")
+_FOLDER_IN_ERROR: Final = re.compile(rf"( \(| from '|renaming '){_FOLDER}")
+_TOKEN: Final = re.compile(r"""(?<![^\W_bB])(['"])(?:\\.|(?!\1)[^\\\n])*+\1|, |:|[][(){}]""")
+"""What gives a `repr` its structure. Brackets inside quotes do not count."""
+_CLOSING: Final = {"(": ")", "[": "]", "{": "}"}
+_DEPTH_MAX: Final = 500
+_NUMBER: Final = re.compile(r"[-+.0-9e]+")
+
+
+def equal_everywhere(text: str, error: Exception) -> str:
+    """A text of this exception, as every replica has it."""
+    text = _FOLDER_OF_MODULE.sub(r"\1", _ADDRESS.sub("...", text))
+    if isinstance(error, ImportError | AttributeError):
+        text = _FOLDER_IN_ERROR.sub(r"\1", text)
+    return _with_sorted_sets(text) if "{" in text else text
+
+
+class _Brackets:
+    """A pair of brackets that has begun, with the items inside it so far."""
+
+    def __init__(self, opening: str) -> None:
+        self.opening: Final = opening
+        self.is_set = opening == "{"
+        self.items: Final[list[list[str]]] = [[]]
+
+    def text(self, closing: str = "") -> str:
+        items = ["".join(item) for item in self.items]
+        # Numbers have the same hashes everywhere, and plain words are no `repr`.
+        if closing and self.is_set and not all(_NUMBER.fullmatch(one) or _is_word(one) for one in items):
+            items.sort()
+        return self.opening + ", ".join(items) + closing
+
+
+def _is_word(item: str) -> bool:
+    return item.replace(" ", "_").isidentifier() and item != "None"
+
+
+def _with_sorted_sets(text: str) -> str:
+    inside, end = [_Brackets("")], 0
+    for match in _TOKEN.finditer(text):
+        token, present = match[0], inside[-1]
+        present.items[-1].append(text[end : match.start()])
+        end = match.end()
+        if token in _CLOSING and len(inside) < _DEPTH_MAX:
+            inside.append(_Brackets(token))
+        elif token == _CLOSING.get(present.opening):
+            inside.pop()
+            inside[-1].items[-1].append(present.text(token))
+        elif token == ", ":
+            present.items.append([])
+        else:
+            # A colon marks a dictionary, unless it is that of an enum's member: `<Colour.RED: 1>`.
+            present.is_set &= token != ":" or _is_inside_angles(present.items[-1])
+            present.items[-1].append(token)
+    inside[-1].items[-1].append(text[end:])
+    while len(inside) > 1:
+        unclosed = inside.pop().text()
+        inside[-1].items[-1].append(unclosed)
+    return inside[0].text()
+
+
+def _is_inside_angles(item: list[str]) -> bool:
+    return item[-1].rfind("<") > item[-1].rfind(">")
