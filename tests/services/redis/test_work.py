@@ -12,7 +12,7 @@ import pytest
 
 from quorate.config import ClusterConfiguration, Member, Settings
 from quorate.folder import render_configuration
-from quorate.redis.engine import RedisService, Transaction, encode_operation
+from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation
 from quorate.redis.engine.catalogue import COMMANDS
 from quorate.redis.engine.costs import BY_DEFAULT, COSTS
 from quorate.redis.engine.limits import Limits
@@ -318,3 +318,12 @@ def test_the_files_of_an_older_cluster_name_the_setting_only_if_it_was_changed(s
     configuration = ClusterConfiguration("0" * 32, "0" * 32, "redis", members, (), settings, state_format=state_format)
     assert ("operation_work_ms" in render_configuration(configuration)) == is_stated
     assert configuration.as_json() == msgspec.json.encode(configuration).replace(b',"operation_work_ms":1000', b"")
+
+
+def test_a_query_that_needs_much_work_is_ordered(subject):
+    subject.ask("SADD", "set", *range(1000))
+    few, many = (command("ZUNION", count, *["set"] * count) for count in (2, 100))
+    for commands, is_answered in ((few, True), (many, False), (few + many, False)):
+        answer = subject.service.query(encode_operation(Pipeline(0, 2, commands)), subject.context())
+        assert answer == (subject.run(commands) if is_answered else None)
+    assert subject.run(many).startswith(b"*1000\r\n")

@@ -14,6 +14,7 @@ from quorate.redis.engine.errors import (
     REPLY_HAS_NO_ROOM,
     REPLY_TOO_LARGE,
     CommandError,
+    NeedsOrder,
     string_too_long,
     unknown_command,
 )
@@ -43,6 +44,8 @@ def run_pipeline(call: Call, commands: list[list[bytes]], may_be_large: bool, do
         for reply in _replies(call, commands, may_be_large):
             replies.append(reply)
     except OutOfWork:
+        if call.keyspace.clock.querying:
+            raise NeedsOrder from None
         if not (done or replies):
             what = "script" if commands[0][0].lower().startswith((b"eval", b"fcall")) else "command"
             replies.append(CommandError("ERR " + too_much_work(what, call.limits.work)).reply)

@@ -56,7 +56,7 @@ from quorate.redis.engine.reply import room_for
 from quorate.redis.engine.script_access import is_script_access
 from quorate.redis.engine.stream import ZERO, Stream, text_of
 from quorate.redis.engine.turns import answer_turn, take_in_turn
-from quorate.redis.engine.work import cost_of_arguments
+from quorate.redis.engine.work import A_QUERY, cost_of_arguments
 from quorate.state import HASHED_A_CALL
 
 _MICROSECONDS = 1000
@@ -204,6 +204,8 @@ class RedisService:
             if isinstance(decoded, Transaction | Track | Waiting | Leave) or not all(map(is_query, commands)):
                 return None
             call = self._call(decoded, context, 0, b"", self._limits)
+            if call.is_counted:
+                call.work.begin(min(self._limits.work, A_QUERY))
             return run_pipeline(call, commands, len(decoded.commands) > LONGEST_STRING)
         except (MalformedMessage, CommandError, NeedsOrder):
             return None

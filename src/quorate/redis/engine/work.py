@@ -16,6 +16,9 @@ A_NEW_BYTE: Final = 8
 """What a byte costs that a command adds to the data and that no client has sent. So the budget bounds memory too."""
 LONG_STRING: Final = 64 << 10
 """To look at a key that holds a longer string costs a unit for each byte, since the compiled table copies it."""
+A_QUERY: Final = 50 * A_MILLISECOND
+"""The budget of a query. One that needs more is ordered, so that all replicas do that work at the same point, and none
+looks slow for it."""
 UNLIMITED: Final = 1 << 200
 
 POSTPONED: Final = (
