@@ -164,3 +164,31 @@ def until(condition: Callable[[], object]) -> None:
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.005)
+
+
+@pytest.mark.parametrize(
+    "rules", ["-@dangerous", "-@all +@scripting +@transaction +get +xinfo|groups", "-xinfo|stream"]
+)
+def test_scripts_call_only_what_their_user_may(call: Any, start_gateway: Any, redis_port: int, rules: str) -> None:
+    commands = ["'SET','a',1", "'get','b'", "'KEYS','b'", "'FlushAll'", "'XINFO','Stream','s'", "'XINFO','GROUPS','s'"]
+
+    def results(port: int) -> list[Any]:
+        admin, user = both(call, port)
+        assert admin(f"ACL SETUSER u {rules}") == b"OK"
+        scripts = [f"EVAL return(redis.{how}({each})) 0" for how in ("pcall", "acl_check_cmd") for each in commands]
+        return [*map(user, [*scripts, "MULTI", *scripts, "EXEC"]), admin("EVAL return(redis.call('KEYS','*')) 0")]
+
+    with start_gateway() as gateway:
+        found = results(gateway.port)
+    assert found == results(redis_port)
+
+
+def test_a_paused_script_does_not_keep_rights_that_are_gone(call: Any, start_gateway: Any) -> None:
+    with start_gateway() as gateway:
+        admin, user = both(call, gateway.port)
+        assert admin("CLIENT PAUSE 60000 WRITE") == b"OK"
+        user.send("EVAL return(redis.call('SET','a',1)) 0")
+        assert call(gateway.port)("PING") == admin("PING") == b"PONG"
+        assert admin("ACL SETUSER u -set") == admin("CLIENT UNPAUSE") == b"OK"
+        assert user.read().startswith(("NOPERM", "ERR The user executing the script"))
+        assert admin("GET a") is None

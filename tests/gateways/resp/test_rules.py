@@ -66,10 +66,10 @@ def test_no_command_with_keys_slips_through() -> None:
             assert not is_allowed(rules, " ".join(words)), words
 
 
-def test_only_who_may_do_all_may_run_scripts() -> None:
+def test_only_who_may_use_all_keys_and_channels_may_run_scripts() -> None:
     everything = Rules().changed([*EVERYTHING.split(), b"allkeys"])
     assert is_allowed(everything, "EVAL x 0")
-    for less in (b"-flushall", b"resetkeys", b"resetchannels", b"-@dangerous"):
+    for less in (b"-eval", b"resetkeys", b"resetchannels", b"-@scripting"):
         assert not is_allowed(everything.changed([less]), "EVAL x 0")
 
 

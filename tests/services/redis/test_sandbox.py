@@ -10,6 +10,7 @@ from lupa import lua51
 
 from quorate.redis.engine import lua_script
 from quorate.redis.engine.catalogue import COMMANDS
+from quorate.redis.engine.operation import Pipeline, Restricted, encode_operation
 from quorate.redis.engine.script_access import ScriptAccess, decode_denied
 from quorate.redis.engine.script_runs import NOT_IN_SCRIPTS
 from services.redis.conftest import Subject, command
@@ -154,3 +155,19 @@ def test_an_administrator_denies_scripts_to_a_client(subject):
         assert restarted.ask(*words).startswith(b"-NOPERM"), words
     assert decode_denied(change(restarted, False, is_administrator=True)) == []
     assert restarted.ask("FCALL", "f", 0) == b":1\r\n"
+
+
+def test_redis_has_the_name_that_valkey_gives_it_too(subject):
+    assert subject.ask("EVAL", "return server == redis and server.call('INCR', 'n')", 0) == b":1\r\n"
+    library = "#!lua name=l\nserver.register_function('f', function() return server.call('INCR', 'n') end)"
+    assert subject.ask("FUNCTION", "LOAD", library) == b"$1\r\nl\r\n"
+    assert subject.ask("FCALL", "f", 0) == b":2\r\n"
+
+
+@pytest.mark.parametrize("state_format", [2, 3])
+def test_a_restricted_operation_writes_only_where_that_is_known(new_subject, state_format):
+    """Or a client that may only read could write with it."""
+    subject = new_subject(state_format=state_format)
+    operation = encode_operation(Restricted(["get"], encode_operation(Pipeline(0, 2, command("INCR", "n")))))
+    is_executed = subject.service.execute(operation, subject.context()) == b":1\r\n"
+    assert is_executed == (not subject.service.only_reads_in(operation, state_format)) == (state_format == 3)

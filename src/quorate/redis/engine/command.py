@@ -46,7 +46,7 @@ class Call:
     """One operation while it runs: everything that the handlers of its commands may use."""
 
     __slots__ = (
-        *("_choices", "_seed", "client", "database", "dialect", "interpreter", "is_counted", "keyspace"),
+        *("_choices", "_seed", "client", "database", "denied", "dialect", "interpreter", "is_counted", "keyspace"),
         *("limits", "longest_string", "microseconds", "prefixes", "room", "script_steps", "scripts", "work"),
     )
 
@@ -81,6 +81,8 @@ class Call:
         """Whether the operation has a budget of work."""
         self.work = keyspace.work
         self.work.begin(limits.work if self.is_counted else UNLIMITED)
+        self.denied: frozenset[str] = frozenset()
+        """The commands and subcommands that its scripts may not call."""
         self.scripts = 0
         """How many scripts it has run."""
         self._seed = seed
@@ -105,6 +107,7 @@ class Call:
         )
         twin.database, twin.microseconds, twin.prefixes = self.database, self.microseconds, self.prefixes
         twin.longest_string, twin.is_counted, twin.work = self.longest_string, self.is_counted, self.work
+        twin.denied = self.denied
         twin.room = max(self.limits.largest_reply, self.longest_string)  # the replies go to the script
         twin._seed, twin._choices = b"%b script %d " % (self._seed, number), None
         return twin

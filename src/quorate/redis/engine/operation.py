@@ -140,6 +140,15 @@ class Sourced(msgspec.Struct, tag="O", array_like=True, forbid_unknown_fields=Tr
     """A `Pipeline`, a `Transaction` or a `Waiting`, encoded."""
 
 
+class Restricted(msgspec.Struct, tag="R", array_like=True, forbid_unknown_fields=True, frozen=True):
+    """An operation whose scripts may not call all commands. It needs format 3 of the state."""
+
+    denied: Annotated[list[str], msgspec.Meta(max_length=1024)]
+    """Names such as `flushall` and `xinfo|stream`."""
+    operation: bytes
+    """Another operation, encoded."""
+
+
 class Waiting(msgspec.Struct, tag="W", array_like=True, forbid_unknown_fields=True, frozen=True):
     """A command that waits until there is something, such as BLPOP. The result is its reply. If it is nothing, the
     replicas note that the line waits (`lines`)."""
@@ -192,6 +201,8 @@ _decode_first_format: Callable[[bytes], Operation] = msgspec.msgpack.Decoder(Pip
 """Version 0.1 answers other operations with an error. So do newer replicas as long as some of that version take
 part."""
 _decode_commands: Callable[[bytes], Operation] = msgspec.msgpack.Decoder(Pipeline | Transaction | Waiting).decode
+_decode_restricted = msgspec.msgpack.Decoder(Restricted).decode
+_RESTRICTED = _encode(Restricted([], b""))[:3]
 _decode_tails = msgspec.msgpack.Decoder(list[bytes]).decode
 _decode_heard = msgspec.msgpack.Decoder(Heard).decode
 _decode_changed = msgspec.msgpack.Decoder(Changed).decode
@@ -199,7 +210,7 @@ _decode_position = msgspec.msgpack.Decoder(int).decode
 _decode_versions = msgspec.msgpack.Decoder(list[int]).decode
 
 
-def encode_operation(operation: Operation | Sourced) -> bytes:
+def encode_operation(operation: Operation | Sourced | Restricted) -> bytes:
     """The bytes to have ordered."""
     return _encode(operation)
 
@@ -223,6 +234,17 @@ def decode_sourced(data: bytes, state_format: int = 2) -> tuple[bytes, Operation
         return operation.source, _decode_commands(operation.operation)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise no_operation(error, state_format) from None
+
+
+def unwrap_restricted(data: bytes, state_format: int) -> tuple[frozenset[str], bytes]:
+    """The commands that scripts may not call, usually none, and the operation itself. Raises MalformedMessage."""
+    if state_format < 3 or not data.startswith(_RESTRICTED):
+        return frozenset(), data
+    try:
+        restricted = _decode_restricted(data)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise no_operation(error, state_format) from None
+    return frozenset(restricted.denied), restricted.operation
 
 
 def no_operation(error: Exception, state_format: int) -> MalformedMessage:

@@ -25,6 +25,7 @@ NOT_IN_SCRIPTS = frozenset(
         *("config", "eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "function", "script"),
     }
 )
+_LONGEST_SUBCOMMAND = 32
 _TOO_MUCH_MEMORY = f"ERR the script needs more than {SCRIPT_MEMORY >> 20} MB of memory, and has changed nothing"
 
 Given = tuple[list[bytes], list[bytes]]
@@ -125,11 +126,15 @@ class _Inside:
             self._call.interpreter.check(self._call, command, words)
         except CommandError:
             return False
-        return True
+        return not self._is_denied(command, words)
 
     def seed(self) -> int:
         """A random number that all replicas agree on."""
         return self._call.choices.below(1 << 32)
+
+    def _is_denied(self, command: Command, words: list[bytes]) -> bool:
+        subcommand = b"".join(words[1:2])[:_LONGEST_SUBCOMMAND].lower().decode("latin-1")
+        return not self._call.denied.isdisjoint((command.name, f"{command.name}|{subcommand}"))
 
     def _find(self, words: list[bytes]) -> Command:
         command = self._call.interpreter.find(words[0])
@@ -139,6 +144,8 @@ class _Inside:
             raise CommandError("ERR Wrong number of args calling Redis command from script")
         if command.name in NOT_IN_SCRIPTS:
             raise CommandError("ERR This Redis command is not allowed from script")
+        if self._call.denied and self._is_denied(command, words):
+            raise CommandError("ERR The user executing the script can't run this command or subcommand")
         if command.name in ("xread", "xreadgroup") and reading_of(words).milliseconds is not None:
             raise CommandError(f"ERR {command.name} command is not allowed with BLOCK option from scripts")
         return command

@@ -48,6 +48,7 @@ from quorate.redis.engine.operation import (
     encode_position,
     encode_tails,
     encode_versions,
+    unwrap_restricted,
 )
 from quorate.redis.engine.parser import CommandParser
 from quorate.redis.engine.permission import check_keys
@@ -145,6 +146,7 @@ class RedisService:
         try:
             if is_script_access(operation) and context.state_format >= 3:
                 return self._keyspace.denied_scripts.execute(operation, context)
+            denied, operation = unwrap_restricted(operation, context.state_format)
             source, decoded = decode_sourced(operation, context.state_format)
             operation = b""  # a large one is not needed in memory twice
             if isinstance(decoded, Question):
@@ -160,6 +162,7 @@ class RedisService:
                 self._keyspace.purge(EXPIRED_KEYS_A_COMMAND * len(commands))
             call = self._call(decoded, context, context.time, context.seed, limits)
             call.room -= len(replies)
+            call.denied = denied
             if isinstance(decoded, Transaction):
                 check_keys((watched.key for watched in decoded.watched), context.prefixes)
                 return self._transaction(decoded, call, commands)
@@ -229,6 +232,7 @@ class RedisService:
                 is_harmless = isinstance(part, Fetch | Forget)
                 return self.only_reads(part.operation, state_format) if isinstance(part, Generous) else is_harmless
         try:
+            operation = unwrap_restricted(operation, state_format)[1]
             decoded, commands = self._take_apart(operation)
         except (MalformedMessage, CommandError):
             return True  # the error is the answer, and it changes nothing

@@ -20,6 +20,7 @@ from typing import Final
 from quorate.errors import PermissionDenied, RequestFailed
 from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError, no_permission_for, wrong_arity
 from quorate.redis.engine.operation import (
+    Restricted,
     Sourced,
     decode_heard,
     decode_position,
@@ -82,8 +83,7 @@ NO_WORK_LEFT: Final = replies.error(POSTPONED.encode())
 _TOO_OLD: Final = replies.error(
     b"ERR quorate: the replicated state has an old format, in which this is not possible: run `quorate upgrade`"
 )
-
-
+_RULES_CHANGED: Final = replies.error(b"NOPERM the rules of this user have changed since the script was sent")
 _UNKNOWN_OPERATION: Final = b"-ERR not a Redis operation"
 
 
@@ -91,6 +91,7 @@ class Connection:
     """The state of one connection, and what follows from it. The server calls its methods. It calls nobody."""
 
     __slots__ = (
+        "_denied",
         "_finish",
         "_limits",
         "_output",
@@ -122,6 +123,8 @@ class Connection:
         """The raw commands of the operation in progress. Empty: there is none."""
         self._transaction = b""
         """The raw commands between MULTI and EXEC, while EXEC is in progress."""
+        self._denied: list[str] = []
+        """What the scripts of the operation in progress may not call."""
         self._singly: deque[bytes] = deque()
         """Commands of a pipeline that are sent again one by one."""
         self._finish: Callable[[bytes], bytes] | None = None
@@ -169,7 +172,7 @@ class Connection:
 
     def receive_result(self, result: bytes) -> None:
         """The operation in progress was executed."""
-        if self._taking is not None and result.startswith(_UNKNOWN_OPERATION):
+        if (self._taking is not None or self._denied) and result.startswith(_UNKNOWN_OPERATION):
             result = _TOO_OLD
         if self._taking is not None and is_nothing(result):
             refusal = self.refusal_by_now()
@@ -195,7 +198,10 @@ class Connection:
         """Why the rules of the user no longer allow the operation in progress. None: they still do."""
         if self.session.user.rules is None:
             return None
-        commands = map(split_arguments, split_commands(self._transaction or self._unanswered))
+        sent = self._transaction or self._unanswered
+        if not set(self._roster.denied_to_scripts(self.session, sent)).issubset(self._denied):
+            return _RULES_CHANGED
+        commands = map(split_arguments, split_commands(sent))
         return next(filter(None, (self._roster.refusal(self.session, words) for words in commands)), None)
 
     def go_on(self, result: bytes) -> bytes | None:
@@ -401,8 +407,13 @@ class Connection:
         self.is_reading = only_reads(commands)
         if (tracking := self.session.tracking) is not None:
             self._roster.remember(self.session, tracking, commands)
-            return self._sourced(encode_pipeline(self.session, commands))
-        return encode_pipeline(self.session, commands)
+            return self._restricted(self._sourced(encode_pipeline(self.session, commands)), commands)
+        return self._restricted(encode_pipeline(self.session, commands), commands)
+
+    def _restricted(self, operation: bytes, commands: bytes) -> bytes:
+        """The operation, so that the replicas hold the scripts among its commands to the rules of the user."""
+        self._denied = self._roster.denied_to_scripts(self.session, commands)
+        return encode_operation(Restricted(self._denied, operation)) if self._denied else operation
 
     def _sourced(self, operation: bytes) -> bytes:
         """The operation, so that a client with NOLOOP can recognise its own changes."""
@@ -435,7 +446,7 @@ class Connection:
         self._finish = partial(finish_transaction, session, self._roster, queue)
         if session.tracking is not None:
             self._roster.remember(session, session.tracking, commands, is_transaction=True)
-        return self._sourced(encode_transaction(session, commands, watched))
+        return self._restricted(self._sourced(encode_transaction(session, commands, watched)), commands)
 
     def _watch(self, command: Command) -> bytes | None:
         """WATCH: ask for the versions of the keys that are not watched yet."""

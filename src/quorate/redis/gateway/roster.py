@@ -12,10 +12,11 @@ from typing import Protocol as Interface
 
 from quorate.redis.gateway.listening import Audience
 from quorate.redis.gateway.pause import Pause
+from quorate.redis.gateway.scanner import name_of_command, split_commands
 from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.tools.command_facts import KNOWN
 from quorate.redis.gateway.tools.journal import Journal
-from quorate.redis.gateway.tools.rules import Rules
+from quorate.redis.gateway.tools.rules import SCRIPTS, Rules
 from quorate.redis.gateway.tools.settings import GatewaySettings
 from quorate.redis.gateway.tracking import Reader, Tracker, Tracking, broken_redirection, invalidation, keys_written
 from quorate.redis.gateway.users import DEFAULT, User, Users
@@ -120,6 +121,13 @@ class Roster:
             return None
         refusal = self._rules_of(session.user.name).refusal(words)
         return None if refusal is None else refusal.reply
+
+    def denied_to_scripts(self, session: Session, commands: bytes) -> list[str]:
+        """What the scripts among these commands may not call, by the rules of the user."""
+        if session.user.rules is None:
+            return []
+        has_script = any(name_of_command(each) in SCRIPTS for each in split_commands(commands))
+        return self._rules_of(session.user.name).denied_to_scripts() if has_script else []
 
     def trespassers(self, name: bytes) -> list[Session]:
         """The sessions that listen to more than the present rules of this user allow: its own ones, and those that

@@ -204,7 +204,8 @@ end
 globals.tostring = to_text
 globals.collectgarbage = function() return 0 end
 globals.gcinfo = globals.collectgarbage
-globals.KEYS, globals.ARGV, globals.redis = false, false, false -- keys that came later could change the order of all
+-- Keys that came later could change the order of all.
+globals.KEYS, globals.ARGV, globals.redis, globals.server = false, false, false, false
 globals._G = box.read_only(globals, true)
 setmetatable(globals, {
     __index = function(_, name)

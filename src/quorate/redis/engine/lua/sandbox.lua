@@ -44,6 +44,8 @@ local chunk, function_name, keys, arguments, is_loading, line
 
 local function run_library()
     local library = box.modules.library(box.fail, globals.redis, box.to_text, box.READ_ONLY)
+    local offered = getmetatable(library.environment).__index
+    offered.server = offered.redis
     is_loading = true
     setfenv(chunk, with_guards(library.environment))()
     is_loading = false
@@ -110,6 +112,7 @@ return function(...)
     else
         globals.KEYS, globals.ARGV, globals.redis = keys, arguments, box.redis_of_scripts
     end
+    globals.server = globals.redis -- its name in Valkey
     -- A new coroutine has a new stack. How deep calls can be nested on an old one depends on its history.
     local thread = create(run_and_report)
     box.thread = thread

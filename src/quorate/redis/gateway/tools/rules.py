@@ -9,10 +9,12 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from hashlib import sha256
 from hmac import compare_digest
 from typing import Final, NamedTuple
 
+from quorate.redis.engine.catalogue import COMMANDS
 from quorate.redis.engine.command import is_arity_right
 from quorate.redis.engine.errors import (
     NO_PERMISSION_FOR_CHANNEL,
@@ -29,7 +31,7 @@ _CHANNELS: Final = {
     **dict.fromkeys(("subscribe", "psubscribe", "ssubscribe"), slice(1, None)),
 }
 """The arguments of these commands that are channels."""
-_SCRIPTS: Final = frozenset({"eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"})
+SCRIPTS: Final = frozenset({"eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"})
 _WRITING: Final = frozenset({"update", "insert", "delete"})
 _digest: Final = re.compile(rb"[0-9a-f]{64}").fullmatch
 _pattern_of_keys: Final = re.compile(rb"(?:%(R|W|RW|WR))?~(.*)", re.DOTALL | re.IGNORECASE).fullmatch
@@ -137,10 +139,10 @@ class Rules:
             return wrong_arity(facts.name)
         if facts.name not in self.commands:
             return no_permission_for(facts.name)
-        if facts.name in _SCRIPTS and not self._may_do_all():
+        if facts.name in SCRIPTS and not (_ALL_KEYS in self.keys and b"*" in self.channels):
             return CommandError(
-                "NOPERM quorate: only users with all commands, keys and channels may run scripts, since the gateway "
-                "does not see what a script does"
+                "NOPERM quorate: only users with all keys and channels may run scripts, since the gateway does not see "
+                "which ones a script uses"
             )
         if not all(
             self._may_use_channel(facts.name, channel) for channel in words[_CHANNELS.get(facts.name, slice(0))]
@@ -148,8 +150,9 @@ class Rules:
             return CommandError(NO_PERMISSION_FOR_CHANNEL)
         return None if self._may_use_keys(facts, words) else CommandError(NO_PERMISSION_FOR_KEY)
 
-    def _may_do_all(self) -> bool:
-        return _ALL_KEYS in self.keys and b"*" in self.channels and len(self.commands) == len(known_facts())
+    def denied_to_scripts(self) -> list[str]:
+        """The commands that the replicas have to refuse when a script of this user calls them."""
+        return _denied(self.commands)
 
     def _may_use_channel(self, command: str, channel: bytes) -> bool:
         """A pattern to subscribe to has to be one of the allowed ones, letter by letter."""
@@ -172,6 +175,13 @@ class Rules:
         needed = (b"R" if "access" in flags else b"") + (b"W" if flags & _WRITING else b"")
         matching = [pattern.may for pattern in self.keys if matcher(pattern.pattern)(key)]
         return any(all(letter in may for letter in needed) for may in matching)
+
+
+@lru_cache(maxsize=64)
+def _denied(allowed: frozenset[str]) -> list[str]:
+    """Of a command with subcommands only these count."""
+    parents = {name.partition("|")[0] for name in known_facts() if "|" in name}
+    return sorted(name for name in known_facts().keys() - allowed - parents if name.partition("|")[0] in COMMANDS)
 
 
 def _digest_of(password: bytes) -> bytes:
