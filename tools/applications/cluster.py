@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import NamedTuple
+from typing import IO, NamedTuple
 
 from quorate.local.addresses import LOOPBACK, free_ports
 
@@ -20,15 +21,23 @@ class Cluster(NamedTuple):
     """Where its gateway listens."""
     primary: int
     """The process id of its first primary."""
+    folder: str
+
+    def view(self) -> int:
+        """The highest view of a replica that runs."""
+        command = [sys.executable, "-m", "quorate", "status", self.folder, "--json", "--timeout", "5"]
+        status = json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=False).stdout)
+        return max(int(replica["view"]) for replica in status["replicas"] if replica["reachable"])
 
 
 @contextmanager
-def running_cluster() -> Iterator[Cluster]:
-    """Four replicas and a gateway, on free ports, until the block ends."""
+def running_cluster(log: IO[str] | None = None) -> Iterator[Cluster]:
+    """Four replicas and a gateway, on free ports, until the block ends. They write what happens to them to *log*."""
     with tempfile.TemporaryDirectory() as folder:
         port = free_ports(1)[0]
         command = [sys.executable, "-m", "quorate", "up", "--dir", f"{folder}/cluster", "--redis", f"{LOOPBACK}:{port}"]
-        process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+        command += [] if log is None else ["--log-level", "info"]
+        process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True)
         assert process.stdout is not None
         try:
             lines = []
@@ -39,7 +48,7 @@ def running_cluster() -> Iterator[Cluster]:
             primary = re.search(r"is up: primary, .* pid (\d+)", "".join(lines))
             if primary is None:
                 raise SystemExit(f"the cluster did not come up:\n{''.join(lines)}")
-            yield Cluster(port, int(primary[1]))
+            yield Cluster(port, int(primary[1]), f"{folder}/cluster")
         finally:
             process.terminate()
             process.communicate()

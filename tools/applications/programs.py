@@ -13,12 +13,23 @@ class Program(NamedTuple):
     version: str
     script: str
     tried: str
+    backlog: str | None = None
+    """A script that has it work off many jobs, for `--backlog`."""
 
 
 PROGRAMS: Final = (
-    Program("Celery", "celery", "5.7.0", "python/celery_tasks.py", "a worker, results, a chord, `control.ping`"),
+    Program(
+        "Celery",
+        "celery",
+        "5.7.0",
+        "python/celery_tasks.py",
+        "a worker, results, a chord, `control.ping`",
+        "python/celery_backlog.py",
+    ),
     Program("RQ", "rq", "3.1.0", "python/rq_jobs.py", "a worker, jobs and their results"),
-    Program("BullMQ", "bullmq", "6.7.12", "node/bullmq_jobs.js", "a worker, delayed jobs, events"),
+    Program(
+        "BullMQ", "bullmq", "6.7.12", "node/bullmq_jobs.js", "a worker, delayed jobs, events", "node/bullmq_backlog.js"
+    ),
     Program("Bull", "bull", "4.16.5", "node/bull_jobs.js", "a worker, delayed jobs and their results"),
     Program("Flask-Limiter", "Flask-Limiter", "4.1.1", "python/flask_limits.py", "its three strategies"),
     Program("django-redis", "django-redis", "7.0.0", "python/django_cache.py", "`incr` and `lock`"),
