@@ -102,7 +102,7 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     """So often each replica recovers by itself, one after the other; 0: never."""
     operation_work_ms: Annotated[int, Meta(ge=1, le=600_000)] = OPERATION_WORK_MS
     """Redis: the budget of work for one command, script or transaction, from format 3 of the state on. Work is counted,
-    not timed, in about the time that it takes. Keep it no higher than `view_change_timeout_ms`."""
+    not timed, in about the time that it takes."""
 
     @property
     def window(self) -> int:
