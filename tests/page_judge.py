@@ -19,6 +19,9 @@ LOOK = """(count) => {
       position: document.getElementById("position").textContent,
       since: player.pace.time(lab.figure.left),
       liars: all("#findings:not([hidden]) > div").map(({ textContent }) => textContent),
+      waits: all("#findings:not([hidden]) .waits").map(({ textContent }) => textContent),
+      plates: all(".node").slice(1).map((row) => [".role", ".fault"].map((part) => row.querySelector(part).textContent)),
+      crosses: [...lab.figure.drawn.keys()].map((key) => key.match(/^head (\\d+) true/)?.[1]).filter(Boolean).map(Number),
       checkpoints: all('[data-kind="CHECKPOINT"]').map(({ dataset, classList }) =>
         [Number(dataset.number), dataset.digest, classList.contains("story-0")]),
       paths: all('.flight:is([data-kind="PRE-PREPARE"], [data-kind="COMMIT"]) .path').map((path) =>
@@ -30,6 +33,7 @@ LOOK = """(count) => {
         ...JSON.parse(ballot.dataset.about),
         dots: all("[data-from]:not(.ignored)", ballot).map(({ dataset }) => [Number(dataset.from), dataset.digest]),
         ignored: all(".ignored", ballot).map(({ dataset }) => [Number(dataset.from), dataset.digest]),
+        colours: all("[data-from]", ballot).map(({ dataset, classList }) => [dataset.digest, classList[0]]),
         status: ballot.querySelector(".status")?.textContent ?? "",
         tick: ballot.querySelector(".tick") !== null,
       })),
@@ -48,6 +52,7 @@ LOOK = """(count) => {
 STEPS = {"prepare": "prepared", "commit": "committed", "checkpoint": "stable", "view-change": "entered-view"}
 PROGRESS = r"(?<!not )(are|is) enough|are a quorum|Nobody wait|catches up|next replica its turn"
 """Promises that need a quorum of working replicas."""
+GREY = "story-9"
 LABEL = "“([^”]*)”"
 
 
@@ -60,12 +65,13 @@ class Judge:
         self.says = [line for line in events if line["k"] == "say"]
         self.liars = {deed["who"] for deed in self.deeds if deed["what"] == "lie" and deed["who"] < self.n}
         self.steps, self.sent, self.names, self.batches = defaultdict(list), defaultdict(list), {}, defaultdict(list)
+        self.messages = [line for line in events if line["k"] == "msg"]
         self.forged, self.about = set(), defaultdict(list)
         for line in events:
+            if line.get("reason") == "not authentic":
+                self.forged.add((line["t"], line["sender"], line["by"], line["type"]))
             if line["k"] == "step" and self.is_honest(line["by"], line["t"]):
                 self.steps[line["e"]].append(line)
-                if line.get("reason") == "not authentic":
-                    self.forged.add((line["t"], line["sender"], line["by"], line["type"]))
             elif line["k"] == "msg":
                 self._note(line)
         self.ticks = 0
@@ -98,6 +104,48 @@ class Judge:
 
     def said(self, kind, now, sender, **fields):
         return [m for m in self.sent[kind] if m["t"] <= now and m["from"] == sender and fields.items() <= m.items()]
+
+    def liars_at(self, now):
+        return {liar for liar in self.liars if not self.is_honest(liar, now)}
+
+    def is_down(self, node, now):
+        """By what the replica's process did, not by what was planned for it."""
+        lives = [say for say in self.says if say["who"] == node and say["text"].startswith(("crashes", "starts"))]
+        return [say["text"] for say in lives if say["t"] <= now][-1:] == ["crashes"]
+
+    def is_paused(self, node, now):
+        return any((d["what"], d.get("who")) == ("pause", node) and d["t"] <= now < d["until"] for d in self.deeds)
+
+    def came(self, kinds, now, to):
+        return [m for kind in kinds for m in self.sent[kind] if m["to"] == to and any(t <= now for t in m["at"])]
+
+    def view_of(self, replica, now):
+        """The view that a replica has entered or asked for last, and whether it has entered it."""
+        moves = [step for event in ("view-change", "entered-view") for step in self.did(event, now, by=replica)]
+        return max([(0, True), *((step["view"], step["e"] == "entered-view") for step in moves)])
+
+    def has_reason(self, now, by, view, reason):
+        """Whether a replica asked for a view for this reason, and had seen what the reason says."""
+        noted = " ".join(step["reason"] for step in self.did("view-change", now, by=by, view=view))
+        if reason == "f + 1 others have asked for a later view":
+            askers = {m.get("as", m["from"]) for m in self.came(["VIEW-CHANGE"], now, by) if m["v"] >= view}
+            return "f + 1" in noted and len(askers - {by}) > self.f
+        if reason == "two different proposals were reported for one number":
+            heard = defaultdict(set)
+            for m in self.came(["PRE-PREPARE", "PREPARE", "COMMIT", "NEW-VIEW"], now, by):
+                for number, digest in m.get("chosen", [(m.get("n"), m.get("d"))]):
+                    heard[m["v"], number].add(digest)
+            return any(v == view - 1 and len(digests) > 1 for (v, _), digests in heard.items())
+        if reason == f"view {view - 1} could not be entered in time":
+            return "came in time" in noted and not self.did("entered-view", now, by=by, view=view - 1)
+        words = {
+            "a request has waited for too long": "oldest request",
+            "the primary seems too slow": "proposes late",
+            "the primary's clock seems wrong": "clock is wrong",
+            "proposals were missing too often": "does not reach",
+            "the NEW-VIEW was wrong": "NEW-VIEW was wrong",
+        }
+        return words.get(reason, reason) in noted
 
     def faulty(self, now):
         found = set()
@@ -143,6 +191,27 @@ class Judge:
         led = max([0, *(step["view"] for step in self.did("entered-view", since))]) % self.n == who
         assert not (led and "only while the liar is the primary" in text), f"it was the primary: {text}"
         assert not ("gave up waiting" in text and "Nobody wait" in text), text
+        assert len(self.liars) <= self.f or "At most one" not in text, text
+        mine = [m for m in self.messages if m["from"] == who and m["t"] >= since]
+        for number, rest in re.findall(r"true CHECKPOINT for number (\d+) to [^.]*, but not to ([^.]*)", text):
+            true = {step["digest"] for step in self.did("stable", now, sequence_number=int(number))}
+            told = {str(m["to"]) for m in mine if m["m"] == "CHECKPOINT" and m["d"] in true}
+            assert not told & set(re.findall(r"\d+", rest)), text
+        for number in re.findall(r"number (\d+) names a digest that nobody proposed", text):
+            proposed = {m["d"] for m in self.sent["PRE-PREPARE"]}
+            assert any(
+                m["m"] in ("PREPARE", "COMMIT") and m["n"] == int(number) and m["d"] not in proposed for m in mine
+            )
+        for number in re.findall(r"number (\d+) it told [^.]*\. The PREPAREs of honest backups do not match", text):
+            votes = [m for m in self.sent["PREPARE"] if m["n"] == int(number) and self.is_honest(m["from"], m["t"])]
+            assert len({m["d"] for m in votes}) > 1, text
+        for refusers in re.findall(r"Replicas? ([\d, and]+) refused its", text):
+            for by in map(int, re.findall(r"\d+", refusers)):
+                times = [step["t"] for step in self.did("refused", now, by=by) if not self.is_down(by, step["t"])]
+                assert any(not self.is_paused(by, t) or not self.is_paused(by, now) for t in times), text
+        for waited in re.findall(r"without a sequence number for ([\d.]+) ms", text):
+            turns = [s["t"] for s in self.did("view-change", now) if s["view"] % self.n == who]
+            assert who == 0 or float(waited) <= (now - min(turns)) / 1000 + 0.1, f"it was a backup then: {text}"
         if found := re.search(r"nothing for number (\d+)\. The others were a quorum", text):
             assert self.did("committed", 1e18, sequence_number=int(found[1])), text
         if found := re.search(r"no vote for number (\d+)\. Only replicas? ([^.]*) did", text):
@@ -167,6 +236,12 @@ class Judge:
             if ballot["kind"] == "reply":
                 arrivals = [t for m in self.about["REPLY", ballot["request"]] for t in m["at"]]
                 assert max(arrivals) >= sight["since"] - 1, f"it stands over a later round: {ballot}"
+        for replica, (role, fault) in enumerate(sight["plates"]):
+            self.check_plate(replica, role, fault, view, now)
+        for place in sight["crosses"]:
+            self.check_cross(self.messages[place], now)
+        for text in sight["waits"]:
+            self.check_caption(text, now)
         for text in sight["liars"]:
             self.check_liar(text, now)
         for number, digest, is_blue in sight["checkpoints"] if len(self.liars) <= self.f else ():
@@ -182,8 +257,32 @@ class Judge:
         for (one, a), (other, b) in combinations(sight["labels"], 2):
             assert min(a[2] - b[0], b[2] - a[0], a[3] - b[1], b[3] - a[1]) <= 1.6, f"{one} covers {other}"
 
+    def check_plate(self, replica, role, fault, view, now):
+        assert (fault == "is dead") == self.is_down(replica, now), f"at {now} replica {replica} {fault or 'runs'}"
+        if fault == "is dead" or not self.is_honest(replica, now):
+            return
+        own, is_entered = self.view_of(replica, now)
+        usual = f"still in view {own}" if own != view else "primary" if view % self.n == replica else "backup"
+        assert role == (usual if is_entered else f"wants view {own}"), f"at {now} replica {replica} is not: {role}"
+
+    def check_cross(self, message, now):
+        """A message with a cross is lost or has found its receiver dead, or that has read and refused it by now."""
+        if not message["at"]:
+            return
+        to, arrival = message["to"], message["at"][0]
+        is_forged = (arrival, message["from"], to, message["m"]) in self.forged
+        is_read = not (self.is_paused(to, arrival) and self.is_paused(to, now))
+        refusals = [step for step in self.did("refused", now, by=to, type="NewView") if step["t"] >= arrival]
+        is_refused = message["m"] == "NEW-VIEW" and (refusals or not self.is_honest(to, now))
+        is_true = self.is_down(to, arrival) or (is_forged and is_read) or is_refused
+        assert arrival <= now and is_true, f"at {now} it has a cross: {message}"
+
     def check_ballot(self, ballot, now):
         kind, by, dots = ballot["kind"], ballot["by"], ballot["dots"]
+        for (one, a), (other, b) in combinations(ballot["colours"], 2):
+            assert (one == other) == (a == b) or a == b == GREY, f"colours and digests differ: {ballot}"
+        is_away = self.is_paused(by, now) or self.is_down(by, now)
+        assert not (is_away and ballot["status"].endswith("…")), f"it checks nothing: {ballot}"
         assert len({voter for voter, _ in dots}) == len(dots), f"a replica has two dots: {ballot}"
         assert {tuple(dot) for dot in dots} <= self.votes(ballot, now), f"a dot for a vote that never came: {ballot}"
         self.ticks += ballot["tick"]
@@ -273,10 +372,15 @@ def _(judge, now, primary, view, label, number):
     return primary == view % judge.n and any(judge.is_called(m["d"], label) for m in proposals)
 
 
-@claim(r"The primary lies\. For sequence number (\d+) it tells (.*”)\.")
-def _(judge, now, number, versions):
-    told = [m for m in judge.sent["PRE-PREPARE"] if m["t"] <= now and m["n"] == number]
-    told = [m for m in told if m["from"] == m["v"] % judge.n]
+@claim(r"Read: client ([A-Z]) asks ([^.]*) directly\. A read gets no sequence number, and needs (\d+) equal answers\.")
+def _(judge, now, letter, whom, needed):
+    asked = {m["to"] for m in judge.said("READ", now, judge.n + ord(letter) - 65, t=now)}
+    return asked == set(map(int, re.findall(r"\d+", whom))) and needed == judge.quorum
+
+
+@claim(r"The primary of view (\d+) lies\. For sequence number (\d+) it tells (.*”)\.")
+def _(judge, now, view, number, versions):
+    told = judge.said("PRE-PREPARE", now, view % judge.n, v=view, n=number)
     if len({m["d"] for m in told}) < 2 or all(judge.is_honest(m["from"], now) for m in told):
         return False
     return all(
@@ -286,7 +390,9 @@ def _(judge, now, number, versions):
     )
 
 
-@claim(rf"Prepare: replica (\d+), a backup, accepts {LABEL} for sequence number (\d+), and tells all others\.")
+@claim(
+    rf"Prepare: replica (\d+), a backup, accepts {LABEL} for sequence number (\d+), and sends PREPARE to all others\."
+)
 def _(judge, now, backup, label, number):
     votes = [m for m in judge.said("PREPARE", now, backup, n=number) if judge.is_called(m["d"], label)]
     is_backup = judge.is_honest(backup, now) and any(backup != m["v"] % judge.n for m in votes)
@@ -315,9 +421,14 @@ def _(judge, now):
     return judge.stays("committed", "executed")
 
 
+@claim(r"No later view can change that, unless more than f replicas lie\.")
+def _(judge, now):
+    return len(judge.liars_at(now)) <= judge.f
+
+
 @claim(r"With (\d+) liars? among (\d+), that guarantees nothing\.")
 def _(judge, now, liars, n):
-    return (liars, n) == (len(judge.liars), judge.n) and liars > judge.f
+    return (liars, n) == (len(judge.liars_at(now)), judge.n) and liars > judge.f
 
 
 @claim(r"Client ([A-Z]) accepts the result of (\w+): it has (\d+) equal repl(?:y|ies)\.")
@@ -336,14 +447,56 @@ def _(judge, now):
     return judge.count == judge.f + 1 and any(judge.is_honest(voter, now) for voter in judge.equal)
 
 
-@claim(r"It waits for 2f \+ 1, since this cluster also answers reads without ordering them\.")
+@claim(r"It waits for (2f \+ 1|a quorum), since this cluster also answers reads without ordering them\.")
+def _(judge, now, size):
+    count = judge.quorum if size == "a quorum" else 2 * judge.f + 1
+    return judge.count == count and judge.header["plan"]["settings"]["read_only_path"]
+
+
+@claim(r"Replica (\d+) sends VIEW-CHANGE for view (\d+), whose primary is replica (\d+): ([^.]*)\.")
+def _(judge, now, by, view, primary, reason):
+    judge.leaver = by, view
+    return primary == view % judge.n and judge.has_reason(now, by, view, reason)
+
+
+@claim(r"It gives up its own view: here the primary has a timer too, unlike in the paper\.")
 def _(judge, now):
-    return judge.count == 2 * judge.f + 1 and judge.header["plan"]["settings"]["read_only_path"]
+    by, view = judge.leaver
+    return by == (view - 1) % judge.n and judge.view_of(by, now - 1) == (view - 1, True)
 
 
-@claim(r"Replica (\d+) sends VIEW-CHANGE for view (\d+), whose primary is replica (\d+): [^.]*\.")
-def _(judge, now, by, view, primary):
-    return primary == view % judge.n and judge.did("view-change", now, by=by, view=view)
+@claim(r"Replica (\d+) wants view (\d+): ([^.]*)\.")
+def _(judge, now, by, view, reason):
+    judge.leaver = by, view
+    judge.askers = {m.get("as", m["from"]) for m in judge.about["VIEW-CHANGE", (view, None)] if m["t"] <= now}
+    return judge.view_of(by, now) == (view, False) and judge.has_reason(now, by, view, reason)
+
+
+@claim(r"That view has begun without it\.")
+def _(judge, now):
+    return judge.did("entered-view", now, view=judge.leaver[1])
+
+
+@claim(r"Others have gone on to view (\d+)\.")
+def _(judge, now, view):
+    return view > judge.leaver[1] and judge.did("entered-view", now, view=view)
+
+
+@claim(r"That takes (\d+) VIEW-CHANGEs, and only ([^.]*) sent one\.")
+def _(judge, now, needed, askers):
+    return len(judge.askers) < needed == judge.quorum and judge.askers == set(map(int, re.findall(r"\d+", askers)))
+
+
+@claim(r"A quorum has asked for it, and it is the turn of replica (\d+)\.")
+def _(judge, now, primary):
+    return len(judge.askers) >= judge.quorum and primary == judge.leaver[1] % judge.n
+
+
+@claim(r"It does not vote until it enters a view\.")
+def _(judge, now):
+    by, view = judge.leaver
+    later = [m for m in judge.sent["PREPARE"] if m["from"] == by and m["t"] > now and judge.is_honest(by, m["t"])]
+    return all(m["v"] >= view and judge.did("entered-view", m["t"], by=by, view=m["v"]) for m in later)
 
 
 @claim(r"Replica (\d+) has a quorum of VIEW-CHANGEs, and sends NEW-VIEW\. View (\d+) begins, and it is the primary\.")
@@ -392,6 +545,22 @@ def _(judge, now, letter):
 @claim(r"Safety is broken\. (?!Under).*")
 def _(judge, now):
     return any(verdict["t"] <= now for verdict in judge.verdicts)
+
+
+@claim(r"Replica (\d+) starts again, with what it has on its disk\.")
+def _(judge, now, replica):
+    return judge.is_down(replica, now - 1) and not judge.is_down(replica, now)
+
+
+@claim(r"Replica (\d+) goes on, and reads what has arrived meanwhile\.")
+def _(judge, now, replica):
+    return judge.is_paused(replica, now - 1) and not judge.is_paused(replica, now) and not judge.is_down(replica, now)
+
+
+@claim(r"Replica (\d+) is no longer cut off\.")
+def _(judge, now, replica):
+    cuts = [deed for deed in judge.deeds if all(replica in link for link in deed.get("links", [()]))]
+    return {cut["until"] for cut in cuts if cut["t"] <= now <= cut["until"]} == {now}
 
 
 @claim(r"(?:Replica (\d+)|Client ([A-Z])) (dies|loses|stands|lies)\b.*")

@@ -89,7 +89,7 @@ def test_users_text_is_never_taken_for_html() -> None:
 
 def test_a_wrong_experiment_is_refused_with_the_reason(page: PageServer) -> None:
     for question, reason in (
-        ({"replicas": 99}, b"<= 10"),
+        ({"replicas": 99}, b"4 to 10 replicas"),
         ({"deeds": [{"at": 1, "what": "lie", "who": 0, "how": "nonsense"}]}, b"no such lie"),
         ({"deeds": [{"at": 1, "what": "kill", "who": 4}]}, b"only lie"),
         ({"deeds": [{"at": 1, "what": "kill", "who": 9}]}, b"no node 9"),

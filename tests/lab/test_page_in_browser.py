@@ -103,7 +103,7 @@ def test_a_lie_is_chosen_by_its_sentence_and_the_page_says_how_the_others_know(p
     expect(page.get_by_role("button", name="Break replica 0")).to_be_focused()
     names = what_flies_when_the_primary_lies(page)
     page.get_by_role("button", name="Show me when").click()
-    expect(page.locator("#findings")).to_contain_text("when their PREPAREs do not match")
+    expect(page.locator("#findings")).to_contain_text("The PREPAREs of honest backups do not match")
     with page.expect_download() as download:
         page.get_by_role("button", name="Save").click()
     header, *events = parse_lines(download.value.path().read_text())
@@ -117,10 +117,10 @@ def test_a_lie_is_chosen_by_its_sentence_and_the_page_says_how_the_others_know(p
 def what_flies_when_the_primary_lies(page: Page) -> list[str]:
     """Go on to the next unusual moment, until the primary contradicts itself. Returns the messages in view."""
     for _ in range(9):
-        if "The primary lies." in page.locator("#caption").inner_text():
+        if "The primary of view 0 lies." in page.locator("#caption").inner_text():
             break
         page.keyboard.press(".")
-    expect(page.locator("#caption")).to_contain_text("The primary lies.")
+    expect(page.locator("#caption")).to_contain_text("The primary of view 0 lies.")
     return page.locator(".flight title").all_text_contents()
 
 
@@ -129,7 +129,7 @@ def what_flies_when_the_primary_lies(page: Page) -> list[str]:
     [
         ("0,63000,duplicate-requests", "a second time"),
         ("0,63000,forge-requests", "has a request that no client sent"),
-        ("1,63000,view-change-flood", "for a view that no honest replica wants"),
+        ("1,63000,view-change-flood", "for a view that no honest replica had asked for"),
         ("1,63000,wrong-replies", "differs from the 2 equal ones"),
     ],
 )
@@ -169,6 +169,35 @@ def test_the_proposals_of_an_earlier_view_are_not_shown_as_the_new_primarys(page
     open_at(page, link, "/break/7-1-2/lie,0,40000,equivocate/lie,1,40000,null-for-prepared")
     page.evaluate("lab.goTo(lab.run.messages.map(({ t }) => t).find((t) => lab.run.views.at(t) === 2))")
     expect(page.locator("#position")).to_contain_text(re.compile(r"view 2.*proposed in view 0"), timeout=20_000)
+
+
+@pytest.mark.parametrize(
+    ("place", "problem"),
+    [
+        ("4-1", "“4-1” should look like 4-1-2"),
+        ("4-1-2/lie,0,6oooo,mute", "“lie,0,6oooo,mute” should look like"),
+        ("4-1-2/lie,0,60000,%E0", "should look like"),
+        ("40-1-2", "4 to 10 replicas"),
+        ("4-1-2/kil,0,60000", "a fault is lie, cut, kill or pause"),
+        ("4-1-2/lie,0,60000,equivocat", "no such lie: equivocat"),
+    ],
+)
+def test_a_mistyped_link_names_the_mistake_and_shows_a_cluster(page: Page, link: str, place: str, problem: str) -> None:
+    page.goto(f"{link}/break/{place}")
+    expect(page.locator("#notice")).to_contain_text(problem)
+    page.wait_for_selector(f'body[data-ready="#/break/{place}"]')
+    assert page.evaluate("[lab.run.n, lab.run.deeds]") == [4, []]
+    page.click("#dismiss")
+
+
+def test_a_run_grows_while_one_steps_through_it(page: Page, link: str) -> None:
+    open_at(page, link, "/break/4-2-1")
+    end = page.evaluate("lab.run.end")
+    page.locator("#time").fill("1000")
+    page.click("#forward")
+    page.wait_for_function("(end) => lab.run.end > end", arg=end)
+    page.click("#forward")
+    assert page.evaluate("lab.player.now") > end
 
 
 def test_what_users_wrote_stays_text(page: Page, link: str) -> None:

@@ -93,7 +93,8 @@ def random_experiment(seed):
             deeds.append(Deed(at, what, who, how=random.choice(sorted(lies))))
         else:
             deeds.append(Deed(at, what, who, random.choice((None, at + random.randrange(200_000)))))
-    return Experiment(seed, replicas, clients, end=330_000, deeds=tuple(deeds))
+    variant = random.choice(("", "", "", "reads", "signed"))
+    return Experiment(seed, replicas, clients, end=330_000, deeds=tuple(deeds), variant=variant)
 
 
 @pytest.mark.parametrize("seed", long_except(range(200), (0, 1, 2)))
@@ -107,7 +108,7 @@ def test_nothing_is_called_certain_before_the_replicas_diverge(page, link):
     judge, seen = play(page, link, Experiment(end=60_000, deeds=deeds))
     told = " ".join(caption["text"] for caption in seen["told"])
     assert "Safety is broken. Under sequence number" in told
-    assert "No later view" not in told
+    assert "No later view can change that." not in told
     assert judge.ticks
 
 
@@ -137,10 +138,40 @@ def test_the_panel_says_what_became_of_a_lie(page, link, name):
     assert page.locator(".ballot rect.fooled").count() == (name == "a false answer")
 
 
+SAID = {
+    "a replica that is left behind": (
+        Experiment(end=310_000, deeds=lies("collude", 0, 1)),
+        "Replica 3 wants view 2: view 1 could not be entered in time. That view has begun without it.",
+    ),
+    "a primary that gives up": (Experiment(end=200_000, deeds=(Deed(63_000, "cut", 0),)), "It gives up its own view"),
+    "a quorum that is not 2f + 1": (Experiment(replicas=5, end=60_000, variant="reads"), "It waits for a quorum"),
+    "faults that overlap": (
+        Experiment(end=130_000, deeds=(Deed(30_000, "kill", 2, 60_000), Deed(50_000, "kill", 2, 110_000))),
+        "Replica 2 starts again",
+    ),
+    "forgeries for a replica that is away": (
+        Experiment(
+            end=110_000, deeds=(*lies("partial-macs", 2), Deed(30_000, "pause", 1, 90_000), Deed(30_000, "kill", 3))
+        ),
+        "Replica 1 goes on",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", SAID)
+def test_what_would_puzzle_a_reader_of_the_paper_is_explained(page, link, name):
+    experiment, words = SAID[name]
+    _, seen = play(page, link, experiment, 3)
+    assert words in " ".join([text_of(page, "#findings"), *(caption["text"] for caption in seen["told"])])
+
+
 def test_a_false_answer_to_a_read_gets_a_verdict(page, link):
     play(page, link, Experiment(end=570_000, deeds=lies("stale-answers", 1, 2, 3), variant="reads"), 1)
     assert "accepts a false answer to a read" in text_of(page, "#findings")
     assert "no evidence" not in text_of(page, "#findings")
+    page.evaluate("lab.goTo(lab.run.falseRead.t)")
+    assert page.locator('[data-kind="READ"]').count() >= 4
+    assert page.locator('[data-kind="READ-REPLY"].story-1').count() >= 3
 
 
 def test_replicas_that_diverged_show_different_labels(page, link):

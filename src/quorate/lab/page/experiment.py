@@ -6,7 +6,8 @@ it was. All of an experiment fits into a link, and whoever opens that link sees 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterable
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -71,12 +72,27 @@ class Experiment(Struct, frozen=True, forbid_unknown_fields=True):
     """Other settings, which some lies need: replicas sign all messages, or clients also read without ordering."""
 
 
+LIMITS: Final = {
+    "seed": "the seed is a number up to 2147483648",
+    "replicas": "an experiment has 4 to 10 replicas",
+    "clients": "an experiment has 1 or 2 clients",
+    "variant": "the only other settings are “signed” and “reads”",
+    "deeds": "an experiment has at most 32 faults",
+    "what": "a fault is lie, cut, kill or pause",
+    "who": "there is no such node",
+    "how": "there is no such lie",
+    **dict.fromkeys(("at", "until", "end"), f"a time is at most {END_MAX} microseconds"),
+}
+"""By field: what a visitor is told whose link has a wrong value there."""
+
+
 def decode_experiment(data: bytes) -> Experiment:
     """The experiment in this JSON. Raises ConfigurationError with the reason if it is none."""
     try:
         experiment = msgspec.json.decode(data, type=Experiment)
     except msgspec.DecodeError as error:
-        raise ConfigurationError(f"this is no experiment: {error}") from None
+        field = re.search(r"\.(\w+)`$", str(error))
+        raise ConfigurationError(LIMITS.get(field[1] if field else "", f"this is no experiment: {error}")) from None
     for deed in experiment.deeds:
         _check(deed, experiment)
     return experiment
@@ -105,9 +121,24 @@ def plan_of(experiment: Experiment) -> Plan:
         network=NetworkPlan(delay=MILLISECOND, spread=300),
         clients=(client,) * experiment.clients,
         turns=(400,) * count,
-        faults=tuple(_fault(deed, count) for deed in experiment.deeds),
+        faults=tuple(_fault(deed, count) for deed in _merged(experiment.deeds)),
         safety=NEVER,
     )
+
+
+def _merged(deeds: Iterable[Deed]) -> list[Deed]:
+    """Faults of one kind that overlap at one replica become one. Else the end of the first would end the second too."""
+    merged: list[Deed] = []
+    for deed in sorted(deeds, key=lambda deed: deed.at):
+        for place, first in enumerate(merged):
+            is_alike = deed.what != "lie" and (first.what, first.who) == (deed.what, deed.who)
+            if is_alike and (first.until is None or deed.at <= first.until):
+                until = None if first.until is None or deed.until is None else max(first.until, deed.until)
+                merged[place] = replace(first, until=until)
+                break
+        else:
+            merged.append(deed)
+    return merged
 
 
 def _fault(deed: Deed, replicas: int) -> Fault:

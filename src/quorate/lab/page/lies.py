@@ -70,7 +70,7 @@ LEADS: Final[dict[str, Lie]] = {
         "refusedProposal",
     ),
     "omit-f-backups": Lie(
-        "never talks to one of the others.", "Whoever is left out asks the rest, and catches up.", "leavesOut"
+        "never talks to f of the others.", "Whoever is left out asks the rest, and catches up.", "leavesOut"
     ),
     "collude": Lie(
         "tells two stories, votes for both, and plots with all other liars.",
@@ -301,6 +301,8 @@ NEED_OTHERS: Final = frozenset(
         "withhold-checkpoints",
         "withhold-replies",
         "partial-macs",
+        "withhold-new-view",
+        "two-faced",
     )
 )
 """The lies whose `known` promises progress. That holds only while no more than f replicas are faulty in any way."""

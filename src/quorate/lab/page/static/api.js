@@ -21,7 +21,7 @@ export async function ask(path, question = null) {
   const answer = await fetch(path, { method: "POST", headers: { Authorization: `Bearer ${key}` }, body }).catch(() => {
     throw new Error("the lab does not answer any more. Start `quorate lab` again, and open its link.");
   });
-  if (!answer.ok) throw new Error(await answer.text());
+  if (!answer.ok) throw Object.assign(new Error(await answer.text()), { status: answer.status });
   return answer;
 }
 

@@ -1,9 +1,15 @@
 // One caption for each moment of a run. Each says what a named node has done, as the run records it. What PBFT guarantees
 // is added only if no more than f replicas lie. `mark` says that the moment is unusual.
 
-import { capital, counted, deedOf, listed, nameOf, quoted, reasonOf, versionsOf } from "./words.js";
+import { readsOf } from "./reads.js";
+import { capital, counted, deedOf, listed, nameOf, quoted, reasonOf, replicas, versionsOf } from "./words.js";
 
-const DEEDS = { kill: "dies", cut: "loses its connections to the others", pause: "stands still for a while" };
+const DEEDS = { kill: "dies", cut: "loses its connections to the others", pause: "stands still" };
+const ENDS = {
+  kill: "starts again, with what it has on its disk",
+  cut: "is no longer cut off",
+  pause: "goes on, and reads what has arrived meanwhile",
+};
 const VERDICTS = {
   agreement: "Two honest replicas have decided different things under the same sequence number.",
   "equal executions": "Two honest replicas have executed different things in the same place.",
@@ -16,6 +22,10 @@ export function narrate(run, lies) {
   const verdict = verdictOf(run);
   const told = [
     ...run.rounds.flatMap((round) => [...ordering(run, round), ...agreeing(run, round), ...replying(run, round)]),
+    ...readsOf(run).map(({ t, by, asked }) => ({
+      t,
+      text: `Read: ${nameOf(run, by)} asks ${replicas(asked)} directly. A read gets no sequence number, and needs ${run.quorum} equal answers.`,
+    })),
     ...checkpoints(run),
     ...viewChanges(run),
     ...run.deeds.map((deed) => ({
@@ -23,7 +33,8 @@ export function narrate(run, lies) {
       text: describeDeed(run, deed, lies),
       mark: deed.what,
     })),
-    ...(verdict ? [{ t: verdict.t, text: `Safety is broken. ${verdict.text}`, mark: "verdict" }] : []),
+    ...endsOfDeeds(run),
+    ...(verdict ? [{ t: verdict.t, text: `${verdict.what} is broken. ${verdict.text}`, mark: "verdict" }] : []),
   ];
   return told.filter(({ t }) => t >= run.start).sort((a, b) => a.t - b.t);
 }
@@ -31,7 +42,8 @@ export function narrate(run, lies) {
 // The first broken guarantee: when, and what happened.
 export function verdictOf(run) {
   const found = [amongReplicas(run), falseAnswer(run), falseRead(run)].filter(Boolean);
-  return found.sort((a, b) => a.t - b.t)[0] ?? null;
+  const [first] = found.sort((a, b) => a.t - b.t);
+  return first ? { what: "Safety", ...first } : null;
 }
 
 function falseAnswer(run) {
@@ -52,7 +64,10 @@ function falseRead(run) {
 
 function amongReplicas(run) {
   const [judged] = run.verdicts;
-  if (!run.split) return judged ? { t: judged.t, text: VERDICTS[judged.rule] ?? capital(judged.text) } : null;
+  if (!run.split && !judged) return null;
+  // The judge of a recorded world also watches liveness, and rules that harm nobody yet.
+  if (!run.split && !VERDICTS[judged.rule]) return { t: judged.t, what: "A rule", text: capital(judged.text) };
+  if (!run.split) return { t: judged.t, text: VERDICTS[judged.rule] };
   const parts = run.split.steps.map(({ by, digest }) => `replica ${by} executed ${quoted(run, digest)}`);
   return { t: run.split.t, text: `Under sequence number ${run.split.number}, ${listed(parts)}.` };
 }
@@ -65,6 +80,16 @@ function describeDeed(run, deed, lies) {
   if (deed.what !== "lie") return `${name} ${isPast ? "is out of service" : DEEDS[deed.what]}.`;
   const lie = lies.get(deed.how[0]);
   return `${name} ${isPast ? "lies" : "lies from now on"}: ${lie ? deedOf(lie) : `${deed.how.join(", ")}.`}`;
+}
+
+function* endsOfDeeds(run) {
+  for (const deed of run.deeds) {
+    const { what, until: t } = deed,
+      victim = run.victimOf(deed);
+    const isStillAway = [what, "kill", "pause"].some((each) => run.deedAt(victim, each, t));
+    if (what in ENDS && victim < run.n && t > deed.t && t <= run.end && !isStillAway)
+      yield { t, text: `Replica ${victim} ${ENDS[what]}.`, mark: what };
+  }
 }
 
 // -------------------------------------------------------------------------------------------------------- a round
@@ -90,7 +115,7 @@ function* ordering(run, { view, number, times, proposals, requests, isCarried })
   if (rival)
     yield {
       t: rival.t,
-      text: `The primary lies. For sequence number ${number} it tells ${versionsOf(
+      text: `The primary of view ${view} lies. For sequence number ${number} it tells ${versionsOf(
         run,
         proposals.filter(({ t }) => t <= rival.t),
       )}.`,
@@ -107,7 +132,7 @@ function* agreeing(run, round) {
   if (vote)
     yield {
       t: vote.t,
-      text: `Prepare: replica ${vote.from}, a backup, accepts ${quoted(run, vote.d)} for sequence number ${number}, and tells all others.`,
+      text: `Prepare: replica ${vote.from}, a backup, accepts ${quoted(run, vote.d)} for sequence number ${number}, and sends PREPARE to all others.`,
     };
   const prepared = firstDone(run, round, "prepare"),
     committed = firstDone(run, round, "commit");
@@ -121,9 +146,8 @@ function* agreeing(run, round) {
   }
   if (committed) {
     const { by, step } = committed;
-    const meaning = run.isSafe
-      ? "No later view can change that."
-      : `With ${counted(run.liars.size, "liar")} among ${run.n}, that guarantees nothing.`;
+    const meaning =
+      doubtAt(run, step.t) ?? `No later view can change that${run.isSafe ? "" : ", unless more than f replicas lie"}.`;
     yield {
       t: step.t,
       text: `Replica ${by} has committed ${quoted(run, step.digest)} at sequence number ${number}: it has a quorum of ${run.quorum} COMMITs. ${meaning}`,
@@ -149,16 +173,24 @@ function* replying(run, round) {
   const { by, step, needed, request } = accepted;
   yield {
     t: step.t,
-    text: `${capital(nameOf(run, by))} accepts the result of ${run.names.get(request)}: it has ${counted(needed, "equal reply", "equal replies")}. ${whyEnough(run, accepted)}`,
+    text: `${capital(nameOf(run, by))} accepts the result of ${run.names.get(request)}: it has ${counted(needed, "equal reply", "equal replies")}. ${whyEnough(run, accepted, step.t)}`,
   };
 }
 
-export function whyEnough(run, { needed, isTentative }) {
-  if (!run.isSafe) return `With ${counted(run.liars.size, "liar")} among ${run.n}, that guarantees nothing.`;
+export function whyEnough(run, { needed, isTentative }, now) {
+  const doubt = doubtAt(run, now);
+  if (doubt) return doubt;
+  const quorum = needed === 2 * run.f + 1 ? "2f + 1" : "a quorum"; // which is larger among more than 3f + 1 replicas
   if (isTentative)
-    return "Tentative execution needs 2f + 1: then so many are prepared that the request survives a view change.";
-  if (needed > run.weak) return "It waits for 2f + 1, since this cluster also answers reads without ordering them.";
+    return `Tentative execution needs ${quorum}: then so many are prepared that the request survives a view change.`;
+  if (needed > run.weak) return `It waits for ${quorum}, since this cluster also answers reads without ordering them.`;
   return "That is f + 1, so at least one comes from an honest replica.";
+}
+
+// What stands in place of a guarantee once more than f replicas lie.
+function doubtAt(run, now) {
+  const { length } = run.liarsAt(now);
+  return length > run.f ? `With ${counted(length, "liar")} among ${run.n}, that guarantees nothing.` : null;
 }
 
 // ------------------------------------------------------------------------------------------ views and checkpoints
@@ -169,14 +201,16 @@ function* viewChanges(run) {
     const { t, e, by, view } = step;
     const primary = run.views.primaryOf(view);
     if (e === "view-change") {
+      const isOwnTimer = by === run.views.primaryOf(view - 1) && step.reason.startsWith("the oldest request");
+      const why = isOwnTimer ? " It gives up its own view: here the primary has a timer too, unlike in the paper." : "";
       yield {
         t,
         mark: "view",
-        text: `Replica ${by} sends VIEW-CHANGE for view ${view}, whose primary is replica ${primary}: ${reasonOf(step)}.`,
+        text: `Replica ${by} sends VIEW-CHANGE for view ${view}, whose primary is replica ${primary}: ${reasonOf(step)}.${why}`,
       };
     } else if (e === "entered-view" && !begun.has(view)) {
       begun.add(view);
-      const hasRefused = run.messages.some(({ v, to, isRefused }) => isRefused && v === view && to === by);
+      const hasRefused = run.messages.some(({ v, to, refusedAt }) => refusedAt <= t && v === view && to === by);
       const text =
         by === primary
           ? `Replica ${by} has a quorum of VIEW-CHANGEs, and sends NEW-VIEW. View ${view} begins, and it is the primary.`

@@ -24,14 +24,16 @@ export function twoFaces(suspect) {
     if (cut(first.text) !== cut(ask.text))
       return {
         t: ask.arrival,
-        text: `It asked replica ${first.to} for ${cut(first.text)} and replica ${ask.to} for ${cut(ask.text)}, as the same request. At most one of them is executed.`,
+        text: `It asked replica ${first.to} for ${cut(first.text)} and replica ${ask.to} for ${cut(ask.text)}, as the same request.${suspect.run.isSafe ? " At most one of them is executed." : ""}`,
       };
   }
   return null;
 }
 
-export function unreadable({ mine }) {
-  const garbage = mine.find(({ m, arrival }) => m === "GARBAGE" && arrival !== null);
+const isReadAtOnce = (run, { to, arrival }) => arrival !== null && run.readAt(to, arrival) === arrival;
+
+export function unreadable({ run, mine }) {
+  const garbage = mine.find((message) => message.m === "GARBAGE" && isReadAtOnce(run, message));
   return (
     garbage && {
       t: garbage.arrival,
@@ -40,8 +42,8 @@ export function unreadable({ mine }) {
   );
 }
 
-export function inOthersNames({ mine }) {
-  const said = mine.find(({ as, isForged }) => as !== undefined && isForged);
+export function inOthersNames({ run, mine }) {
+  const said = mine.find((message) => message.as !== undefined && message.isForged && isReadAtOnce(run, message));
   return (
     said && {
       t: said.arrival,

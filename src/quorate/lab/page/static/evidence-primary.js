@@ -5,6 +5,12 @@ import { duration, quoted, replicas, versionsOf } from "./words.js";
 const SECOND = 1e6;
 const LATE = 5; // times as long as usual
 
+const IMPATIENT = [
+  "the oldest request was not executed in time",
+  "the primary proposes late",
+  "no NEW-VIEW came in time",
+];
+
 const proposalsOf = ({ mine }) =>
   mine.filter(({ m, as, arrival }) => m === "PRE-PREPARE" && as === undefined && arrival !== null);
 const roundsOf = ({ run, who }) => run.rounds.filter(({ view }) => run.views.primaryOf(view) === who);
@@ -18,16 +24,19 @@ function fateOf(run, { v, n, d }) {
 }
 
 export function twoProposals(suspect) {
-  for (const { number, proposals, times, end } of roundsOf(suspect)) {
+  for (const { view, number, proposals, times, end } of roundsOf(suspect)) {
     const rival = proposals.find(({ digest }) => digest !== proposals[0].digest);
     if (!rival || rival.t < suspect.since) continue;
     const told = proposals.filter(({ t }) => t <= rival.t);
     const isOpen = told.some(({ to, digest }) => to === rival.to && digest !== rival.digest);
-    const how = isOpen
-      ? "A backup keeps the one that came first."
-      : "The backups see it when their PREPAREs do not match.";
+    const votes = suspect.run.messages.filter(
+      ({ m, v, n, isHonest }) => m === "PREPARE" && v === view && n === number && isHonest,
+    );
+    const isSeen = new Set(votes.filter(({ arrival }) => arrival !== null).map(({ d }) => d)).size > 1;
+    const seen = isSeen ? " The PREPAREs of honest backups do not match." : "";
+    const how = isOpen ? " A backup keeps the one that came first." : seen;
     const t = Math.max(rival.t, Math.min(end, (times.prepare ?? rival.t) + 1800));
-    return { t, text: `For sequence number ${number} it told ${versionsOf(suspect.run, told)}. ${how}` };
+    return { t, text: `For sequence number ${number} it told ${versionsOf(suspect.run, told)}.${how}` };
   }
   return null;
 }
@@ -96,7 +105,7 @@ export function ignoredRequest(suspect) {
     ({ e, t, view, isHonest }) => e === "view-change" && isHonest && t > since && run.views.primaryOf(view - 1) === who,
   );
   const wasAway = run.deeds.some((deed) => deed.what !== "lie" && run.victimOf(deed) === who && deed.t <= gaveUp?.t);
-  if (!gaveUp || wasAway) return null;
+  if (!gaveUp || wasAway || !IMPATIENT.includes(gaveUp.reason)) return null;
   const proposals = run.messages.filter(({ m, t }) => m === "PRE-PREPARE" && t <= gaveUp.t);
   const isProposed = (request) => proposals.some(({ r }) => r?.includes(request));
   const ignored = run.flights.find(
@@ -105,10 +114,12 @@ export function ignoredRequest(suspect) {
   );
   if (!ignored) return null;
   const others = new Set(proposals.filter(({ t, from }) => from === who && t > ignored.arrival).map(({ n }) => n)).size;
+  const turn = run.views.begun.get(gaveUp.view - 1) ?? run.viewChanges.get(gaveUp.view - 1)?.t ?? 0;
+  const waited = gaveUp.t - Math.max(ignored.arrival, turn); // as a backup it had no numbers to give
   const meanwhile = others > 1 ? `, although it made ${others} other proposals` : "";
   return {
     t: gaveUp.t,
-    text: `It left ${run.names.get(ignored.r[0])} without a sequence number for ${duration(gaveUp.t - ignored.arrival)}${meanwhile}. Replica ${gaveUp.by} gave up waiting.`,
+    text: `It left ${run.names.get(ignored.r[0])} without a sequence number for ${duration(waited)}${meanwhile}. Replica ${gaveUp.by} gave up waiting.`,
   };
 }
 
@@ -135,8 +146,9 @@ export function leavesOut({ run, who, mine }) {
   const [first] = votes;
   const left = [...Array(run.n).keys()].filter((replica) => replica !== who && !votes.some(({ to }) => to === replica));
   if (!first || !left.length) return null;
+  const told = votes.filter(({ n, d, t }) => n === first.n && d === first.d && t === first.t).map(({ to }) => to);
   return {
     t: (first.arrival ?? first.t) + 2000,
-    text: `It sent ${replicas(left)} nothing about number ${first.n}, for which the others got ${quoted(run, first.d)}. Whoever is left out sees their votes, and asks them.`,
+    text: `It sent its vote for ${quoted(run, first.d)} at number ${first.n} to ${replicas(told)}, but not to ${replicas(left)}.`,
   };
 }

@@ -1,6 +1,7 @@
 // Signs in view changes: what a liar asks for, what it claims about the past, and how it begins a view.
 
 import { refusedNewView } from "./evidence-refusals.js";
+import { proposedIn } from "./rounds.js";
 import { capital, duration, quoted, reasonOf, replicas } from "./words.js";
 
 const FLOOD = 3;
@@ -32,7 +33,7 @@ export function lonelyViewChanges(suspect) {
   if (times.length < FLOOD) return null;
   return {
     t: times[FLOOD - 1],
-    text: `It has sent VIEW-CHANGE ${FLOOD} times for a view that no honest replica wants. They follow only when f + 1 = ${run.weak} ask.`,
+    text: `It has sent VIEW-CHANGE ${FLOOD} times for a view that no honest replica had asked for. They follow only when f + 1 = ${run.weak} ask.`,
   };
 }
 
@@ -63,17 +64,18 @@ export function eagerViewChange(suspect) {
   return (
     found && {
       t: found.arrival,
-      text: `It joined the call for view ${found.v} after ${duration(delay(found))}, with an empty VIEW-CHANGE. It is still one of the ${run.quorum} that it takes.`,
+      text: `It joined the call for view ${found.v} after ${duration(delay(found))}, with an empty VIEW-CHANGE. That still counts towards the quorum of ${run.quorum}.`,
     }
   );
 }
 
 export function falseClaim(suspect) {
   const { run } = suspect;
+  const proposed = proposedIn(run);
   for (const { arrival, prepared } of viewChangesOf(suspect)) {
     const [number] =
       prepared.find(
-        ([n, digest]) => run.decided.has(n) && run.decided.get(n).digest !== digest && !run.batches.has(digest),
+        ([n, digest]) => run.decided.has(n) && run.decided.get(n).digest !== digest && !proposed.has(digest),
       ) ?? [];
     if (number !== undefined)
       return {

@@ -1,5 +1,6 @@
 // Signs of any lying replica: its votes, its checkpoints, its replies, and how much it sends.
 
+import { proposedIn } from "./rounds.js";
 import { duration, nameOf, quoted, replicas } from "./words.js";
 
 const VOTES = ["PREPARE", "COMMIT"];
@@ -34,9 +35,9 @@ export function twoVotes(suspect) {
 
 export function unproposedVote(suspect) {
   const { run } = suspect;
-  const isProposed = (digest) => run.batches.has(digest) || digest === "null";
+  const proposed = proposedIn(run);
   const vote = own(suspect, ...VOTES).find(
-    ({ n, d }) => run.decided.has(n) && run.decided.get(n).digest !== d && !isProposed(d),
+    ({ n, d }) => run.decided.has(n) && run.decided.get(n).digest !== d && !proposed.has(d),
   );
   return (
     vote && {
@@ -92,6 +93,8 @@ export function silence({ run, who, since, mine }) {
     ({ times, end }) => times.propose >= since && times.reply !== undefined && isUp(run, who, end),
   );
   if (!round || mine.some(({ t }) => t > since && t <= round.end)) return null;
+  const hasVoted = ({ m, n, as, from }) => VOTES.includes(m) && n === round.number && (as ?? from) === who;
+  if (run.messages.some(hasVoted)) return null; // in an earlier view, or by a liar that has its key
   return {
     t: round.end,
     text: `It sent nothing for number ${round.number}. The others were a quorum without it: ${run.quorum} of ${run.n}.`,
@@ -164,8 +167,8 @@ export function forgets({ run, who, since }) {
 
 // For each checkpoint that became stable while it lied: the honest replicas' step, and what the liar said.
 function checkpointsOf(suspect) {
-  const { run, who, since } = suspect;
-  const said = own(suspect, "CHECKPOINT");
+  const { run, who, since, mine } = suspect;
+  const said = mine.filter(({ m, as }) => m === "CHECKPOINT" && as === undefined); // also those that a cut link lost
   return [...run.checkpoints.values()]
     .filter(({ t }) => t > since + 3000 && isUp(run, who, t))
     .map(({ number }) =>
@@ -186,7 +189,7 @@ export function wrongState(suspect) {
     const wrong = said.find(({ d }) => d !== digest);
     if (wrong)
       return {
-        t: Math.max(t, wrong.arrival),
+        t: Math.max(t, wrong.arrival ?? wrong.t),
         text: `Its CHECKPOINT for number ${number} has digest ${wrong.d}. A quorum reports ${digest}.`,
       };
   }

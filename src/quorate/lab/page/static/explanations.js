@@ -1,7 +1,7 @@
 // An explanation of everything that can be clicked, and the rule that it follows.
 
 import { whyEnough } from "./captions.js";
-import { capital, duration, nameOf, quoted, roleOf, TROUBLES } from "./words.js";
+import { capital, duration, nameOf, quoted, roleOf, TROUBLES, waitOf } from "./words.js";
 
 const MESSAGES = {
   REQUEST: ["“Please execute this.” The client authenticates it, so nobody can change it on the way.", "REQ-1"],
@@ -13,7 +13,12 @@ const MESSAGES = {
     "“This is what the primary proposed to me.” With at most f liars, only one proposal gets a quorum.",
     "PREP-1",
   ],
-  COMMIT: ["“I am prepared.” With a quorum of these, the request keeps its number in every later view.", "COM-1"],
+  COMMIT: [
+    "“I am prepared.” With a quorum of these, and at most f liars, the request keeps its number in every later view.",
+    "COM-1",
+  ],
+  READ: ["“Answer this from your present state.” It changes nothing, so it gets no sequence number.", "RO-1"],
+  "READ-REPLY": ["“This is what my state says.” The client needs a quorum of equal answers.", "RO-1"],
   REPLY: ["“This is the result.” The client believes only what enough replicas say alike.", "TENT-4"],
   CHECKPOINT: ["“This is the digest of my state.” When a quorum has the same, older messages are discarded.", "CP-1"],
   "VIEW-CHANGE": ["“I want the next view, and this is what I have prepared.” It takes a quorum of these.", "VC-1"],
@@ -36,12 +41,12 @@ export const KEYS = {
 };
 
 export function explanationOf(run, { flight, ballot, node }, now) {
-  if (flight) return explainFlight(run, flight);
+  if (flight) return explainFlight(run, flight, now);
   if (ballot) return explainBallot(run, ballot, now);
   return node < run.n ? explainReplica(run, node, now) : explainClients(run);
 }
 
-function explainFlight(run, flight) {
+function explainFlight(run, flight, now) {
   const { m, from, to, as, v, n, d, r, text } = flight;
   const [why, rule] = MESSAGES[m];
   const claims = flight.prepared ?? flight.chosen;
@@ -50,7 +55,7 @@ function explainFlight(run, flight) {
     ["in the name of", as === undefined ? undefined : `Replica ${as}`],
     ["to", capital(nameOf(run, to))],
     ["view", v === undefined ? undefined : `${v}, whose primary is replica ${run.views.primaryOf(v)}`],
-    ["sequence number", n],
+    [m === "READ-REPLY" ? "state after number" : "sequence number", n],
     ["about", run.labels.get(d) ?? (r ? run.labelOf(r) : undefined)],
     [
       m === "NEW-VIEW" ? "keeps" : "prepared",
@@ -59,10 +64,15 @@ function explainFlight(run, flight) {
     [m === "REPLY" ? "result" : "operation", text?.join("; ")],
     ["tentative", flight.tentative && "yes: it was sent before the commit"],
     ["digest", d],
-    ["refused", flight.isForged ? "it is not authentic" : flight.isRefused && "the receiver found it wrong"],
+    ["in vain", run.isInVain(flight, now) ? whyInVain(run, flight) : undefined],
     ["on its way", timeOf(flight)],
   ];
   return { title: m, why, rule, facts: facts.filter(([, value]) => value !== undefined && value !== "") };
+}
+
+function whyInVain(run, { to, arrival, isForged }) {
+  if (run.deedAt(to, "kill", arrival)) return "the receiver was dead";
+  return isForged ? "it is not authentic" : "the receiver found it wrong";
 }
 
 function timeOf({ isGuessed, took, arrival, t }) {
@@ -78,7 +88,9 @@ function explainReplica(run, node, now) {
     ["executed last", run.isHonest(node, now) ? log.join(", ") || "nothing yet" : "nobody knows"],
     ...(trouble ? [["fault", `it ${TROUBLES[trouble.what]}`]] : []),
   ];
-  const why = "One of the copies. Honest ones execute the same requests in the same order, unless more than f lie.";
+  const why =
+    waitOf(run, node, now) ??
+    "One of the copies. Honest ones execute the same requests in the same order, unless more than f lie.";
   return { title: `Replica ${node}`, why, rule: "EXEC-1", facts };
 }
 
@@ -89,7 +101,7 @@ function explainClients(run) {
 
 function explainBallot(run, ballot, now) {
   const { kind, by, number, view, needed } = ballot;
-  const { votes, ignored, isDone } = ballot.at(now);
+  const { votes, ignored, count, isDone } = ballot.at(now);
   const [why, rule] = {
     prepare: [
       `Prepared takes ${needed} votes for the proposal that it holds for number ${number}: the primary's PRE-PREPARE, and PREPAREs of backups.`,
@@ -99,7 +111,7 @@ function explainBallot(run, ballot, now) {
       `To commit number ${number}, it has to be prepared itself, and needs ${needed} COMMITs for that same proposal.`,
       "COM-1",
     ],
-    reply: [`It needs ${needed} equal replies. ${whyEnough(run, ballot)}`, "TENT-4"],
+    reply: [`It needs ${needed} equal replies. ${whyEnough(run, ballot, now)}`, "TENT-4"],
     checkpoint: [`Checkpoint ${number} is stable when ${needed} replicas report the same state.`, "CP-1"],
     "view-change": [`It is the primary of view ${view}, and needs ${needed} VIEW-CHANGEs to begin.`, "NV-3"],
   }[kind];
@@ -111,5 +123,5 @@ function explainBallot(run, ballot, now) {
   const facts = votes.map((vote) => [vote.from === by ? "itself" : `replica ${vote.from}`, said(vote)]);
   for (const { from } of ignored) facts.push([`replica ${from}`, "ignored: it came after this view was left"]);
   if (isDone && ballot.step.isFalse) facts.push(["result", "false: no honest replica gave it"]);
-  return { title: `${enough[isDone ? 0 : 1]} at ${nameOf(run, by)}`, why, rule, facts };
+  return { title: `${enough[count >= needed ? 0 : 1]} at ${nameOf(run, by)}`, why, rule, facts };
 }

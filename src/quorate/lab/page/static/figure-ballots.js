@@ -93,7 +93,8 @@ function statusOf(run, ballot, { count, ignored, isDone }, now) {
   if (ignored.length && ballot.kind !== "view-change") return `left view ${ballot.view}`;
   if (ballot.prepare && !(ballot.prepare.step?.t <= now)) return "not prepared";
   // A replica needs a moment to read what has arrived.
-  if (count >= ballot.needed) return ballot.step ? CHECKING : "not acted on";
+  const isAway = run.deedAt(ballot.by, "pause", now) || run.deedAt(ballot.by, "kill", now);
+  if (count >= ballot.needed) return ballot.step && !isAway ? CHECKING : "not acted on";
   if (ballot.kind === "view-change") return `${count} for view ${ballot.view}`;
   return `${count} of ${ballot.needed}`;
 }

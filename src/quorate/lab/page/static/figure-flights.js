@@ -14,7 +14,7 @@ export function drawFlights(figure) {
   const { run, now, since, room } = figure;
   const shown = run.flights.filter(({ m, t, arrival }) => t <= now && (arrival ?? t) >= since && figure.shows(m));
   // A proposal often arrives along with a refused NEW-VIEW. Its label must not cover the cross.
-  for (const { to, arrival } of shown.filter((flight) => flight.isRefused && flight.arrival <= now))
+  for (const { to, arrival } of shown.filter((flight) => flight.refusedAt <= now))
     room.take(CROSS, CROSS, [[figure.x(arrival) - CROSS / 2, figure.y(to) - CROSS / 2]]);
   for (const flight of shown) drawFlight(figure, flight);
 }
@@ -41,7 +41,7 @@ function drawFlight(figure, flight) {
   });
   const d = `M${x1} ${y1}Q${x1 + cx * share} ${y1 + cy * share} ${x2} ${y2}`;
   for (const line of group.querySelectorAll("path")) set(line, { d });
-  const isRefused = isLost || (age >= 0 && figure.run.isInVain(flight));
+  const isRefused = isLost || figure.run.isInVain(flight, figure.now);
   const head = figure.keep(`head ${flight.id} ${isRefused}`, isRefused ? "crosses" : "heads", () =>
     isRefused
       ? shape("path", { d: "M-5 -5L5 5M-5 5L5 -5", class: "cross" })
@@ -84,6 +84,7 @@ function buildLine(figure, flight) {
 // A request carries its name, and a proposal its sequence number too.
 function wordsOf(run, { m, v, n, d, r, chosen }) {
   if (m === "REQUEST") return run.labelOf(r);
+  if (m === "READ") return "read";
   if (m === "PRE-PREPARE") return `${n}: ${run.labels.get(d) ?? "?"}`;
   const carried = m === "NEW-VIEW" && chosen.findLast(([number]) => run.slots.get(`${v}:${number}`)?.isOld === false);
   return carried ? `${carried[0]}: ${run.labels.get(carried[1]) ?? "?"}` : null;

@@ -1,6 +1,7 @@
 // Draws the two rows of words above the lanes: the phases, and notes on views, checkpoints and long waits.
 
 import { set, shape } from "./dom.js";
+import { readsOf } from "./reads.js";
 import { widthOf } from "./room.js";
 import { duration } from "./words.js";
 
@@ -18,6 +19,7 @@ export function headingsOf(run) {
     add(times.commit, "COMMIT", "Commit");
     add(times.reply, "REPLY", ballots.some(({ isTentative }) => isTentative) ? "Tentative reply" : "Reply");
   }
+  for (const { t } of readsOf(run)) add(t, "READ", "Read");
   for (const { t } of run.checkpoints.values()) add(t, "CHECKPOINT", "Checkpoint");
   for (const { view, t, newView } of run.viewChanges.values()) {
     add(t, "VIEW-CHANGE", "View-change");

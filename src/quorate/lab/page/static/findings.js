@@ -1,12 +1,18 @@
-// The panel below the figure: who lies, and how do the others know?
+// The panel below the figure: who lies, and how do the others know? And who waits for a view, and why?
 
 import { verdictOf } from "./captions.js";
 import { $, button, element, refresh } from "./dom.js";
 import { termsIn } from "./glossary.js";
-import { capital, deedOf } from "./words.js";
+import { capital, deedOf, waitOf } from "./words.js";
+
+const VIEW_CHANGE_TAKES = 4000; // microseconds
 
 // What is known of each liar until now, and a way to see what comes.
 export function showFindings(run, evidence, now, actions) {
+  const waits = [...Array(run.n).keys()]
+    .filter((replica) => isLeftWaiting(run, replica, now))
+    .map((replica) => waitOf(run, replica, now))
+    .filter(Boolean);
   const verdict = verdictOf(run);
   const liars = evidence
     .filter(({ deed }) => deed.t <= Math.max(now, run.start))
@@ -19,13 +25,19 @@ export function showFindings(run, evidence, now, actions) {
   const isPrimed = run.flights.some(({ t, d }) => t <= now && run.labels.get(d)?.endsWith("′"));
   const texts = liars.flatMap(({ lie, remedy, seen }) => [lie?.does, remedy, ...seen.map(({ text }) => text)]);
   const terms = termsIn(texts.join(" ") + (isPrimed ? "′" : ""));
-  $("findings").hidden = !liars.length && !verdict;
-  refresh($("findings"), [liars, terms, verdict, verdict?.t <= now, Boolean(actions.showScene)], () => [
+  $("findings").hidden = !liars.length && !verdict && !waits.length;
+  refresh($("findings"), [liars, waits, terms, verdict, verdict?.t <= now, Boolean(actions.showScene)], () => [
     ...(verdict ? [judgement(verdict, now, actions)] : []),
-    element("h2", {}, "Who lies, and how do the others know?"),
+    ...waits.map((text) => element("p", { className: "waits" }, text)),
+    ...(liars.length ? [element("h2", {}, "Who lies, and how do the others know?")] : []),
     ...liars.map((liar) => describeLiar(run, liar, actions)),
     ...(terms.length ? [glossary(terms)] : []),
   ]);
+}
+
+// While a view change is under way the captions explain it. This is for a replica that they have moved on from.
+function isLeftWaiting(run, replica, now) {
+  return now > run.views.of(replica, now).t + VIEW_CHANGE_TAKES;
 }
 
 // Why the lie does no harm. That holds only with at most f liars, and what promises progress only with f faults of any kind.
@@ -41,8 +53,8 @@ function glossary(terms) {
   return element("p", { className: "terms" }, ...parts);
 }
 
-function judgement({ t, text }, now, { goTo }) {
-  const sentence = `Safety ${t <= now ? "is" : "will be"} broken. ${text} `;
+function judgement({ t, what, text }, now, { goTo }) {
+  const sentence = `${what} ${t <= now ? "is" : "will be"} broken. ${text} `;
   return element(
     "p",
     { className: "judgement" },

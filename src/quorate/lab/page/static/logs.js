@@ -17,7 +17,9 @@ export function keepLogs(run) {
       if (step.isHonest && !known.has(step.sequence_number)) known.set(step.sequence_number, step);
       add(step.by, step, step.t);
     } else if (step.e === "state-fetched") {
-      for (const [number, other] of known) if (number <= step.sequence_number) add(step.by, other, step.t);
+      // After a split nobody knows whose state it has fetched.
+      const last = Math.min(step.sequence_number, (run.split?.number ?? Infinity) - 1);
+      for (const [number, other] of known) if (number <= last) add(step.by, other, step.t);
     }
   }
   return logs;

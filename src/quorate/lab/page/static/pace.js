@@ -18,6 +18,7 @@ export class Pace {
     const events = [
       ...run.flights.map((flight) => [flight.t, flight.arrival ?? flight.t + unit / 2]),
       ...run.deeds.filter((deed) => deed.t >= run.start).map((deed) => [deed.t, deed.t + unit / 2]),
+      ...run.deeds.filter(({ until }) => until >= run.start && until < run.end).map(({ until }) => [until, until + 1]),
       ...run.steps.filter((step) => step.e === "view-change").map((step) => [step.t, step.t + unit / 2]),
     ].sort((a, b) => a[0] - b[0]);
     for (const [from, until] of events) {

@@ -1,6 +1,7 @@
 // Plays a run: a place in it, which moves on while it plays, and steps from one sentence to the next.
 
 const CALM = matchMedia("(prefers-reduced-motion: reduce)");
+const NEAR = 4; // so many units before its end, a run is made longer
 
 export class Player {
   constructor(show) {
@@ -18,7 +19,6 @@ export class Player {
     this.pace = pace;
     this.told = told;
     this.place = Math.min(place, this.end);
-    this.until = null;
     this.show();
   }
 
@@ -74,9 +74,13 @@ export class Player {
       this.pause();
       return;
     }
-    if (this.pace.length - this.place < 4) this.whenNearEnd();
+    this.askForMore();
     this.show();
     requestAnimationFrame((next) => this.tick(next));
+  }
+
+  askForMore() {
+    if (this.pace.length - this.place < NEAR) this.whenNearEnd();
   }
 
   seek(place) {
@@ -93,6 +97,7 @@ export class Player {
       this.place = Math.min(this.end, this.pace.place(later[0].t));
       this.play(Math.max(end, this.place));
     }
+    this.askForMore();
   }
 
   back() {

@@ -3,22 +3,25 @@
 import { $, element, put, refresh } from "./dom.js";
 import { counted, replicas } from "./words.js";
 
+const CHIPS = 3;
+
 export function showPosition(run, now) {
   const view = run.views.at(now),
     round = run.roundAt(now);
   const number = round?.number ?? numberBefore(run, now);
-  const proposed = [...new Set(round?.proposals.filter(({ t }) => t <= now).map(({ digest }) => digest))].slice(0, 3);
-  const chips = proposed.map((digest) => [run.storyOf(number, digest), run.labelOfDigest(digest)]);
+  const proposed = [...new Set(round?.proposals.filter(({ t }) => t <= now).map(({ digest }) => digest))];
+  const chips = proposed.slice(0, CHIPS).map((digest) => [run.storyOf(number, digest), run.labelOfDigest(digest)]);
   const fact = (name, value, ...more) => element("span", {}, `${name} `, element("b", {}, String(value)), ...more);
   const chip = ([story, label], place) => [
     place ? " or " : " ",
     element("span", { className: `chip story-${story}` }, label),
   ];
   const earlier = chips.length && round.view !== view ? ` (proposed in view ${round.view})` : "";
-  refresh($("position"), [view, run.n, number, chips, earlier], () => [
+  const more = proposed.length > CHIPS ? ` or ${proposed.length - CHIPS} more` : "";
+  refresh($("position"), [view, run.n, number, chips, more, earlier], () => [
     fact("view", view),
     element("span", { className: "role" }, "primary ", element("b", {}, `replica ${run.views.primaryOf(view)}`)),
-    fact("sequence number", number, ...chips.flatMap(chip), earlier),
+    fact("sequence number", number, ...chips.flatMap(chip), more, earlier),
   ]);
 }
 
@@ -33,7 +36,7 @@ export function showMeter(run, now) {
   const all = run.faultyAt(now).length;
   const former = run.faultyAt(now).filter((node) => !run.troubleOf(node, now));
   const why = former.length ? ` (${replicas(former)} lied: faulty until restarted)` : "";
-  const liars = [...run.liars].filter((node) => !run.isHonest(node, now)).length;
+  const liars = run.liarsAt(now).length;
   const boxes = "■".repeat(all) + "□".repeat(Math.max(0, run.f - all));
   const limit = `${run.n} replicas tolerate f = ${run.f}`;
   const [name, text] =

@@ -73,3 +73,12 @@ function addClients(run, rounds) {
     if (replies.length <= run.quorum) round.end = Math.max(round.end, flight.arrival ?? t);
   }
 }
+
+// All digests that somebody has proposed, or that an honest replica has voted for. Any other is made up.
+export function proposedIn({ messages }) {
+  const digestsOf = ({ m, d, chosen, isHonest }) => {
+    if (m === "NEW-VIEW") return chosen.map(([, digest]) => digest);
+    return m === "PRE-PREPARE" || (m === "PREPARE" && isHonest) ? [d] : [];
+  };
+  return new Set(["null", ...messages.flatMap(digestsOf)]);
+}

@@ -3,12 +3,15 @@
 import { findAnswers, findFalseRead } from "./answers.js";
 import { findSplit, keepLogs } from "./logs.js";
 import { Numbering } from "./numbering.js";
+import { colourReads } from "./reads.js";
 import { findRounds } from "./rounds.js";
+import { storyAmong } from "./stories.js";
 import { Views } from "./views.js";
 import { countVotes } from "./votes.js";
 
 const VOTES = ["PRE-PREPARE", "PREPARE", "COMMIT"];
-const SHOWN = new Set([...VOTES, "REQUEST", "REPLY", "CHECKPOINT", "VIEW-CHANGE", "NEW-VIEW", "GARBAGE"]);
+const READS = ["READ", "READ-REPLY"];
+const SHOWN = new Set([...VOTES, ...READS, "REQUEST", "REPLY", "CHECKPOINT", "VIEW-CHANGE", "NEW-VIEW", "GARBAGE"]);
 
 export function parseLines(text) {
   return text
@@ -28,7 +31,7 @@ export class Run {
     this.says = ofKind("say");
     this.verdicts = ofKind("verdict");
     this.liars = new Set(this.deeds.filter(({ what, who }) => what === "lie" && who < n).map(({ who }) => who));
-    this.steps = ofKind("step").map((step) => ({ ...step, isHonest: this.isHonest(step.by, step.t) }));
+    this.steps = this.readSteps(ofKind("step"));
     this.views = new Views(this);
     this.messages = this.readMessages(ofKind("msg"));
     this.markRefusedNewViews();
@@ -43,8 +46,9 @@ export class Run {
     this.accepted = findAnswers(this);
     this.falseRead = this.isSafe ? null : findFalseRead(this);
     countVotes(this);
-    this.logs = keepLogs(this);
+    colourReads(this);
     this.split = findSplit(this);
+    this.logs = keepLogs(this);
 
     this.start =
       (header.source === "sim" && this.flights.find(({ m }) => m === "REQUEST")?.t) || (this.flights[0]?.t ?? 0);
@@ -57,11 +61,20 @@ export class Run {
 
   // --------------------------------------------------------------------------------------------------- messages
 
+  // A run file notes that a message is not authentic when it arrives. Its receiver finds that out later, or never.
+  readSteps(lines) {
+    return lines
+      .map((step) => (step.reason === "not authentic" ? { ...step, t: this.readAt(step.by, step.t) } : step))
+      .filter(({ t }) => t !== null && t <= this.end)
+      .map((step) => ({ ...step, isHonest: this.isHonest(step.by, step.t) }))
+      .sort((a, b) => a.t - b.t);
+  }
+
   readMessages(lines) {
     const taken = lines.filter(({ at }) => at?.length).map(({ t, at }) => at[0] - t);
     const typical = taken.sort((a, b) => a - b)[taken.length >> 1] || 1000;
     const forged = new Set(
-      this.steps
+      this.events
         .filter(({ reason }) => reason === "not authentic")
         .map(({ t, sender, by, type }) => [t, sender, by, type].join()),
     );
@@ -81,17 +94,30 @@ export class Run {
     const lies = this.messages.filter(({ m, isHonest, arrival }) => m === "NEW-VIEW" && !isHonest && arrival !== null);
     for (const { e, t, by, sender, type, reason } of this.steps) {
       if (e !== "refused" || type !== "NewView" || reason === "for a view that was entered or left") continue;
-      const readAt = ({ arrival }) => this.deedAt(by, "pause", arrival)?.until ?? arrival;
+      const readAt = ({ arrival }) => this.readAt(by, arrival) ?? -Infinity;
       const [meant] = lies
         .filter((each) => each.from === sender && each.to === by && each.arrival <= t && !each.isRefused)
         .sort((a, b) => readAt(b) - readAt(a));
-      if (meant) meant.isRefused = true;
+      if (meant) Object.assign(meant, { isRefused: true, refusedAt: t });
     }
   }
 
-  // Whether a message arrived in vain: it was not authentic, was refused, or found its receiver dead.
-  isInVain({ to, arrival, isForged, isRefused }) {
-    return arrival !== null && Boolean(isForged || isRefused || this.deedAt(to, "kill", arrival));
+  // When a node reads what arrives at this time: at once, or after its pause. Null: it is dead, or dies before that.
+  readAt(node, arrival) {
+    if (this.deedAt(node, "kill", arrival)) return null;
+    const pause = this.deedAt(node, "pause", arrival);
+    if (!pause) return arrival;
+    const until = pause.until ?? Infinity;
+    const dies = this.deeds.some(({ what, who, t }) => what === "kill" && who === node && t > arrival && t <= until);
+    return dies || until === Infinity ? null : this.readAt(node, until);
+  }
+
+  // Whether a message has turned out to be in vain by now: it found its receiver dead, was not authentic, or was refused.
+  isInVain({ to, arrival, isForged, refusedAt }, now = Infinity) {
+    if (arrival === null || arrival > now) return false;
+    if (this.deedAt(to, "kill", arrival) || refusedAt <= now) return true;
+    const read = isForged ? this.readAt(to, arrival) : null;
+    return read !== null && read <= now;
   }
 
   // The messages that are drawn. One that is sent again is drawn again only if it fares differently.
@@ -100,6 +126,8 @@ export class Run {
     return this.messages.filter((message) => {
       const { m, from, to, as, v, n, d, r, opens, arrival } = message;
       if (!SHOWN.has(m) || opens || (m === "REQUEST" && from < this.n)) return false;
+      // Reads have no names by which to know a repeated one. Those of a lying client are left out: it may send thousands.
+      if (READS.includes(m)) return this.isHonest(Math.max(from, to), message.t);
       if (m === "REPLY" && !this.names.has(r[0])) return false;
       const key = [m, from, to, as, v, n, d, r, this.isInVain(message)].join("|");
       if (hasArrived.get(key) || (hasArrived.has(key) && arrival === null)) return false;
@@ -162,8 +190,9 @@ export class Run {
         this.batches.set(d, r);
         this.labels.set(d, this.labelOf(r, more));
       }
-      if (!this.stories.get(n)?.includes(d)) this.stories.set(n, [...(this.stories.get(n) ?? []), d]);
     }
+    // Proposals get their colours before digests that a voter has made up.
+    for (const { n, d } of votes.filter(({ m }) => m === "PRE-PREPARE")) this.storyOf(n, d);
     for (const flight of votes) flight.story = this.storyOf(flight.n, flight.d);
     for (const digests of this.stories.values()) this.tellApart(digests);
   }
@@ -177,9 +206,9 @@ export class Run {
     }
   }
 
-  // 0, 1, or 2 for all further ones: each has a colour.
   storyOf(number, digest) {
-    return Math.min(2, Math.max(0, this.stories.get(number)?.indexOf(digest) ?? 0));
+    if (!this.stories.has(number)) this.stories.set(number, []);
+    return storyAmong(this.stories.get(number), digest);
   }
 
   // ---------------------------------------------------------------------------------------- how it is at a time
@@ -190,8 +219,12 @@ export class Run {
     );
   }
 
+  // A cut has a victim only if one replica loses all its links to the others, in both directions.
   victimOf({ who, links }) {
-    return who ?? links?.[0]?.find((node) => links.every((link) => link.includes(node)));
+    const isCutOff = (node) =>
+      links.every((link) => link.includes(node)) &&
+      links.filter((link) => Math.max(...link) < this.n).length === 2 * (this.n - 1);
+    return who ?? links?.[0]?.find(isCutOff);
   }
 
   isHonest(node, now) {
@@ -210,6 +243,10 @@ export class Run {
 
   faultyAt(now) {
     return [...Array(this.n).keys()].filter((node) => this.troubleOf(node, now) || this.hasLied(node));
+  }
+
+  liarsAt(now) {
+    return [...this.liars].filter((node) => !this.isHonest(node, now));
   }
 
   // Whether PBFT's guarantees hold for all of this run.

@@ -37,7 +37,7 @@ export class Views {
 }
 
 // Whoever votes in a view has entered it. That matters in recordings that have gaps.
-function moveOf({ t, e, by, view, m, from, as, v }) {
-  if (e === "view-change" || e === "entered-view") return { t, by, view, isEntered: e === "entered-view" };
+function moveOf({ t, e, by, view, reason, m, from, as, v }) {
+  if (e === "view-change" || e === "entered-view") return { t, by, view, reason, isEntered: e === "entered-view" };
   return m === "PREPARE" && as === undefined ? { t, by: from, view: v, isEntered: true } : null;
 }

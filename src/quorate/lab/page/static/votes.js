@@ -1,6 +1,7 @@
 // Fills the ballots of a run: which vote reached whom and when, and which steps the replicas took.
 
 import { Ballot, commonest } from "./ballot.js";
+import { storyAmong } from "./stories.js";
 
 const KINDS = { PREPARE: "prepare", COMMIT: "commit", CHECKPOINT: "checkpoint", "VIEW-CHANGE": "view-change" };
 const STEPS = { prepared: "prepare", committed: "commit", stable: "checkpoint", "entered-view": "view-change" };
@@ -9,7 +10,7 @@ export function countVotes(run) {
   for (const message of run.messages) {
     const voter = message.as ?? message.from;
     for (const { kind, number, digest, isProposal } of votesIn(run, message, voter)) {
-      const story = kind === "checkpoint" ? checkpointStory(run, number, digest) : run.storyOf(number, digest);
+      const story = storyOf(run, kind, number, digest);
       if (kind === "checkpoint") message.story = story;
       const hear = (by, t, isIgnored = false) =>
         ballotOf(run, kind, by, message.v, number)?.hear({ t, from: voter, digest, story, isProposal, isIgnored });
@@ -38,9 +39,7 @@ function votesIn(run, { m, v, n, d, chosen }, voter) {
 
 // When the receiver took a message in. Null: it was lost or forged, or its receiver was dead.
 function receivedAt(run, { to, arrival, isForged }) {
-  if (arrival === null || isForged || to >= run.n || run.deedAt(to, "kill", arrival)) return null;
-  const pause = run.deedAt(to, "pause", arrival);
-  return pause?.until ?? arrival;
+  return arrival === null || isForged || to >= run.n ? null : run.readAt(to, arrival);
 }
 
 function ballotOf(run, kind, by, view, number) {
@@ -60,8 +59,11 @@ function ballotOf(run, kind, by, view, number) {
   return ballot;
 }
 
-function checkpointStory(run, number, digest) {
-  return run.checkpoints.get(number)?.digest === digest ? 0 : 1;
+function storyOf(run, kind, number, digest) {
+  if (kind === "view-change") return 0;
+  if (kind !== "checkpoint") return run.storyOf(number, digest);
+  const checkpoint = run.checkpoints.get(number);
+  return checkpoint ? storyAmong((checkpoint.digests ??= [checkpoint.digest]), digest) : 1;
 }
 
 // A client needs a quorum of replies if they are tentative. Replies that differ from the honest ones are a rival story.
@@ -73,7 +75,8 @@ function countReplies(run, round) {
     const digest = commonest((honest.length ? honest : own).map(({ from, d }) => ({ from, digest: d })));
     const isTentative = own.some((reply) => reply.tentative && reply.isHonest);
     const ballot = new Ballot("reply", client, isTentative ? run.quorum : run.answers, { request, isTentative });
-    for (const reply of replies) reply.story = reply.d === digest ? 0 : 1;
+    const digests = [digest];
+    for (const reply of replies) reply.story = storyAmong(digests, reply.d);
     for (const { arrival, from, d, story } of own)
       if (arrival !== null) ballot.hear({ t: arrival, from, digest: d, story });
     ballot.step = acceptance(run, ballot);

@@ -53,26 +53,48 @@ export function deedOf(lie) {
   return `${{ leads: "as the primary, ", "takes over": "as a new primary, " }[lie.group] ?? ""}it ${lie.does}`;
 }
 
+// A replica may suspect an honest primary, so these say what it has seen, and not who is to blame.
 const REASONS = {
   "the oldest request was not executed in time": "a request has waited for too long",
-  "the primary told others something else": "the primary told others something else",
-  "the primary proposes late": "the primary is slower than it could be",
-  "what the primary proposes to others does not reach this replica": "the primary's proposals do not reach it",
-  "f + 1 others left the view": "f + 1 others have left the view",
+  "the primary told others something else": "two different proposals were reported for one number",
+  "the primary proposes late": "the primary seems too slow",
+  "the primary's clock is wrong": "the primary's clock seems wrong",
+  "what the primary proposes to others does not reach this replica": "proposals were missing too often",
+  "f + 1 others left the view": "f + 1 others have asked for a later view",
 };
 
 // Why a replica asks for a view change.
-export function reasonOf({ reason }) {
+export function reasonOf({ reason, view }) {
+  if (reason === "no NEW-VIEW came in time") return `view ${view - 1} could not be entered in time`;
   return reason.startsWith("the new primary's NEW-VIEW was wrong")
     ? "the NEW-VIEW was wrong"
     : (REASONS[reason] ?? reason);
+}
+
+// Why an honest replica has left its view, and what it waits for. Null: it has not.
+export function waitOf(run, replica, now) {
+  if (!roleOf(run, replica, now).startsWith("wants")) return null;
+  const own = run.views.of(replica, now),
+    { view } = own;
+  return `Replica ${replica} wants view ${view}: ${reasonOf(own)}. ${stateOfView(run, view, now)} It does not vote until it enters a view.`;
+}
+
+function stateOfView(run, view, now) {
+  if (run.views.at(now) > view) return `Others have gone on to view ${run.views.at(now)}.`;
+  if (run.views.at(now) === view) return "That view has begun without it.";
+  const calls = run.messages.filter(({ m, v, t }) => m === "VIEW-CHANGE" && v === view && t <= now);
+  const askers = new Set(calls.map(({ as, from }) => as ?? from));
+  return askers.size < run.quorum
+    ? `That takes ${run.quorum} VIEW-CHANGEs${askers.size ? `, and only ${replicas(askers)} sent one` : ""}.`
+    : `A quorum has asked for it, and it is the turn of replica ${run.views.primaryOf(view)}.`;
 }
 
 // What a replica is at present: its role in the newest view, or the view that it is in instead.
 export function roleOf(run, replica, now) {
   const view = run.views.at(now),
     own = run.views.of(replica, now);
-  if (!run.troubleOf(replica, now) && !own.isEntered) return `wants view ${own.view}`;
-  if (!run.troubleOf(replica, now) && own.view !== view) return `still in view ${own.view}`;
+  const isKnown = run.isHonest(replica, now) && !run.deedAt(replica, "kill", now);
+  if (isKnown && !own.isEntered) return `wants view ${own.view}`;
+  if (isKnown && own.view !== view) return `still in view ${own.view}`;
   return replica === run.views.primaryOf(view) ? "primary" : "backup";
 }

@@ -7,6 +7,7 @@ import { $, button, element, refill } from "./dom.js";
 import { findEvidence } from "./evidence.js";
 import { decode, encode, FIRST } from "./experiment.js";
 import { showFindings } from "./findings.js";
+import { notify } from "./notice.js";
 import { inPhases } from "./phases.js";
 import { isCalm } from "./player.js";
 import { parseLines, Run } from "./run.js";
@@ -14,6 +15,7 @@ import { parseLines, Run } from "./run.js";
 // How long experiments run, in microseconds of their own time.
 const END = 400000,
   END_MAX = 5000000;
+const BAD_REQUEST = 400;
 const SEEDS = 12; // liars choose by chance how they lie, so a lie that does not show gets so many chances
 
 export class Workbench {
@@ -32,13 +34,22 @@ export class Workbench {
       await this.showRecording();
       return;
     }
-    const experiment = decode(place.join("/"));
     title(
       screen === "break"
         ? "Break a replica or a client, and see what the others do."
         : "A1 is the first request of client A. Click on anything to learn what it is.",
     );
-    if (screen === "break") this.offerMore(experiment);
+    try {
+      await this.showLinked(decode(place.join("/")));
+    } catch (error) {
+      if (!(error instanceof SyntaxError) && error.status !== BAD_REQUEST) throw error;
+      notify(`This link is mistyped or cut short: ${error.message.trim()}. Here is a cluster without faults instead.`);
+      await this.showLinked(FIRST);
+    }
+  }
+
+  async showLinked(experiment) {
+    if (this.screen === "break") this.offerMore(experiment);
     await this.begin([experiment], null, { isNew: false });
   }
 
