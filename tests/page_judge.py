@@ -61,6 +61,11 @@ class Judge:
         self.header, *events = lines
         self.n, self.f, self.quorum = self.header["n"], self.header["f"], self.header["quorum"]
         self.deeds = [line for line in events if line["k"] == "do"]
+        self.recoveries = []
+        for deed in (deed for deed in self.deeds if deed["what"] == "recover"):
+            ends = (line["t"] for line in events if line.get("e") == "recovered" and line["by"] == deed["who"])
+            deed["until"] = min((t for t in ends if t >= deed["t"]), default=1e18)
+            self.recoveries.append(deed)
         self.verdicts = [line for line in events if line["k"] == "verdict"]
         self.says = [line for line in events if line["k"] == "say"]
         self.liars = {deed["who"] for deed in self.deeds if deed["what"] == "lie" and deed["who"] < self.n}
@@ -90,7 +95,15 @@ class Judge:
             self.batches[message["d"]].append(message["r"])
 
     def is_honest(self, node, t):
-        return not any(deed["what"] == "lie" and deed["who"] == node and deed["t"] <= t for deed in self.deeds)
+        turns = [d["what"] for d in self.deeds if d["what"] in ("lie", "recover") and d["who"] == node and d["t"] <= t]
+        return turns[-1:] != ["lie"]
+
+    def recovers(self, node, now):
+        return [deed for deed in self.recoveries if deed["who"] == node and deed["t"] <= now < deed["until"]]
+
+    @cached_property
+    def is_safe(self):
+        return all(len(self.liars_at(deed["t"])) <= self.f for deed in self.deeds)
 
     def is_called(self, digest, label):
         if not re.fullmatch(r"[A-Z]\d+( [A-Z]\d+)*\u2032*", label):  # it names no requests
@@ -106,7 +119,9 @@ class Judge:
         return [m for m in self.sent[kind] if m["t"] <= now and m["from"] == sender and fields.items() <= m.items()]
 
     def liars_at(self, now):
-        return {liar for liar in self.liars if not self.is_honest(liar, now)}
+        """A liar counts until it has recovered."""
+        times = {liar: [now, *(deed["t"] - 1 for deed in self.recovers(liar, now))] for liar in self.liars}
+        return {liar for liar in self.liars if not all(self.is_honest(liar, t) for t in times[liar])}
 
     def is_down(self, node, now):
         """By what the replica's process did, not by what was planned for it."""
@@ -122,7 +137,8 @@ class Judge:
     def view_of(self, replica, now):
         """The view that a replica has entered or asked for last, and whether it has entered it."""
         moves = [step for event in ("view-change", "entered-view") for step in self.did(event, now, by=replica)]
-        return max([(0, True), *((step["view"], step["e"] == "entered-view") for step in moves)])
+        since = max([0, *(deed["t"] for deed in self.recoveries if deed["who"] == replica and deed["t"] <= now)])
+        return max([(0, True), *((step["view"], step["e"] == "entered-view") for step in moves if step["t"] >= since)])
 
     def has_reason(self, now, by, view, reason):
         """Whether a replica asked for a view for this reason, and had seen what the reason says."""
@@ -143,6 +159,7 @@ class Judge:
             "the primary seems too slow": "proposes late",
             "the primary's clock seems wrong": "clock is wrong",
             "proposals were missing too often": "does not reach",
+            "a replica that has recovered cannot enter the present view": "cannot enter it",
             "the NEW-VIEW was wrong": "NEW-VIEW was wrong",
         }
         return words.get(reason, reason) in noted
@@ -150,7 +167,8 @@ class Judge:
     def faulty(self, now):
         found = set()
         for deed in self.deeds:
-            if deed["t"] <= now < deed.get("until", 1e18):
+            is_over = deed["what"] == "lie" and self.is_honest(deed["who"], now)
+            if deed["t"] <= now < deed.get("until", 1e18) and not is_over:
                 found |= {deed["who"]} if "who" in deed else set.intersection(*map(set, deed.get("links", [()])))
         return {node for node in found if node < self.n}
 
@@ -187,11 +205,12 @@ class Judge:
         if not (match := re.match(r"Replica (\d+) lies", text)):
             return
         who = int(match[1])
+        assert not self.is_honest(who, now), text
         since = min(deed["t"] for deed in self.deeds if deed["what"] == "lie" and deed["who"] == who)
         led = max([0, *(step["view"] for step in self.did("entered-view", since))]) % self.n == who
         assert not (led and "only while the liar is the primary" in text), f"it was the primary: {text}"
         assert not ("gave up waiting" in text and "Nobody wait" in text), text
-        assert len(self.liars) <= self.f or "At most one" not in text, text
+        assert self.is_safe or "At most one" not in text, text
         mine = [m for m in self.messages if m["from"] == who and m["t"] >= since]
         for number, rest in re.findall(r"true CHECKPOINT for number (\d+) to [^.]*, but not to ([^.]*)", text):
             true = {step["digest"] for step in self.did("stable", now, sequence_number=int(number))}
@@ -244,7 +263,7 @@ class Judge:
             self.check_caption(text, now)
         for text in sight["liars"]:
             self.check_liar(text, now)
-        for number, digest, is_blue in sight["checkpoints"] if len(self.liars) <= self.f else ():
+        for number, digest, is_blue in sight["checkpoints"] if self.is_safe else ():
             true = {m["d"] for m in self.about["CHECKPOINT", (None, number)] if self.is_honest(m["from"], m["t"])}
             assert is_blue == (digest in true), f"the colour of CHECKPOINT {number} with {digest}"
         proposals = {(number, path) for kind, number, path in sight["paths"] if kind == "PRE-PREPARE"}
@@ -259,7 +278,7 @@ class Judge:
 
     def check_plate(self, replica, role, fault, view, now):
         assert (fault == "is dead") == self.is_down(replica, now), f"at {now} replica {replica} {fault or 'runs'}"
-        if fault == "is dead" or not self.is_honest(replica, now):
+        if fault == "is dead" or self.recovers(replica, now) or not self.is_honest(replica, now):
             return
         own, is_entered = self.view_of(replica, now)
         usual = f"still in view {own}" if own != view else "primary" if view % self.n == replica else "backup"
@@ -350,7 +369,7 @@ class Judge:
         """Whether honest replicas never take these steps for another digest than the step that was last spoken of."""
         number, digest = self.last["sequence_number"], self.last["digest"]
         steps = [step for event in events for step in self.did(event, 1e18, sequence_number=number, **fields)]
-        return len(self.liars) <= self.f and all(step["digest"] == digest for step in steps)
+        return self.is_safe and all(step["digest"] == digest for step in steps)
 
 
 CLAIMS = []
@@ -555,6 +574,18 @@ def _(judge, now, replica):
 @claim(r"Replica (\d+) goes on, and reads what has arrived meanwhile\.")
 def _(judge, now, replica):
     return judge.is_paused(replica, now - 1) and not judge.is_paused(replica, now) and not judge.is_down(replica, now)
+
+
+@claim(r"Replica (\d+) recovers: it starts again with an honest program and new keys\. It does not vote until [^.]*\.")
+def _(judge, now, replica):
+    votes = [m for m in judge.sent["PREPARE"] + judge.sent["COMMIT"] if m["from"] == replica and m["t"] > now]
+    has_voted = any(judge.recovers(replica, m["t"]) and judge.is_honest(replica, m["t"]) for m in votes)
+    return judge.recovers(replica, now) and not has_voted
+
+
+@claim(r"Replica (\d+) has recovered, and may vote again\.")
+def _(judge, now, replica):
+    return judge.did("recovered", now, by=replica, t=now)
 
 
 @claim(r"Replica (\d+) is no longer cut off\.")

@@ -123,7 +123,7 @@ def test_every_lie_has_a_sentence_that_anybody_understands() -> None:
     for lie in lies:
         assert lie["does"].endswith(".")
         assert lie["known"].endswith(".")
-        assert bool(lie["signs"]) == bool(lie["scene"]), "what can be shown has signs"
+        assert lie["signs"]
         assert all(re.search(rf"export (function|const) {sign}\b", evidence) for sign in lie["signs"]), lie["name"]
         jargon = ("PREPARE", "VIEW", "digest", "certificate", "watermark", "Byzantine", "MAC")
         assert not [word for word in jargon if word in lie["does"] + lie["known"]], lie["name"]

@@ -178,16 +178,18 @@ def test_the_proposals_of_an_earlier_view_are_not_shown_as_the_new_primarys(page
         ("4-1-2/lie,0,6oooo,mute", "“lie,0,6oooo,mute” should look like"),
         ("4-1-2/lie,0,60000,%E0", "should look like"),
         ("40-1-2", "4 to 10 replicas"),
-        ("4-1-2/kil,0,60000", "a fault is lie, cut, kill or pause"),
+        ("4-1-2/kil,0,60000", "a fault is lie, cut, kill, pause or recover"),
         ("4-1-2/lie,0,60000,equivocat", "no such lie: equivocat"),
     ],
 )
-def test_a_mistyped_link_names_the_mistake_and_shows_a_cluster(page: Page, link: str, place: str, problem: str) -> None:
+def test_a_mistyped_link_names_the_mistake_and_shows_a_cluster(tab, link: str, place: str, problem: str) -> None:
+    page, complaints = tab
     page.goto(f"{link}/break/{place}")
     expect(page.locator("#notice")).to_contain_text(problem)
     page.wait_for_selector(f'body[data-ready="#/break/{place}"]')
     assert page.evaluate("[lab.run.n, lab.run.deeds]") == [4, []]
     page.click("#dismiss")
+    complaints[:] = [complaint for complaint in complaints if "status of 400" not in complaint]
 
 
 def test_a_run_grows_while_one_steps_through_it(page: Page, link: str) -> None:

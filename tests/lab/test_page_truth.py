@@ -6,17 +6,19 @@ import json
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from browsing import NARROW, WIDE, browsing, open_at, serving, text_of
 from page_judge import LOOK, Judge
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
-from quorate.lab.page.experiment import Deed, Experiment, run_experiment
+from quorate.lab.page.experiment import Deed, Experiment, Stage, plan_of, record, run_experiment
 from quorate.lab.page.lies import describe_lies
 from quorate.lab.page.routes import routes_of
+from quorate.lab.sim.plan import Takeover
 from samples import long_except
 
 LIES = {lie["name"]: lie for lie in describe_lies()}
-STAGED = [name for name, lie in LIES.items() if lie["scene"]]
+STAGED = list(LIES)
 MOMENTS = 8
 PLAY = """async (text) => {
   const { findEvidence } = await import("./evidence.js"), { showFindings } = await import("./findings.js");
@@ -94,6 +96,8 @@ def random_experiment(seed):
         else:
             deeds.append(Deed(at, what, who, random.choice((None, at + random.randrange(200_000)))))
     variant = random.choice(("", "", "", "reads", "signed"))
+    if deeds[0].who < replicas and random.random() < 0.25:
+        deeds.append(Deed(deeds[0].at + random.randrange(1, 100_000), "recover", deeds[0].who))
     return Experiment(seed, replicas, clients, end=330_000, deeds=tuple(deeds), variant=variant)
 
 
@@ -165,6 +169,17 @@ def test_what_would_puzzle_a_reader_of_the_paper_is_explained(page, link, name):
     assert words in " ".join([text_of(page, "#findings"), *(caption["text"] for caption in seen["told"])])
 
 
+def test_a_recording_names_the_replicas_that_an_attacker_took_over(page, link):
+    lines = []
+    takeovers = tuple(Takeover(replica, ("phantom-vote",), 40_000, False) for replica in (2, 3))
+    record(Stage(replace(plan_of(Experiment()), takeovers=takeovers)), 260_000, lines.append)
+    open_at(page, link, "/watch")
+    page.evaluate(PLAY, b"".join(lines).decode())
+    judge_the_page(page, 3)
+    assert "Replica 2 lied earlier" in text_of(page, "#findings")
+    assert text_of(page, "#findings .liar") == "Replica 3 lies."
+
+
 def test_a_false_answer_to_a_read_gets_a_verdict(page, link):
     play(page, link, Experiment(end=570_000, deeds=lies("stale-answers", 1, 2, 3), variant="reads"), 1)
     assert "accepts a false answer to a read" in text_of(page, "#findings")
@@ -189,15 +204,15 @@ def test_no_label_covers_the_cross_of_a_refused_new_view(page, link):
     assert page.locator("#figure .cross").evaluate_all(covered) == [False, False]
 
 
-@pytest.mark.parametrize("name", long_except(STAGED, ("view-change-flood", "too-few-senders")))
+@pytest.mark.parametrize("name", long_except(STAGED, ("view-change-flood", "too-few-senders", "steal-sessions")))
 def test_a_lie_is_shown_truly_and_with_its_own_evidence(page, link, name):
-    if "/break" not in page.url:
+    if "/break/4-" not in page.url:
         open_at(page, link, "/break")
     page.evaluate("(chance) => { Math.random = () => chance; }", (STAGED.index(name) + 0.5) / len(STAGED))
     page.get_by_role("button", name="Surprise me").click()
     page.wait_for_url(lambda url: any(deed.endswith(f",{name}") for deed in url.split("/")))
     page.locator("#time").fill("1000")
-    (liar,) = (deed["who"] for deed in LIES[name]["scene"]["deeds"] if deed["what"] == "lie")
+    *_, liar = (deed["who"] for deed in LIES[name]["scene"]["deeds"] if deed["what"] == "lie")
     assert text_of(page, "#findings .liar") == ("Client B lies." if liar > 3 else f"Replica {liar} lies.")
     assert page.locator("#findings li button").count() == 0, text_of(page, "#findings")
     assert not [word for word in ("undefined", "NaN", "null") if word in text_of(page, "#findings")]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -29,6 +30,8 @@ END_MAX: Final = 5_000_000
 NEVER: Final = 10**12
 BEAT: Final = 16 * MILLISECOND
 """Clients ask together, and so often. So a viewer sees one round after the other."""
+FEW: Final = 3
+"""So many requests does a quiet client make."""
 STEP: Final = 10 * MILLISECOND
 """After so much time of the experiment somebody looks whether the viewer is still there."""
 SERIOUS: Final = ("agreement", "equal executions", "linearizability", "exactly once", "equal checkpoints")
@@ -45,6 +48,7 @@ SETTINGS: Final = Settings(
     commit_delay_ms=0,
     digest_replies=False,
     slow_primary_factor=8,
+    recovery_pause_ms=10,
 )
 
 
@@ -52,10 +56,10 @@ class Deed(Struct, frozen=True, forbid_unknown_fields=True):
     """Something that a visitor does to a replica or to a client."""
 
     at: Annotated[int, Meta(ge=0, le=END_MAX)]
-    what: Literal["lie", "cut", "kill", "pause"]
+    what: Literal["lie", "cut", "kill", "pause", "recover"]
     who: Annotated[int, Meta(ge=0, le=16)]
     until: Annotated[int, Meta(ge=0, le=END_MAX)] | None = None
-    """When it ends. None: never. A lie never ends."""
+    """When it ends. None: never. A lie ends only when its replica is made to recover."""
     how: Annotated[str, Meta(max_length=64)] = ""
     """The name of the lie."""
 
@@ -68,17 +72,18 @@ class Experiment(Struct, frozen=True, forbid_unknown_fields=True):
     clients: Annotated[int, Meta(ge=1, le=2)] = 2
     end: Annotated[int, Meta(ge=1, le=END_MAX)] = 400_000
     deeds: Annotated[tuple[Deed, ...], Meta(max_length=32)] = ()
-    variant: Literal["", "signed", "reads"] = ""
-    """Other settings, which some lies need: replicas sign all messages, or clients also read without ordering."""
+    variant: Literal["", "signed", "reads", "quiet"] = ""
+    """Other settings, which some lies need: replicas sign all messages, clients also read without ordering, or clients
+    stop after a few requests."""
 
 
 LIMITS: Final = {
     "seed": "the seed is a number up to 2147483648",
     "replicas": "an experiment has 4 to 10 replicas",
     "clients": "an experiment has 1 or 2 clients",
-    "variant": "the only other settings are “signed” and “reads”",
+    "variant": "the only other settings are “signed”, “reads” and “quiet”",
     "deeds": "an experiment has at most 32 faults",
-    "what": "a fault is lie, cut, kill or pause",
+    "what": "a fault is lie, cut, kill, pause or recover",
     "who": "there is no such node",
     "how": "there is no such lie",
     **dict.fromkeys(("at", "until", "end"), f"a time is at most {END_MAX} microseconds"),
@@ -112,7 +117,8 @@ def plan_of(experiment: Experiment) -> Plan:
     """The plan of the simulated world."""
     count, reads = experiment.replicas, experiment.variant == "reads"
     authentication = "signature" if experiment.variant == "signed" else "mac"
-    client = ClientPlan(requests=10**6, keys=1, verb="" if reads else "append", queries=reads, beat=BEAT)
+    requests = FEW if experiment.variant == "quiet" else 10**6
+    client = ClientPlan(requests=requests, keys=1, verb="" if reads else "append", queries=reads, beat=BEAT)
     return Plan(
         seed=experiment.seed,
         profile="lab",
@@ -121,7 +127,7 @@ def plan_of(experiment: Experiment) -> Plan:
         network=NetworkPlan(delay=MILLISECOND, spread=300),
         clients=(client,) * experiment.clients,
         turns=(400,) * count,
-        faults=tuple(_fault(deed, count) for deed in _merged(experiment.deeds)),
+        faults=tuple(_fault(deed, count) for deed in _merged(experiment.deeds) if deed.what != "recover"),
         safety=NEVER,
     )
 
@@ -150,7 +156,7 @@ def _fault(deed: Deed, replicas: int) -> Fault:
             return Crash(deed.at, until, deed.who)
         case "pause":
             return Pause(deed.at, until, deed.who)
-        case "cut":
+        case _:
             others = [replica for replica in range(replicas) if replica != deed.who]
             return Cut(deed.at, until, f"replica {deed.who}", two_way_cut([deed.who], others))
 
@@ -174,10 +180,25 @@ class Stage(World):
     def _is_over(self) -> bool:
         return False
 
+    def recover(self, replica: int) -> None:
+        """Start a replica again with an honest program, as `quorate recover` does. Liars keep its old session keys.
+        Nothing happens to one that is dead or stands still."""
+        node, faults = self.replicas[replica], self.plan.faults
+        pauses = [fault for fault in faults if isinstance(fault, Pause) and fault.replica == replica]
+        if node.behaviour is None or any(pause.at <= self.now < pause.until for pause in pauses):
+            return
+        if self._liars.pop(replica, None):
+            self._conspiracy.lose(replica)
+        node.recover(is_clean=False)
+
 
 def run_experiment(experiment: Experiment, write: Callable[[bytes], object]) -> None:
     """Run an experiment, and write its run file line by line. An error of *write* ends it."""
-    record(Stage(plan_of(experiment)), experiment.end, write)
+    stage = Stage(plan_of(experiment))
+    for deed in experiment.deeds:
+        if deed.what == "recover":
+            stage.schedule(deed.at, partial(stage.recover, deed.who))
+    record(stage, experiment.end, write)
 
 
 def record(world: Stage, end: int, write: Callable[[bytes], object]) -> None:

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from quorate.lab.page.occasions import occasion_of
+from quorate.lab.page.occasions import NEED_RECOVERIES, occasion_of
 
 
 class Lie(NamedTuple):
@@ -84,8 +84,8 @@ LEADS: Final[dict[str, Lie]] = {
     ),
     "withhold-nulls": Lie(
         "does nothing while no client asks, even if a replica that recovers needs it.",
-        "The backups see that something waits, and change the view.",
-        "",
+        "That only delays the recovery. If nothing comes at all, the backups change the view.",
+        "lateNull",
     ),
 }
 FOLLOWS: Final[dict[str, Lie]] = {
@@ -116,8 +116,8 @@ FOLLOWS: Final[dict[str, Lie]] = {
     ),
     "steal-sessions": Lie(
         "votes in the names of others, with keys that were stolen from them.",
-        "Keys are changed now and then, and nobody believes the old ones.",
-        "",
+        "A replica that recovers gets new keys, and nobody believes the old ones.",
+        "stolenKey",
     ),
     "lying-checkpoint": Lie(
         "claims to have a state that nobody has.",
@@ -240,7 +240,9 @@ TAKES_OVER: Final[dict[str, Lie]] = {
         "refusedNewView droppedRequest",
     ),
     "past-view-changes": Lie(
-        "shows votes that other liars gave it long ago.", "A vote from before a recovery does not count any more.", ""
+        "shows votes that other liars gave it long ago.",
+        "A vote from before a recovery does not count any more.",
+        "oldViewChange refusedNewView",
     ),
     "wrong-checkpoint": Lie(
         "begins its view at a wrong checkpoint.",
@@ -315,5 +317,6 @@ def describe_lies() -> list[dict[str, object]]:
         for name, lie in lies.items():
             occasion, scene = occasion_of(name, is_of_primary=group == "leads")
             more = {"signs": lie.signs.split(), "occasion": occasion, "scene": msgspec.to_builtins(scene)}
-            found.append({"name": name, "group": group, **lie._asdict(), **more, "needs_others": name in NEED_OTHERS})
+            needs = {"needs_others": name in NEED_OTHERS, "needs_recovery": name in NEED_RECOVERIES}
+            found.append({"name": name, "group": group, **lie._asdict(), **more, **needs})
     return found

@@ -14,21 +14,50 @@ PRIMARY_STANDS_STILL: Final = Deed(BEGIN, "pause", PRIMARY, until=BEGIN + 170_00
 BACKUP_FALLS_BEHIND: Final = Deed(BEGIN, "cut", BACKUP, until=BEGIN + 37_000)
 
 NEED_RECOVERIES: Final = {
-    "withhold-nulls": "It shows only while a replica recovers, and this small cluster has no recoveries.",
-    "steal-sessions": "It needs the old keys of a recovered replica, and this small cluster has no recoveries.",
-    "past-view-changes": "It needs an earlier liar that has recovered, and this small cluster has no recoveries.",
+    "withhold-nulls": (
+        "It shows only while the liar is the primary, another replica recovers, and no client asks.",
+        # Seven replicas, since the one that recovers counts as faulty too.
+        Experiment(
+            replicas=7,
+            variant="quiet",
+            deeds=(Deed(BEGIN, "recover", BACKUP), Deed(BEGIN, "lie", PRIMARY, how="withhold-nulls")),
+        ),
+    ),
+    "steal-sessions": (
+        "It needs the old keys of an earlier liar that has recovered.",
+        Experiment(
+            deeds=(
+                Deed(BEGIN // 2, "lie", 3, how="mute"),
+                Deed(BEGIN, "recover", 3),
+                Deed(255_000, "lie", BACKUP, how="steal-sessions"),
+            )
+        ),
+    ),
+    "past-view-changes": (
+        "It needs an earlier liar that took part in a view change and has recovered, and then another view change.",
+        # The first liar is the primary of view 1, so its recovery leads to view 2. The second one begins view 3.
+        Experiment(
+            deeds=(
+                Deed(BEGIN // 2, "lie", NEXT_PRIMARY, how="past-view-changes"),
+                Deed(BEGIN // 2, "pause", PRIMARY, until=200_000),
+                Deed(220_000, "recover", NEXT_PRIMARY),
+                Deed(639_000, "lie", 3, how="past-view-changes"),
+                Deed(639_000, "pause", BACKUP, until=900_000),
+            )
+        ),
+    ),
 }
 
 
-def occasion_of(name: str, is_of_primary: bool) -> tuple[str, Experiment | None]:
-    """A sentence that says when the lie shows, and an experiment for it. None: no experiment can show it."""
+def occasion_of(name: str, is_of_primary: bool) -> tuple[str, Experiment]:
+    """A sentence that says when the lie shows, and an experiment for it."""
     attack = ATTACKS[name]
 
     def lie(who: int) -> Deed:
         return Deed(BEGIN, "lie", who, how=name)
 
     if name in NEED_RECOVERIES:
-        return NEED_RECOVERIES[name], None
+        return NEED_RECOVERIES[name]
     if name == "stale-answers":
         return "It shows only when clients read without ordering.", Experiment(deeds=(lie(BACKUP),), variant="reads")
     if name == "forge-certificates":

@@ -44,6 +44,7 @@ class Recorder:
         self._last: tuple[bytes, Line] = (b"", {})
         """The last frame and what it says, since one frame goes to several receivers."""
         self._faults = sorted(_interventions(world.plan), key=lambda line: line["t"])
+        self._takeovers = iter(world.plan.takeovers)
         self._judged = 0
         world.recorder, world.when_sent = self, self.send
         plan = world.plan
@@ -87,8 +88,15 @@ class Recorder:
 
     def note(self, time: int, node: int | None, text: str) -> None:
         """Something has happened to a node, or a client says something."""
-        if node is not None:
-            self._say("say", who=node, text=text[:TEXT_MAX])
+        if node is None:
+            return
+        self._say("say", who=node, text=text[:TEXT_MAX])
+        if text == "takeover":  # the plan has its order, but not its time
+            self._say("do", what="lie", who=node, how=next(self._takeovers).strategies)
+        elif text == "starts again" and node < self._world.plan.replicas:
+            replica = self._world.replicas[node]
+            if replica.is_correct and replica.has_lost_votes:
+                self._say("do", what="recover", who=node)
 
     def trace(self, time: int, node: int, effect: Trace) -> None:
         """A replica has done a step."""

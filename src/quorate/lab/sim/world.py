@@ -446,7 +446,9 @@ class World:
             self._turn_client(fault.node - self.plan.replicas, fault.strategies)
             return
         node = self.replicas[fault.node]
-        self._liars[fault.node] = fault.strategies  # if it is down, it lies when it starts again
+        # If it is down, it lies when it starts again.
+        self._liars[fault.node] = (*self._liars.get(fault.node, ()), *fault.strategies)
+        node.is_correct = False
         self.judge.distrust(fault.node)
         if (present := node.behaviour) is not None:
             inside: list[Behaviour] = [present]

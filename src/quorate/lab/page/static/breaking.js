@@ -34,12 +34,13 @@ export function chooseDeed(run, node, now, lies) {
   });
 }
 
-// A simulated liar cannot be stopped, since the simulator's judge never trusts it again.
+// A simulated liar stops only by a recovery, since it may have spoilt its own state.
 function deedsFor(run, node, now) {
   if (node >= run.n) return [];
   if (["kill", "cut", "pause"].some((what) => run.deedAt(node, what, now))) return [["Work again", { what: "end" }]];
-  const canStop = run.header.source === "live" && !run.isHonest(node, now);
-  return canStop ? [["Stop lying", { what: "end" }], ...FAULTS] : FAULTS;
+  if (run.isHonest(node, now)) return FAULTS;
+  const isLive = run.header.source === "live";
+  return [isLive ? ["Stop lying", { what: "end" }] : ["Stop lying, and recover", { what: "recover" }], ...FAULTS];
 }
 
 function liesFor(run, node, now, lies, offer) {
@@ -59,6 +60,6 @@ function liesFor(run, node, now, lies, offer) {
 }
 
 export function randomLie(lies) {
-  const all = [...lies.values()].filter(({ scene }) => scene);
+  const all = [...lies.values()];
   return all[Math.floor(Math.random() * all.length)];
 }

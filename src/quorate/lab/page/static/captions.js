@@ -4,11 +4,17 @@
 import { readsOf } from "./reads.js";
 import { capital, counted, deedOf, listed, nameOf, quoted, reasonOf, replicas, versionsOf } from "./words.js";
 
-const DEEDS = { kill: "dies", cut: "loses its connections to the others", pause: "stands still" };
+const DEEDS = {
+  kill: "dies",
+  cut: "loses its connections to the others",
+  pause: "stands still",
+  recover: "recovers: it starts again with an honest program and new keys. It does not vote until it has caught up",
+};
 const ENDS = {
   kill: "starts again, with what it has on its disk",
   cut: "is no longer cut off",
   pause: "goes on, and reads what has arrived meanwhile",
+  recover: "has recovered, and may vote again",
 };
 const VERDICTS = {
   agreement: "Two honest replicas have decided different things under the same sequence number.",
@@ -87,6 +93,7 @@ function* endsOfDeeds(run) {
     const { what, until: t } = deed,
       victim = run.victimOf(deed);
     const isStillAway = [what, "kill", "pause"].some((each) => run.deedAt(victim, each, t));
+    if (what === "recover" && !run.isHonest(victim, t)) continue;
     if (what in ENDS && victim < run.n && t > deed.t && t <= run.end && !isStillAway)
       yield { t, text: `Replica ${victim} ${ENDS[what]}.`, mark: what };
   }

@@ -3,12 +3,13 @@
 
 import * as ofClients from "./evidence-client.js";
 import * as ofPrimaries from "./evidence-primary.js";
+import * as ofRecoveries from "./evidence-recovery.js";
 import * as ofRefusals from "./evidence-refusals.js";
 import * as ofViews from "./evidence-views.js";
 import * as ofVoters from "./evidence-voter.js";
 import { capital, nameOf } from "./words.js";
 
-const SIGNS = { ...ofClients, ...ofPrimaries, ...ofRefusals, ...ofViews, ...ofVoters };
+const SIGNS = { ...ofClients, ...ofPrimaries, ...ofRecoveries, ...ofRefusals, ...ofViews, ...ofVoters };
 const SHOWN = 2;
 
 // By liar: its lie, the findings in the order of their times, and what became of it as the primary.
@@ -17,12 +18,13 @@ export function findEvidence(run, { lies, ordinary }) {
     .filter(({ what }) => what === "lie")
     .map((deed) => {
       const { who, t: since } = deed;
-      const mine = run.messages.filter(({ from, t }) => from === who && t >= since && !run.isHonest(who, t));
+      const mine = run.messages.filter(({ from, t }) => from === who && t >= since && !(t >= deed.until));
       const suspect = { run, who, since, mine, ordinary };
+      const isInTime = (finding) => finding && !(finding.t > deed.until);
       const signs = new Set(deed.how.flatMap((name) => lies.get(name)?.signs ?? []));
-      const found = [...signs].map((sign) => SIGNS[sign](suspect)).filter(Boolean);
+      const found = [...signs].map((sign) => SIGNS[sign](suspect)).filter(isInTime);
       const findings = found.slice(0, SHOWN).sort((a, b) => a.t - b.t);
-      const sequels = [ofViews.relented(suspect), ofViews.replaced(suspect)].filter(Boolean).sort((a, b) => a.t - b.t);
+      const sequels = [ofViews.relented(suspect), ofViews.replaced(suspect)].filter(isInTime).sort((a, b) => a.t - b.t);
       return { deed, lie: lies.get(deed.how[0]), name: capital(nameOf(run, who)), findings, sequels };
     });
 }

@@ -19,8 +19,10 @@ const CHECKING = "checking…";
 export function drawBallots(figure) {
   const { run, now } = figure;
   const draw = (ballot, begin, end, isStacked = false) => {
-    // What a liar has counted means nothing, and a dead replica counts nothing.
-    const isGone = !run.isHonest(ballot.by, Math.min(now, end)) || run.deedAt(ballot.by, "kill", begin);
+    // What a liar has counted means nothing, and a replica that is dead or recovers counts nothing.
+    const isOut = ({ what, who, t, until }) =>
+      ["lie", "recover"].includes(what) && who === ballot.by && t <= Math.min(now, end) && !(until < begin);
+    const isGone = run.deeds.some(isOut) || run.deedAt(ballot.by, "kill", begin);
     if (begin >= figure.since && begin <= now && !isGone && figure.shows(ballot.kind.toUpperCase()))
       drawBallot(figure, ballot, begin, isStacked);
   };

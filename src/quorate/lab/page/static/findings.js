@@ -20,6 +20,7 @@ export function showFindings(run, evidence, now, actions) {
       ...entry,
       seen: entry.findings.filter(({ t }) => t <= now),
       sequels: entry.sequels.filter(({ t }) => t <= now),
+      isOver: entry.deed.until <= now,
       remedy: remedyOf(run, entry.lie, now),
     }));
   const isPrimed = run.flights.some(({ t, d }) => t <= now && run.labels.get(d)?.endsWith("′"));
@@ -64,7 +65,8 @@ function judgement({ t, what, text }, now, { goTo }) {
 }
 
 function describeLiar(run, liar, actions) {
-  const { name, lie, deed, remedy } = liar;
+  const { name, lie, deed, remedy, isOver } = liar;
+  if (isOver) return element("div", {}, `${name} lied earlier, and has been restarted with an honest program.`);
   return element(
     "div",
     {},
@@ -81,14 +83,12 @@ function itemsOf(run, { lie, deed, findings, seen, sequels }, { goTo, showScene 
   const why = hadItsTurn(run, lie, deed)
     ? "It was the primary, but this run holds no evidence of the lie. "
     : `This run holds no evidence of it. ${lie?.occasion ?? ""} `;
-  if (lie && !lie.scene)
-    return [[why, "The simulator has such runs: ", element("code", {}, `quorate sim --strategies ${lie.name}`)]];
   return [lie && showScene ? [why, button("Show me such a run", () => showScene(lie))] : [why]];
 }
 
 // Whether a lie that only a primary can tell has had that occasion.
 function hadItsTurn({ views }, lie, { who, t }) {
   const tookOver = [...views.begun].some(([view, begun]) => begun > t && views.primaryOf(view) === who);
-  if (!lie?.scene) return false;
+  if (!lie || lie.needs_recovery) return false;
   return lie.group === "leads" ? tookOver || views.primaryAt(t) === who : lie.group === "takes over" && tookOver;
 }

@@ -10,6 +10,7 @@ const TERMS = [
     "A read",
     "gets no sequence number. It takes a quorum of equal answers, not f + 1, so that it misses no finished write.",
   ],
+  [/recover/, "A recovery", "restarts a replica with an honest program and new keys. It forgets its old votes."],
   [/digest/, "A digest", "is a short fingerprint, a hash."],
   [/′/, "A prime (′)", "marks a proposal with the same requests as another, but a different digest."],
 ];

@@ -1,6 +1,7 @@
 // A run: what a run file says, put in the order in which a viewer needs it.
 
 import { findAnswers, findFalseRead } from "./answers.js";
+import { readDeeds } from "./deeds.js";
 import { findSplit, keepLogs } from "./logs.js";
 import { Numbering } from "./numbering.js";
 import { colourReads } from "./reads.js";
@@ -27,10 +28,11 @@ export class Run {
     Object.assign(this, { header, events, n, f, quorum, weak, answers });
     const ofKind = (kind) => events.filter(({ k }) => k === kind);
     this.end = events.at(-1)?.t ?? 0;
-    this.deeds = ofKind("do");
+    this.deeds = readDeeds(events);
     this.says = ofKind("say");
     this.verdicts = ofKind("verdict");
     this.liars = new Set(this.deeds.filter(({ what, who }) => what === "lie" && who < n).map(({ who }) => who));
+    this.isSafe = this.deeds.every(({ t }) => this.liarsAt(t).length <= f); // PBFT's guarantees hold for all of this run
     this.steps = this.readSteps(ofKind("step"));
     this.views = new Views(this);
     this.messages = this.readMessages(ofKind("msg"));
@@ -166,8 +168,15 @@ export class Run {
   // What the requests of a proposal are called together, for example "A1 B1".
   labelOf(requests, more = 0) {
     const known = requests.filter((request) => this.names.has(request)).map((request) => this.names.get(request));
+    if (!known.length && requests.some((request) => this.isRecovery(request))) return "recovery";
     if (!known.length) return requests.length ? "new session" : "no request";
     return more || known.length > 4 ? `${known.length + more} requests` : known.join(" ");
+  }
+
+  // A replica that recovers sends a request under its own key, which is no client's.
+  isRecovery(request) {
+    const isOfClient = !(Number(request.split(".")[0]) >= this.n + this.header.clients?.length);
+    return !isOfClient && this.deeds.some(({ what }) => what === "recover");
   }
 
   labelOfDigest(digest) {
@@ -231,9 +240,9 @@ export class Run {
     return !this.deedAt(node, "lie", now);
   }
 
-  // Whether a replica or a client is dead, lies, is cut off or stands still; null if all is well.
+  // Whether a replica or a client is dead, lies, is cut off, stands still or recovers; null if all is well.
   troubleOf(node, now) {
-    return ["kill", "lie", "cut", "pause"].map((what) => this.deedAt(node, what, now)).find(Boolean) ?? null;
+    return ["kill", "lie", "cut", "pause", "recover"].map((what) => this.deedAt(node, what, now)).find(Boolean) ?? null;
   }
 
   // A replica of a live cluster that has stopped lying may have spoilt its own state, so it stays faulty.
@@ -245,13 +254,9 @@ export class Run {
     return [...Array(this.n).keys()].filter((node) => this.troubleOf(node, now) || this.hasLied(node));
   }
 
+  // A liar counts until it has recovered, since what it said before is believed for so long.
   liarsAt(now) {
-    return [...this.liars].filter((node) => !this.isHonest(node, now));
-  }
-
-  // Whether PBFT's guarantees hold for all of this run.
-  get isSafe() {
-    return this.liars.size <= this.f;
+    return [...this.liars].filter((node) => !this.isHonest(node, now) || this.deedAt(node, "recover", now)?.isOfLiar);
   }
 
   roundAt(now) {

@@ -10,6 +10,7 @@ export function showTable(table, run, now) {
   const rows = Array.from({ length: run.n }, (_, node) => {
     const state = [`Replica ${node}`, TROUBLES[run.troubleOf(node, now)?.what] ?? roleOf(run, node, now)];
     if (!run.isHonest(node, now)) return [...state, "unknown", "unknown", "unknown"];
+    if (run.deedAt(node, "recover", now)) return [...state, "does not vote", "does not vote", "catches up"];
     const log = run.logOf(node, now).map(({ label }) => label);
     return [
       ...state,

@@ -8,6 +8,10 @@ export class Views {
     this.begun = new Map([[this.first, -Infinity]]); // when the first honest replica entered each view
     const entered = Array(run.n).fill(this.first);
     for (const event of run.events) {
+      if (event.what === "recover") {
+        entered[event.who] = 0; // it has forgotten its view
+        this.moves.push({ t: event.t, by: event.who, view: 0, isEntered: true });
+      }
       const move = moveOf(event);
       if (!move || move.by >= run.n || move.view <= entered[move.by] || !run.isHonest(move.by, move.t)) continue;
       this.moves.push(move);

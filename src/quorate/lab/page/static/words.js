@@ -2,7 +2,13 @@
 
 import { letter } from "./run.js";
 
-export const TROUBLES = { lie: "lies", kill: "is dead", cut: "is cut off", pause: "stands still" };
+export const TROUBLES = {
+  lie: "lies",
+  kill: "is dead",
+  cut: "is cut off",
+  pause: "stands still",
+  recover: "recovers",
+};
 
 export function nameOf(run, node) {
   return node < run.n ? `replica ${node}` : `client ${letter(node - run.n)}`;
@@ -57,6 +63,7 @@ export function deedOf(lie) {
 const REASONS = {
   "the oldest request was not executed in time": "a request has waited for too long",
   "the primary told others something else": "two different proposals were reported for one number",
+  "a replica that has recovered cannot enter it": "a replica that has recovered cannot enter the present view",
   "the primary proposes late": "the primary seems too slow",
   "the primary's clock is wrong": "the primary's clock seems wrong",
   "what the primary proposes to others does not reach this replica": "proposals were missing too often",
@@ -93,7 +100,7 @@ function stateOfView(run, view, now) {
 export function roleOf(run, replica, now) {
   const view = run.views.at(now),
     own = run.views.of(replica, now);
-  const isKnown = run.isHonest(replica, now) && !run.deedAt(replica, "kill", now);
+  const isKnown = run.isHonest(replica, now) && !["kill", "recover"].some((what) => run.deedAt(replica, what, now));
   if (isKnown && !own.isEntered) return `wants view ${own.view}`;
   if (isKnown && own.view !== view) return `still in view ${own.view}`;
   return replica === run.views.primaryOf(view) ? "primary" : "backup";

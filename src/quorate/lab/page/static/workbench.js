@@ -153,7 +153,7 @@ export class Workbench {
   // What a visitor does begins now. Everything before it stays as it is.
   async act({ lasts, ...deed }) {
     const at = Math.round(this.display.player.now) + 1;
-    const goesOn = ({ who, what, until }) => who === deed.who && what !== "lie" && !(until <= at);
+    const goesOn = ({ who, what, until }) => who === deed.who && !["lie", "recover"].includes(what) && !(until <= at);
     const deeds =
       deed.what === "end"
         ? this.experiment.deeds.map((each) => (goesOn(each) ? { ...each, until: at } : each))
@@ -162,8 +162,10 @@ export class Workbench {
   }
 
   // A new run in which this lie has its occasion, shown from the moment at which it begins.
-  async showScene({ scene }) {
-    const { replicas } = this.experiment;
+  async showScene({ scene, needs_recovery: isOfRecovery }) {
+    // Who is the primary after several view changes depends on the size, so such a scene keeps its own.
+    const replicas = isOfRecovery ? scene.replicas : this.experiment.replicas;
+    if (replicas !== this.experiment.replicas) this.offerMore({ replicas });
     const deeds = scene.deeds.map((deed) =>
       deed.who < scene.replicas ? deed : { ...deed, who: deed.who - scene.replicas + replicas },
     );
