@@ -491,9 +491,9 @@ def _(judge, now, by, view, reason):
     return judge.view_of(by, now) == (view, False) and judge.has_reason(now, by, view, reason)
 
 
-@claim(r"That view has begun without it\.")
-def _(judge, now):
-    return judge.did("entered-view", now, view=judge.leaver[1])
+@claim(r"View (\d+) has begun without it\.")
+def _(judge, now, view):
+    return view == judge.leaver[1] and judge.did("entered-view", now, view=view)
 
 
 @claim(r"Others have gone on to view (\d+)\.")

@@ -145,7 +145,7 @@ def test_the_panel_says_what_became_of_a_lie(page, link, name):
 SAID = {
     "a replica that is left behind": (
         Experiment(end=310_000, deeds=lies("collude", 0, 1)),
-        "Replica 3 wants view 2: view 1 could not be entered in time. That view has begun without it.",
+        "Replica 3 wants view 2: view 1 could not be entered in time. View 2 has begun without it.",
     ),
     "a primary that gives up": (Experiment(end=200_000, deeds=(Deed(63_000, "cut", 0),)), "It gives up its own view"),
     "a quorum that is not 2f + 1": (Experiment(replicas=5, end=60_000, variant="reads"), "It waits for a quorum"),
@@ -172,7 +172,7 @@ def test_what_would_puzzle_a_reader_of_the_paper_is_explained(page, link, name):
 def test_a_recording_names_the_replicas_that_an_attacker_took_over(page, link):
     lines = []
     takeovers = tuple(Takeover(replica, ("phantom-vote",), 40_000, False) for replica in (2, 3))
-    record(Stage(replace(plan_of(Experiment()), takeovers=takeovers)), 260_000, lines.append)
+    record(Stage(replace(plan_of(Experiment()), takeovers=takeovers)), 250_000, lines.append)
     open_at(page, link, "/watch")
     page.evaluate(PLAY, b"".join(lines).decode())
     judge_the_page(page, 3)

@@ -88,7 +88,7 @@ export function waitOf(run, replica, now) {
 
 function stateOfView(run, view, now) {
   if (run.views.at(now) > view) return `Others have gone on to view ${run.views.at(now)}.`;
-  if (run.views.at(now) === view) return "That view has begun without it.";
+  if (run.views.at(now) === view) return `View ${view} has begun without it.`;
   const calls = run.messages.filter(({ m, v, t }) => m === "VIEW-CHANGE" && v === view && t <= now);
   const askers = new Set(calls.map(({ as, from }) => as ?? from));
   return askers.size < run.quorum
