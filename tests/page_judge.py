@@ -20,8 +20,10 @@ LOOK = """(count) => {
       since: player.pace.time(lab.figure.left),
       liars: all("#findings:not([hidden]) > div").map(({ textContent }) => textContent),
       waits: all("#findings:not([hidden]) .waits").map(({ textContent }) => textContent),
-      plates: all(".node").slice(1).map((row) => [".role", ".fault"].map((part) => row.querySelector(part).textContent)),
-      crosses: [...lab.figure.drawn.keys()].map((key) => key.match(/^head (\\d+) true/)?.[1]).filter(Boolean).map(Number),
+      plates: all(".node").slice(1).map((row) =>
+        [".role", ".fault"].map((part) => row.querySelector(part).textContent)),
+      crosses: [...lab.figure.drawn.keys()].map((key) => key.match(/^head (\\d+) true/)?.[1])
+        .filter(Boolean).map(Number),
       checkpoints: all('[data-kind="CHECKPOINT"]').map(({ dataset, classList }) =>
         [Number(dataset.number), dataset.digest, classList.contains("story-0")]),
       paths: all('.flight:is([data-kind="PRE-PREPARE"], [data-kind="COMMIT"]) .path').map((path) =>
@@ -294,7 +296,8 @@ class Judge:
         refusals = [step for step in self.did("refused", now, by=to, type="NewView") if step["t"] >= arrival]
         is_refused = message["m"] == "NEW-VIEW" and (refusals or not self.is_honest(to, now))
         is_true = self.is_down(to, arrival) or (is_forged and is_read) or is_refused
-        assert arrival <= now and is_true, f"at {now} it has a cross: {message}"
+        assert arrival <= now, f"a cross before it has arrived: {message}"
+        assert is_true, f"at {now} it has a cross: {message}"
 
     def check_ballot(self, ballot, now):
         kind, by, dots = ballot["kind"], ballot["by"], ballot["dots"]

@@ -201,7 +201,7 @@ export const STOPS = [
         scene: "three stall",
         isBad: true,
         kinds: UP_TO_COMMIT,
-        part: (run) => [roundOf(run).times.request, run.end],
+        part: between("request", "prepare"),
         text: (run) =>
           `Three replicas that wait for all ${run.quorum} votes stall. ${capital(replicas(run.liars))} merely keeps silent, so nobody gets more than 2 votes, and ${proposalOf(run)} is never executed.`,
         terms: [
@@ -296,7 +296,7 @@ export const STOPS = [
         kinds: ["NEW-VIEW", "PREPARE", "COMMIT", "REPLY"],
         part: (run) => [carriedOf(run).times.propose, endOf(run, "reply", carriedOf(run))],
         text: (run) =>
-          `A prepared request keeps its number if a VIEW-CHANGE reports it. Here they report ${proposalOf(run, carriedOf(run))} at number ${carriedOf(run).number}, so NEW-VIEW has to propose it there again. It is prepared, committed and executed in view 1.`,
+          `All VIEW-CHANGEs report ${proposalOf(run, carriedOf(run))} as prepared at number ${carriedOf(run).number}. So it keeps its number: NEW-VIEW has to propose it there again. It is prepared, committed and executed in view 1.`,
         terms: [
           [
             "Nothing committed is lost:",
