@@ -15,7 +15,7 @@ BACKUP_FALLS_BEHIND: Final = Deed(BEGIN, "cut", BACKUP, until=BEGIN + 37_000)
 
 NEED_RECOVERIES: Final = {
     "withhold-nulls": (
-        "It shows only while the liar is the primary, another replica recovers, and no client asks.",
+        "It needs a replica that recovers while the liar leads and no client asks.",
         # Seven replicas, since the one that recovers counts as faulty too.
         Experiment(
             replicas=7,
