@@ -3,14 +3,16 @@
 Each run of a task is written to a file, so what was done is known without asking the store.
 """
 
+import json
 import os
 import subprocess
 import sys
 import time
+from base64 import b64decode, b64encode
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from uuid import uuid4
 
 from celery import Celery
 from redis import Redis
@@ -18,11 +20,12 @@ from redis import Redis
 JOBS, RUNS = int(os.environ["JOBS"]), Path(os.environ["RUNS"])
 DUE = JOBS // 5
 PLAIN = JOBS - DUE
-SENDERS, WORKERS = 48, 40
+AT_ONCE = 500
+WORKERS = 40
 """Each waits for every reply before it sends its next command, so only many of them keep a cluster busy."""
 
 app = Celery("celery_backlog", broker=os.environ["STORE"])
-app.conf.update(task_acks_late=True, broker_pool_limit=SENDERS)
+app.conf.update(task_acks_late=True, broker_transport_options={"queue_order_strategy": "priority"})
 
 
 @app.task(name="note")
@@ -31,12 +34,22 @@ def note(number: int) -> None:
         runs.write(f"{number}\n")
 
 
-def add(numbers: range, **options: object) -> None:
-    with ThreadPoolExecutor(SENDERS) as senders:
-        for first in numbers[::1000]:
-            some = range(first, min(first + 1000, numbers.stop))
-            list(senders.map(lambda number: note.apply_async((number,), **options), some))
-            print(f"progress added {some.stop}", flush=True)
+def add(store: Redis, numbers: range, queue: str, eta: datetime | None = None) -> None:
+    """Celery waits for a reply to each task that it sends. That would take minutes, so these are copies of one."""
+    task = note.apply_async((0,), queue=queue, eta=eta)
+    model = store.rpop(queue).decode()
+
+    def copy(number: int) -> str:
+        message = json.loads(model.replace(task.id, str(uuid4())))
+        _, *rest = json.loads(b64decode(message["body"]))
+        message["body"] = b64encode(json.dumps([[number], *rest]).encode()).decode()
+        message["properties"]["delivery_tag"] = str(uuid4())
+        return json.dumps(message)
+
+    for first in numbers[::AT_ONCE]:
+        some = range(first, min(first + AT_ONCE, numbers.stop))
+        store.lpush(queue, *map(copy, some))
+        print(f"progress added {some.stop}", flush=True)
 
 
 def work_off(workers: list[subprocess.Popen[bytes]], store: Redis) -> None:
@@ -55,17 +68,14 @@ def work_off(workers: list[subprocess.Popen[bytes]], store: Redis) -> None:
 
 if __name__ == "__main__":
     RUNS.write_text("")
-    app.finalize()
-    began = time.time()
-    add(range(PLAIN))
-    # Workers keep tasks that are not due yet in their memory. This is about when they have fetched them.
-    due = datetime.fromtimestamp(time.time() + (time.time() - began) + WORKERS, UTC)
-    add(range(PLAIN, JOBS), eta=due, queue="due")
     store = Redis.from_url(os.environ["STORE"], socket_timeout=60)
+    add(store, range(PLAIN), "celery")
+    # Workers keep tasks that are not due yet in their memory. This is about when they have started and fetched them.
+    add(store, range(PLAIN, JOBS), "due", datetime.now(UTC) + timedelta(seconds=WORKERS + DUE / 200))
     assert (store.llen("celery"), store.llen("due")) == (PLAIN, DUE)
 
     command = [sys.executable, "-m", "celery", "--app", "celery_backlog", "worker", "--pool", "solo"]
-    options = ["--queues", "celery,due", "--loglevel", "warning", "--without-gossip", "--without-mingle"]
+    options = ["--queues", "due,celery", "--loglevel", "warning", "--without-gossip", "--without-mingle"]
     workers = [
         subprocess.Popen(
             [*command, *options, "--hostname", f"worker{number}"], cwd=Path(__file__).parent, stdout=sys.stderr
