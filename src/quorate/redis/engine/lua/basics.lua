@@ -186,14 +186,33 @@ local function ask_for_module(question, ...)
     return ask(question, ...) or error("offset out of range", 0)
 end
 
--- A module has settings and caches, so each script gets its own when it first asks.
+local function make(name, is_shared)
+    return box.read_only(box.modules[name](ask_for_module, charge_steps, for_scripts, nothing), is_shared)
+end
+
+-- Job queues use these in every script, and making them takes longer than most scripts do. Only cjson remembers anything.
+local shared = {}
+
+function box.share_modules()
+    shared.cjson, shared.cmsgpack = make("cjson", true), make("cmsgpack", true)
+end
+
+function box.reset_modules()
+    local cjson = shared.cjson
+    cjson.encode_sparse_array(false, 2, 10)
+    cjson.encode_max_depth(1000)
+    cjson.decode_max_depth(1000)
+    cjson.encode_number_precision(14)
+    cjson.encode_invalid_numbers(false)
+    cjson.decode_invalid_numbers(true)
+end
+
+-- The other modules may have caches, so each script gets its own when it first asks.
 function box.instance(name)
     box.instances = box.instances or {}
     local instances = box.instances
     if not instances[name] then
-        local make = box.modules[name]
-        instances[name] = name == "patterns" and make(charge_steps, for_scripts)
-            or box.read_only(make(ask_for_module, charge_steps, for_scripts, nothing))
+        instances[name] = shared[name] or name == "patterns" and box.modules[name](charge_steps, for_scripts) or make(name)
     end
     return instances[name]
 end

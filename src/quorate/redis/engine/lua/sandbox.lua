@@ -87,6 +87,8 @@ local function run_and_report(name)
 end
 
 box.note_empty_state()
+begin(2 ^ 40, 2 ^ 40) -- for the modules, which pay for their strings
+box.share_modules()
 
 -- Keys and arguments come as two tables, or as the number of keys and all of them, or not at all.
 local function take(first, ...)
@@ -106,6 +108,9 @@ return function(...)
     chunk, function_name, is_loading, line = chunks[digest], name, false, 1
     keys, arguments = take(select(7, ...))
     box.place, box.client_protocol, box.script_protocol = name and "user_function" or "user_script", protocol, 2
+    if box.instances then
+        box.reset_modules()
+    end
     box.names, box.instances, box.alike = false, false, false
     if name then
         globals.KEYS, globals.ARGV, globals.redis = nil, nil, box.redis_of_functions
