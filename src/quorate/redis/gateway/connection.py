@@ -68,6 +68,7 @@ from quorate.redis.gateway.transaction import (
     enqueue,
     finish_transaction,
     judge_again,
+    may_have_large_reply,
 )
 
 PIPELINE_BYTES_MAX: Final = 32 * 1024
@@ -442,7 +443,7 @@ class Connection:
         self._unanswered = command.raw
         self._transaction = commands
         self.is_reading = False
-        self.is_generous = self._limits.are_pieces_known
+        self.is_generous = self._limits.are_pieces_known and may_have_large_reply(queue)
         self._finish = partial(finish_transaction, session, self._roster, queue)
         if session.tracking is not None:
             self._roster.remember(session, session.tracking, commands, is_transaction=True)

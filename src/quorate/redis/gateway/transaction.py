@@ -21,6 +21,15 @@ _ANSWERED_HERE: Final = frozenset({*SESSION_COMMANDS, *COMPLETED})
 """Commands whose replies the gateway gives, or completes."""
 _SHIPPED_TOO: Final = frozenset({b"select"})
 """Session commands that the service executes too. The commands after a SELECT are for that database."""
+SHORT_REPLIES: Final = frozenset(
+    b"""append dbsize decr decrby del exists expire expireat getbit hdel hexists hincrby hlen hmset hset hsetnx incr
+    incrby linsert llen lpush lpushx lrem lset ltrim mset msetnx persist pexpire pexpireat pfadd pfcount psetex
+    pttl publish rename renamenx rpush rpushx sadd scard select set setbit setex setnx sismember smove srem
+    strlen time ttl type unlink xack xadd xdel xlen xtrim zadd zcard zcount zincrby zinterstore zrank zrem
+    zremrangebyrank zremrangebyscore zscore zunionstore""".split()
+)
+"""These answer with a number, a status or an id, unless they have the option GET."""
+_SMALL_BYTES: Final = 64 << 10
 _RULES_CHANGED: Final = (
     b"NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is "
     b"no longer allowed for the following reason: "
@@ -55,6 +64,18 @@ def judge_again(session: Session, roster: Roster, queue: Queue) -> None:
 def commands_to_ship(queue: Queue) -> bytes:
     """The raw commands in the queue that the service executes."""
     return b"".join(command.raw for command in queue.commands if _is_shipped(command))
+
+
+def may_have_large_reply(queue: Queue) -> bool:
+    """Whether the reply to EXEC may be too large for one message. Only a few such operations are in progress at a time
+    (`large`), so the usual transactions of job queues and counters must not count among them."""
+    return queue.size > _SMALL_BYTES or not all(map(_has_short_reply, queue.commands))
+
+
+def _has_short_reply(command: Command) -> bool:
+    if command.name == b"set":
+        return b"GET" not in map(bytes.upper, command.arguments()[3:])
+    return command.name in SHORT_REPLIES
 
 
 def finish_transaction(session: Session, roster: Roster, queue: Queue, result: bytes) -> bytes:
