@@ -22,6 +22,8 @@ class Cluster(NamedTuple):
     primary: int
     """The process id of its first primary."""
     folder: str
+    replicas: dict[int, int]
+    """The process ids of all replicas, by their numbers."""
 
     def view(self) -> int:
         """The highest view of a replica that runs."""
@@ -48,7 +50,8 @@ def running_cluster(log: IO[str] | None = None) -> Iterator[Cluster]:
             primary = re.search(r"is up: primary, .* pid (\d+)", "".join(lines))
             if primary is None:
                 raise SystemExit(f"the cluster did not come up:\n{''.join(lines)}")
-            yield Cluster(port, int(primary[1]), f"{folder}/cluster")
+            found = re.findall(r"replica (\d+) is up: .* pid (\d+)", "".join(lines))
+            yield Cluster(port, int(primary[1]), f"{folder}/cluster", {int(number): int(pid) for number, pid in found})
         finally:
             process.terminate()
             process.communicate()

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -78,12 +79,12 @@ def run(program: Program, jobs: int) -> str:
         )
         assert process.stdout is not None
         progress = Progress(process, jobs)
-        was_working = was_primary = False
+        was_working = False
         try:
             for line in process.stdout:
                 if line == "working\n":
-                    was_primary = not jobs or " entered-view " not in log.read_text(errors="replace")
-                    os.kill(cluster.primary, signal.SIGKILL)
+                    later = re.findall(r" entered-view .* primary=(\d+)", log.read_text(errors="replace"))
+                    os.kill(cluster.replicas[int(later[-1])] if later else cluster.primary, signal.SIGKILL)
                     was_working = process.poll() is None
                     progress.show("the primary is killed")
                 elif line.startswith("progress "):
@@ -98,9 +99,9 @@ def run(program: Program, jobs: int) -> str:
         view = cluster.view() if jobs and code == 0 and was_working else 1
         progress.show("over")
     if code == 0 and was_working:
-        if view == 1 and was_primary:
+        if view == 1:
             return WORKS
-        return f"FAILED: each job ran once, but the view has changed without a kill, and is {view}; see {log}"
+        return f"FAILED: each job ran once, but there were {view} view changes for one kill; see {log}"
     print("".join(log.read_text(errors="replace").splitlines(keepends=True)[-LINES_SHOWN:]), end="")
     reason = f"no progress within {PATIENCE:.0f} seconds" if code == -signal.SIGKILL else f"exit code {code}"
     return f"FAILED: {reason if code else 'it ended before the primary was killed'}; see {log}"

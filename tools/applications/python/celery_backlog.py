@@ -71,7 +71,7 @@ if __name__ == "__main__":
     store = Redis.from_url(os.environ["STORE"], socket_timeout=60)
     add(store, range(PLAIN), "celery")
     # Workers keep tasks that are not due yet in their memory. This is about when they have started and fetched them.
-    add(store, range(PLAIN, JOBS), "due", datetime.now(UTC) + timedelta(seconds=WORKERS + DUE / 200))
+    add(store, range(PLAIN, JOBS), "due", datetime.now(UTC) + timedelta(seconds=WORKERS + DUE / 400))
     assert (store.llen("celery"), store.llen("due")) == (PLAIN, DUE)
 
     command = [sys.executable, "-m", "celery", "--app", "celery_backlog", "worker", "--pool", "solo"]
