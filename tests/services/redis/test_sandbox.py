@@ -45,6 +45,18 @@ def test_nothing_passes_from_one_script_to_the_next():
     assert used.service._keyspace.work.left - new.service._keyspace.work.left in (0, 200_000)  # keeping a new script
 
 
+def test_no_setting_of_cjson_outlasts_a_script(subject):
+    each = (
+        "local seen = {} for name, set in pairs(%s) do if name:find('code_') then %s end end return cjson.encode(seen)"
+    )
+    look = each % ("%s", "seen[name] = {set()}")
+    new = subject.ask("EVAL", look % "cjson.new()", 0)
+    assert new.count(b"code_") == 7
+    for ending in ("", "error('own')"):
+        subject.ask("EVAL", (each % ("cjson", "set(77, 77, 77)")).replace("return", f"{ending} return"), 0)
+        assert subject.ask("EVAL", look % "cjson", 0) == new
+
+
 @pytest.mark.parametrize("table", ["redis", "cjson", "string", "_G"])
 def test_libraries_are_read_only_as_in_redis(oracle, subject, table):
     assert subject.ask("EVAL", f"{table}.x = 1", 0) == oracle.ask("EVAL", f"{table}.x = 1", 0)
