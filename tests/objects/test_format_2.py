@@ -3,6 +3,7 @@
 import lzma
 import subprocess
 import sys
+from collections import namedtuple
 from contextlib import suppress
 from copy import copy
 from dataclasses import make_dataclass
@@ -18,7 +19,12 @@ from objects import shop
 from objects.conftest import Replica
 from quorate.core.ports import Context
 from quorate.objects.calls import decode_answer
+from quorate.objects.classes import kind_of
+from quorate.objects.losses import losses_of_upgrade
+from quorate.objects.migrations import Catalogue, updated
 from quorate.objects.opened import results_of, written
+from quorate.objects.rows import MemoryRows
+from quorate.objects.served import Served
 from quorate.services.objects import VERSION_KEY, ObjectsService
 
 STEPS = msgspec.msgpack.decode(lzma.decompress(shop.RECORD.read_bytes()))
@@ -182,3 +188,15 @@ print(encode([User(names), Names([names]), Roles(names), collections.OrderedDict
 """
     run = [sys.executable, "-c", code]
     assert len({subprocess.check_output(run, env={"PYTHONHASHSEED": seed}) for seed in "123"}) == 1
+
+
+def test_a_named_tuple_that_was_stored_by_position_keeps_its_order():
+    def served(*fields):
+        pair = namedtuple("Pair", fields)
+        kinds = {
+            "Till": kind_of(quorate.replicated(type("Till", (), {"__annotations__": {"x": pair | None}, "x": None})))
+        }
+        return Served(kinds, updated(Catalogue(lenient="first"), kinds, "second")[0], lambda _: kinds)
+
+    assert list(losses_of_upgrade(MemoryRows(), served("a", "b"), served("a", "b", "c"))) == []
+    assert "by position" in next(losses_of_upgrade(MemoryRows(), served("a", "b"), served("b", "a")))

@@ -4,6 +4,8 @@ import shutil
 import sys
 import textwrap
 from decimal import Decimal
+from itertools import product
+from uuid import UUID
 
 import msgspec
 import pytest
@@ -15,6 +17,7 @@ from quorate.errors import NotReady
 from quorate.lab.sim.disk import leaves_of
 from quorate.objects.calls import Call, decode_answer, encode
 from quorate.objects.classes import SWITCH
+from quorate.objects.hints import type_of
 from quorate.objects.opened import call_of_service
 from quorate.objects.rows import GARBAGE
 from quorate.services.loading import load_service
@@ -632,3 +635,48 @@ def test_a_correction_counts_although_entries_have_changed_their_type_since(bank
 def test_a_migration_that_uses_other_objects_or_timers_is_refused(bank, use):
     with pytest.raises(ValueError, match="a migration uses no other objects and no timers"):
         bank.switch(f"{EUROS}\ndef upgrade(self, old): quorate.{use}")
+
+
+def with_pair(fields):
+    return HEAD.replace(
+        "@dataclass\nclass Entry:\n    text: str", f"from typing import *\nclass Entry(NamedTuple): {fields}"
+    )
+
+
+@pytest.mark.parametrize("hint", ["Entry | None", "object"])
+@pytest.mark.parametrize("fields", ["price: int; count: int", "count: int; discount: int = 0; price: int = 0"])
+def test_the_fields_of_a_named_tuple_keep_their_names(bank_of, fields, hint):
+    body = f"x: {hint} = None\ny: quorate.Log[{hint}] = quorate.Log()\ndef _ring(self, one: {hint}): self.y.append(one)"
+    bank = bank_of(EUROS)
+    bank.switch(body, with_pair("count: int; price: int"))
+    bank["a"].do("self.x = Entry(2, 300); self.y.append(self.x); quorate.call_later(1, self._ring, self.x)")
+    bank.switch(body, with_pair(fields))
+    bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
+    assert bank["a"].show("[(one.count, one.price) for one in (self.x, *self.y)]") == repr([(2, 300)] * 3)
+
+
+def test_a_named_tuple_that_has_lost_a_field_needs_a_migration(bank_of):
+    bank = bank_of(EUROS)
+    bank.switch("x: Entry | None = None", with_pair("count: int; price: int"))
+    bank["a"].do("self.x = Entry(2, 300)")
+    bank.switch("x: Entry | None = None", head := with_pair("count: int; discount: int = 0"))
+    with pytest.raises(TypeError, match="stored by an older version"):
+        bank["a"].show("self.x")
+    bank.switch("x: Entry | None = None\ndef upgrade(self, old): self.x = Entry(old['x'][0], 5)", head)
+    assert bank["a"].show("self.x") == "Entry(count=2, discount=5)"
+
+
+@pytest.mark.parametrize(("before", "after"), [("int = 0", "Entry = Entry('x')"), ("bool = False", "str = 'yes'")])
+def test_a_zero_that_a_migration_forgets_does_not_become_the_new_default(bank_of, before, after):
+    bank = bank_of(f"x: {before}")
+    bank["a"].do("pass")
+    bank.switch(f"x: {after}\ndef upgrade(self, old): pass")
+    with pytest.raises(TypeError, match=r"`upgrade` has to set Account\.x"):
+        bank["a"].show("self.x")
+
+
+def test_a_scalar_is_converted_only_to_what_means_the_same():
+    values = [2**60 + 1, 5, 0.1, True, "hunter22", "5", b"16 bytes of text", Decimal("0.1"), Decimal(5), UUID(int=5)]
+    for value, cls in product([*values, str(UUID(int=5))], {*map(type, values), bytearray, memoryview}):
+        converted = type_of(cls).adapt(value)
+        assert converted == value or str(converted) == str(value), (value, cls)

@@ -64,7 +64,7 @@ def test_whatever_is_stored_can_be_read_however_deep_it_is(wrap):
         assert box.both() == 2
         return False
 
-    assert 38 < bisect(values, False, key=is_refused) <= codec.DEPTH_MAX
+    assert 36 < bisect(values, False, key=is_refused) <= codec.DEPTH_MAX
     assert box.both() == 2
 
 

@@ -25,6 +25,7 @@ from quorate.objects.rows import encode
 DEPTH_MAX: Final = 200
 """Values may be nested so deep. An instance or a set counts twice, as reading it nests twice as many calls. The limit
 is not left to Python, whose own depends on what else is in progress."""
+_ARGUMENT_DEPTH_MAX: Final = DEPTH_MAX - 10
 _REPEATED_MAX: Final = 1 << 22
 """Arguments may repeat so many parts. A few hundred bytes could otherwise name more than any replica can compare."""
 _TOO_DEEP: Final = f"a value contains itself or is nested more than {DEPTH_MAX // 2} deep; keep its parts by their keys"
@@ -40,14 +41,32 @@ _decode: Final = msgspec.msgpack.Decoder().decode
 
 
 def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, title: str = "") -> bytes:
-    """The bytes of a value. Raises TypeError if it cannot be written, or if *scope* would not find a class again."""
-    written, mutables = _write(value, scope, DEPTH_MAX)
+    """The bytes of a value. Raises TypeError if it cannot be written, or if *scope* would not find a class again. With
+    *owners* it is stored, and is also refused if it would then behave otherwise."""
+    written, writer = _write(value, scope, DEPTH_MAX)
     if owners is not None:
-        owners.claim(mutables, title)
+        owners.claim(writer.mutables, title)
+        for mutable in sorted(writer.in_sets, key=lambda one: type(one).__name__):  # each element is written by itself
+            owners.claim([mutable], f"a set in {title}")
+        for problem in sorted(one for layout, made in writer.with_caches for one in layout.stale_caches(made)):
+            raise TypeError(problem)
     return written
 
 
-def _write(value: Any, scope: Scope | None, room: int) -> tuple[bytes, list[Any]]:
+def write_arguments(value: Any, scope: Scope) -> bytes:
+    """The same for arguments. They leave room for what a method puts around them."""
+    return _write(value, scope, _ARGUMENT_DEPTH_MAX)[0]
+
+
+def is_mutable(value: Any) -> bool:
+    """Whether a value that can be written has a part that can be changed in place."""
+    if type(value) in ATOMS:
+        return False
+    writer = _write(value, None, DEPTH_MAX)[1]
+    return bool(writer.mutables or writer.in_sets)
+
+
+def _write(value: Any, scope: Scope | None, room: int) -> tuple[bytes, _Writer]:
     writer = _Writer(scope, ATOMS)
     try:
         written = encode(writer.lower(value, room))
@@ -56,7 +75,7 @@ def _write(value: Any, scope: Scope | None, room: int) -> tuple[bytes, list[Any]
     if _NEGATIVE_NAN in written:  # these cases are rare, so numbers and text are looked at only now
         writer = _Writer(scope, _ALWAYS_FIT)
         written = encode(writer.lower(value, room))
-    return written, writer.mutables
+    return written, writer
 
 
 def read(written: bytes | msgspec.Raw, scope: Scope | None, mutables: list[Any] | None = None) -> Any:
@@ -122,6 +141,9 @@ class _Writer:
         self._as_they_are = as_they_are
         self._numbers: dict[int, int] = {}
         self.mutables: list[Any] = []
+        self.in_sets: list[Any] = []
+        """The mutable parts of elements."""
+        self.with_caches: list[tuple[Layout, Any]] = []
 
     def lower(self, value: Any, room: int) -> Any:
         kind = type(value)
@@ -154,6 +176,8 @@ class _Writer:
         layout = None if isinstance(value, StandIn) else layout_of(kind)
         if layout is not None and self._scope is not None:
             self._scope.admit(layout)
+        if layout is not None and layout.caches:
+            self.with_caches.append((layout, value))
         room -= 1
         attributes = parts.attributes and self._dictionary(parts.attributes, room)
         is_mutable = value.is_mutable if isinstance(value, StandIn) else layout is not None and layout.is_mutable
@@ -180,21 +204,23 @@ class _Writer:
         written, errors = [], []
         for element in elements:
             try:
-                written.append(_element(element, self._scope, room))
+                written.append(self._element(element, room))
             except TypeError as error:
                 errors.append(str(error))
         if errors:
             raise TypeError(min(errors))
         return [msgspec.Raw(one) for one in sorted(written)]
 
-
-def _element(element: Any, scope: Scope | None, room: int) -> bytes:
-    if type(element) in ATOMS:
-        return encode(_atom(element))
-    cls: Any = type(element)
-    if cls.__hash__ is object.__hash__ and layout_of(cls) is not None:
-        raise TypeError(f"a {cls.__name__} equals only itself, so no set can keep it; use a frozen dataclass")
-    return _write(element, scope, room)[0]
+    def _element(self, element: Any, room: int) -> bytes:
+        if type(element) in ATOMS:
+            return encode(_atom(element))
+        cls: Any = type(element)
+        if cls.__hash__ is object.__hash__ and layout_of(cls) is not None:
+            raise TypeError(f"a {cls.__name__} equals only itself, so no set can keep it; use a frozen dataclass")
+        written, writer = _write(element, self._scope, room)
+        self.in_sets += writer.mutables + writer.in_sets
+        self.with_caches += writer.with_caches
+        return written
 
 
 def _fits(value: Any) -> bool:
@@ -236,7 +262,7 @@ class _Reader:
 
     def read(self, written: bytes | msgspec.Raw) -> Any:
         try:
-            return self._value(_decode(written), DEPTH_MAX + 1)
+            return self._value(_decode(written), 1 + (DEPTH_MAX if self._repeated_max is None else _ARGUMENT_DEPTH_MAX))
         except MemoryError:
             raise
         except Exception:  # noqa: BLE001 - whatever a library says of bad bytes may differ between replicas

@@ -63,7 +63,9 @@ def plans_of(served: Served) -> dict[str, dict[str, Plan]]:
 def _plans(stored: StoredClass) -> dict[str, Plan]:
     fields, plans = [(name, one.hint) for name, one in stored.kind.types.items()], {}
     for name, method in stored.kind.methods.items():
-        if _are_simple(method.types.values()) and not (method.is_async or method.keywords or name == "__iter__"):
+        if _are_simple(method.types.values()) and not (
+            method.is_async or method.is_decorated or method.keywords or name == "__iter__"
+        ):
             defaults = {name: value for name, value in method.defaults.items() if type(value) in _SIMPLE}
             parameters = [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
             row = stored.kind.cls, f"{stored.name}/", stored.header, fields

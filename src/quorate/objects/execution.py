@@ -15,6 +15,7 @@ from quorate.objects import calls, codec, timers
 from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES
 from quorate.objects.format_2.classes import in_format_2
+from quorate.objects.hints import ANY
 from quorate.objects.methods import Method
 from quorate.objects.migrations import ONLY_IN_METHODS
 from quorate.objects.names import Names
@@ -91,7 +92,7 @@ class Execution:
             bound = method.read_arguments_format_2(call.arguments, stored.history.signatures.get(call.method, ()))
         method.check(bound)
         if stored.is_lenient:
-            bound = {name: method.types[name].adapt(value) for name, value in bound.items()}
+            bound = {name: method.types.get(name, ANY).adapt(value) for name, value in bound.items()}
         write = codec.write if has_types else calls.encode
         if call.method == NAMES:
             return write(Names(self._rows, stored.name).after(bound["after"], bound["count"]))
@@ -226,7 +227,7 @@ class Execution:
         life = rows.get(used.loaded.key + _LIFE) or next_number(rows, _LIVES)
         rows.put(used.loaded.key + _LIFE, life)
         used.as_it_was = None
-        shapes = {name: found.types[name].shape for name in bound}
+        shapes = {name: found.types[name].shape for name in bound if name in found.types}
         timer = Timer(stored.name, used.name, found.name, written, self._context.client, life, shapes)
         return timers.add(rows, due, timer)
 

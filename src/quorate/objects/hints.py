@@ -27,13 +27,14 @@ from quorate.objects import codec
 from quorate.objects.forms import FORMS
 from quorate.objects.instances import MEMBER, Layout, Parts, StandIn, is_model, layout_of, parts_of
 
+_BINARY: Final = (bytes, bytearray, memoryview)
 _NUMBERS: Final[dict[type, tuple[type, ...]]] = {
     float: (float, int),
     complex: (complex, float, int),
     Decimal: (Decimal, int, float),
     Fraction: (Fraction, int),
-    bytes: (bytes, bytearray, memoryview),
-    bytearray: (bytes, bytearray, memoryview),
+    bytes: _BINARY,
+    bytearray: _BINARY,
 }
 """What may stand for what: `max(amount - 5, 0)` is a Decimal or an int."""
 _CONCRETE: Final[dict[Any, type]] = {abc.Set: set, abc.MutableSet: set, abc.Mapping: dict, abc.MutableMapping: dict}
@@ -149,9 +150,18 @@ class Scalar(Type):
         if parts is not None and layout is not None and layout.base is Enum and MEMBER in (parts.attributes or ()):
             made = layout.try_to_put_together(parts)
             return value if made is None else made
+        given = parts.base[0] if parts and parts.base else value
         with suppress(msgspec.ValidationError, TypeError):
-            return msgspec.convert(parts.base[0] if parts and parts.base else value, self.hint)
+            converted = msgspec.convert(given, self.hint)
+            return converted if _means_the_same(given, converted) else value
         return value
+
+
+def _means_the_same(given: Any, converted: Any) -> bool:
+    """Msgspec also takes text for base64, and rounds numbers."""
+    if isinstance(given, _BINARY) or isinstance(converted, _BINARY):
+        return isinstance(given, _BINARY) and isinstance(converted, (*_BINARY, Enum))
+    return not isinstance(converted, float) or converted == given or str(converted) == str(given)
 
 
 class Choice(Type):
@@ -337,6 +347,10 @@ class Record(Type):
         parts = parts_of(value)
         found: Any = value if parts is None else parts.base[0] if parts.base else parts.attributes
         if layout is not None and layout.base is tuple and type(found) in (list, tuple):
+            try:
+                found = found if parts is None else layout.items_by_name(parts)
+            except (TypeError, ValueError):
+                return value
             items = tuple(field.adapt(item) for field, item in zip(self.fields.values(), found, strict=False))
             made = layout.try_to_put_together(Parts("", "", None, (items + tuple(found[len(items) :]),)))
             return value if made is None else made

@@ -27,6 +27,8 @@ _FILLED_BY: Final[dict[Any, Callable[[Any, Any], None]]] = {list: list.extend, d
 _NO_STATE: Final = frozenset({"__dict__", "__weakref__", "__orig_class__"})
 MEMBER: Final = "_name_"
 """The attribute with the name of an enum's member."""
+ITEMS: Final = "_fields"
+"""The attribute with the names of a named tuple's items, so that a later version may order them otherwise."""
 _FIELDS_SET: Final = "__pydantic_fields_set__"
 _PRIVATE: Final = "__pydantic_private__"
 _OF_PYDANTIC: Final[dict[str, Callable[[], Any]]] = {
@@ -76,7 +78,8 @@ class Layout:
         members = {name: member for one in reversed(cls.__mro__) for name, member in vars(one).items()}
         own = {name for one in cls.__mro__ if one.__flags__ & _PLAIN_CLASS for name in vars(one)} - _NO_STATE
         self._slots: Final = sorted(name for name in own if isinstance(members[name], MemberDescriptorType))
-        self._left_out: Final = _NO_STATE | {name for name in members if isinstance(members[name], cached_property)}
+        self.caches: Final = [name for name in members if isinstance(members[name], cached_property)]
+        self._left_out: Final = _NO_STATE.union(self.caches)
         self._methods: Final = {name for name in own if hasattr(type(members[name]), "__get__")} - {
             *self._slots,
             *self.fields,
@@ -97,6 +100,8 @@ class Layout:
             attributes[_FIELDS_SET] = frozenset(attributes[_FIELDS_SET])
         if self.base is None:
             return Parts(self.name, self.module, attributes)
+        if self.base is tuple and self.fields:
+            attributes[ITEMS] = " ".join(self.fields)
         return Parts(self.name, self.module, attributes or None, (self._base_of(value),))
 
     def _base_of(self, value: Any) -> Any:
@@ -105,7 +110,31 @@ class Layout:
             return self.base.__reduce__(value)[1], value.args
         if self.base in (str, bytes, int, float):  # `str(value)` would ask the subclass
             return self.base.__getnewargs__(value)[0]
-        return self.base(value)
+        if self.base is dict:  # nor may anything else that a subclass has overridden be used
+            return dict(dict.items(value))
+        return self.base(value if self.base is Decimal else self.base.__iter__(value))
+
+    def stale_caches(self, value: Any) -> Iterator[str]:
+        """A `cached_property` is not stored, so that no client can forge one. Says where that would lose a value."""
+        for name in (name for name in self.caches if name in getattr(value, "__dict__", ())):
+            cached, computed = vars(value)[name], getattr(self.cls, name).func(value)
+            is_comparable = cached is None or any("__eq__" in vars(one) for one in type(cached).__mro__[:-1])
+            if is_comparable and (cached != computed) is True and computed == computed:
+                yield (
+                    f"`{self.name}.{name}` is a cached_property, which is not stored, and it would be computed "
+                    "otherwise: make it a field or a property"
+                )
+
+    def items_by_name(self, parts: Parts) -> tuple[Any, ...]:
+        """The items of a named tuple in the order of this class. Raises TypeError if it has lost one."""
+        (items,), names = parts.base, (parts.attributes or {}).get(ITEMS)
+        if type(items) is not tuple or names is None or names == " ".join(self.fields):
+            return items  # type: ignore[no-any-return]
+        found = dict(zip(names.split(), items, strict=True))
+        if not found.keys() <= self.fields.keys():
+            raise TypeError
+        found |= self._defaults(name for name in self.fields if name not in found)
+        return tuple(found[name] for name in self.fields)
 
     def try_to_put_together(self, parts: Parts) -> Any:
         """The instance. Fields that the class has gained since have their defaults. None: the parts are not those of
@@ -123,6 +152,9 @@ class Layout:
         if self.base is Enum:
             return self._member((parts.attributes or {})[MEMBER], *parts.base)
         attributes = parts.attributes or {}
+        if self.base is tuple and ITEMS in attributes:
+            parts = parts._replace(base=(self.items_by_name(parts),))
+            attributes = {name: value for name, value in attributes.items() if name != ITEMS}
         if not self._methods.isdisjoint(attributes):
             raise TypeError
         if not attributes.keys() >= self._attributes.keys():

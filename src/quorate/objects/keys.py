@@ -18,7 +18,7 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.codec import DEPTH_MAX, write
-from quorate.objects.instances import MEMBER, StandIn, parts_of
+from quorate.objects.instances import ITEMS, MEMBER, StandIn, parts_of
 from quorate.objects.rows import encode
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
@@ -58,6 +58,7 @@ def classes_in_key(key: Any) -> Iterator[tuple[str, int]]:
             yield f"{parts.name}.{fields[MEMBER]}", (value := crc32(place_of(parts.base[0])))
             yield f"{parts.name}.{value}", crc32(write(fields[MEMBER]))
         else:
+            yield from [(parts.name, crc32(write(fields[ITEMS])))] if ITEMS in fields else ()
             yield from classes_in_key(parts.base)
 
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from quorate.objects import timers
 from quorate.objects.hints import classes_of
-from quorate.objects.instances import layout_of
+from quorate.objects.instances import Layout, layout_of
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.rows import Rows
@@ -26,6 +26,10 @@ def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str
     for name in (name for name in before.classes if name not in after.classes):
         if after.classes.keys() - before.classes.keys() and Names(rows, name).after(None, 1):
             yield f"{name} has objects, which do not move to a class of another name: keep it, or remove it by itself"
+    for stored in after.classes.values() if before.began_in_format_2 else ():
+        for old, new in _changed_records(before.classes.get(stored.name), stored.kind.classes):
+            if new.base is tuple and list(new.fields)[: len(old.fields)] != list(old.fields):
+                yield f"state format 2 stored a {new.name} by position: keep its fields in order, and add to the end"
     methods = {}
     for (name, method, *parameters), count in timers.awaited(rows).items():
         cls: Any = after.classes[name].kind.cls if name in after.classes else None
@@ -46,9 +50,15 @@ def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str
 
 def _renamed_fields(before: StoredClass | None, method: Method) -> Iterator[str]:
     """Timers have no migrations. The new field of a record would have its default, and not the old one's value."""
-    for new in filter(None, map(layout_of, dict.fromkeys(classes_of(method.types.values())))):
+    for old, new in _changed_records(before, classes_of(method.types.values())):
+        lost, gained = old.fields.keys() - new.fields.keys(), new.fields.keys() - old.fields.keys()
+        if lost and gained:
+            yield f"{new.name} has lost `{min(lost)}` and gained `{min(gained)}`"
+
+
+def _changed_records(before: StoredClass | None, classes: Iterable[type]) -> Iterator[tuple[Layout, Layout]]:
+    """Those of these classes whose fields have changed, as they were and as they are."""
+    for new in filter(None, map(layout_of, dict.fromkeys(classes))):
         old = None if before is None else before.scope.find(new.name, new.module)
-        if old is not None and new.base is None:
-            lost, gained = old.fields.keys() - new.fields.keys(), new.fields.keys() - old.fields.keys()
-            if lost and gained:
-                yield f"{new.name} has lost `{min(lost)}` and gained `{min(gained)}`"
+        if old is not None and list(old.fields) != list(new.fields):
+            yield old, new

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from copy import deepcopy
+from itertools import takewhile
 from typing import Any, Final, NoReturn, get_type_hints
 
 import msgspec
@@ -17,6 +18,8 @@ from quorate.objects.instances import Scope
 READS: Final = "__quorate_reads__"
 """The attribute with which `@quorate.reads` marks a function."""
 
+BY_POSITION: Final = "*"
+"""Among the arguments of a decorated method: how many of them were given by position. A decorator can see that."""
 _TEXT: Final = frozenset({str})
 _read_list: Final = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
@@ -40,7 +43,10 @@ class Method:
         self.returns: Final = type_of(hints.get("return", Any), given)
         self.defaults: Final = {one.name: one.default for one in parameters if one.default is not one.empty}
         self.keywords: Final = tuple(one.name for one in parameters if one.kind is one.KEYWORD_ONLY)
+        self.is_decorated: Final = hasattr(function, "__wrapped__") and function.__module__ != "quorate.batteries"
         self._is_generic: Final = bool(given)
+        self._mutable_defaults: Final = [name for name, value in self.defaults.items() if _is_mutable(value)]
+        """They are copied for each call, as a change would be no part of the state. A sentinel stays itself."""
 
     def bind(self, arguments: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
         """By name the arguments of a call. Raises TypeError if the method does not take them."""
@@ -51,12 +57,14 @@ class Method:
             for name in (name for name in named if name in bound):
                 raise TypeError(f"{self.title}: Argument {name!r} given by name and position")
             bound |= named
-        return bound
+        return bound | {BY_POSITION: len(arguments)} if self.is_decorated else bound
 
     def check(self, bound: Any) -> None:
         """Raise TypeError if the method does not take these arguments."""
         if type(bound) is not dict or not _TEXT.issuperset(map(type, bound)):
             raise TypeError(f"{self.title}: its arguments have no names")
+        if type(bound.get(BY_POSITION)) is int:
+            bound = {name: value for name, value in bound.items() if name != BY_POSITION}
         for name, value in bound.items():
             declared = self.types.get(name)
             if declared is None:
@@ -73,7 +81,7 @@ class Method:
     def write_arguments(self, bound: dict[str, Any], scope: Scope) -> bytes:
         """The arguments as they travel. Raises TypeError if they cannot, or the method does not take them."""
         try:
-            written = codec.write(bound, scope)
+            written = codec.write_arguments(bound, scope)
         except TypeError as error:
             raise TypeError(f"{self.title}: {error}") from None
         self.check(bound)
@@ -106,12 +114,25 @@ class Method:
 
     def run(self, target: Any, bound: dict[str, Any]) -> Any:
         """Call the method of *target* with checked arguments."""
-        values = {name: bound[name] if name in bound else deepcopy(self.defaults[name]) for name in self.types}
-        named = {name: values.pop(name) for name in self.keywords}
+        if self._mutable_defaults:
+            bound = bound | {
+                name: deepcopy(self.defaults[name]) for name in self._mutable_defaults if name not in bound
+            }
+        if self.is_decorated and BY_POSITION in bound:
+            values, named = self._as_given(dict(bound))
+        else:
+            values = {name: bound[name] if name in bound else self.defaults[name] for name in self.types}
+            named = {name: values.pop(name) for name in self.keywords}
         result = call_nested(self.function, target, *values.values(), **named)
         if self.is_async:
             return call_nested(finish, result, self.title)
         return call_nested(list, result) if self.name == "__iter__" and isinstance(result, Iterator) else result
+
+    def _as_given(self, named: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+        """The arguments by position and by name. The caller may have another version, with another order."""
+        names = list(self.types)[: max(0, named.pop(BY_POSITION))]
+        positional = takewhile(lambda name: name in named and name not in self.keywords, names)
+        return {name: named.pop(name) for name in positional}, named
 
     def write_result(self, result: Any, write: Callable[[Any], bytes] = codec.write) -> bytes:
         """A result as it travels. Raises TypeError if it cannot."""
@@ -140,6 +161,13 @@ class Method:
     def refuse_change(self) -> NoReturn:
         """A method that only reads has changed something."""
         raise TypeError(f"{self.title} changes the object: take `@quorate.reads` away from it")
+
+
+def _is_mutable(default: Any) -> bool:
+    try:
+        return codec.is_mutable(default)
+    except TypeError:
+        return isinstance(default, list | dict | set)
 
 
 def finish(running: Coroutine[Any, Any, Any], title: str) -> Any:

@@ -22,6 +22,7 @@ class Served:
         self._catalogue: Final = catalogue
         self._use: Final = use
         self.version: Final = catalogue.version or ""
+        self.began_in_format_2: Final = catalogue.lenient is not None
         self._version = self.version
         """The one whose modules are used."""
         self._earlier: Final[dict[tuple[str, str, int], StoredClass]] = {}

@@ -87,8 +87,18 @@ class Loaded:
         own, taken = self.instance.__dict__, {}
         for name, container in self.attached.items():
             if (value := own.get(name, ())) is not container:
+                self._refuse_own_ways(name, value)
                 taken[name] = list(dict(value).items()) if isinstance(container, Map) else self._items(name, value)
         return taken
+
+    def _refuse_own_ways(self, name: str, value: Any) -> None:
+        stored = self.stored
+        has_own_ways = hasattr(value, "__missing__") or getattr(value, "maxlen", None) is not None
+        if has_own_ways and not (stored.is_lenient or stored.is_migrating):
+            raise TypeError(
+                f"{stored.kind.cls.__name__}.{name} would not behave like a {type(value).__name__}: assign a plain "
+                "`dict` or `list`"
+            )
 
     def _items(self, name: str, value: Any) -> list[Any]:
         stored = self.stored

@@ -55,7 +55,7 @@ def _upgrade(
 
     kind, is_of_format_2 = stored.kind, migration.of_format_2 is not None
     for name in (name for name in kind.fields if name not in kind.containers):
-        if isinstance(old.get(name), Container) and old[name]:
+        if isinstance(old.get(name), Container) and old[name].is_attached and old[name]:
             fields.values.pop(name, None)
             fields.misfits[name] = Misfit(f"it was a {type(old[name]).__name__}")
     # Under state format 2 a migration began with the defaults, and it may rely on that.
@@ -69,7 +69,7 @@ def _upgrade(
     for name in _left_alone_by(run, loaded.instance, defaults):
         if name in fields.values:
             setattr(loaded.instance, name, fields.values[name])
-        elif name in fields.misfits and old[name] and not is_of_format_2:
+        elif name in fields.misfits and (old[name] or getattr(loaded.instance, name)) and not is_of_format_2:
             title = f"{kind.cls.__name__}.{name}"
             raise TypeError(f"`upgrade` has to set {title}: {fields.misfits[name].at(title)}")
     twins.rejoin(loaded.instance.__dict__)
