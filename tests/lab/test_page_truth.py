@@ -144,8 +144,8 @@ def test_the_panel_says_what_became_of_a_lie(page, link, name):
 
 SAID = {
     "a replica that is left behind": (
-        Experiment(end=310_000, deeds=lies("collude", 0, 1)),
-        "Replica 3 wants view 2: view 1 could not be entered in time. View 2 has begun without it.",
+        Experiment(end=240_000, deeds=(Deed(63_000, "cut", 0),)),
+        "Replica 0 wants view 1: a request has waited for too long. View 1 has begun without it.",
     ),
     "a primary that gives up": (Experiment(end=200_000, deeds=(Deed(63_000, "cut", 0),)), "It gives up its own view"),
     "a quorum that is not 2f + 1": (Experiment(replicas=5, end=60_000, variant="reads"), "It waits for a quorum"),
