@@ -62,6 +62,8 @@ class Client(NamedTuple):
 class ClientLink:
     """The client's end of its link: keeps the replies."""
 
+    is_compiled = False
+
     def __init__(self, public_key: bytes) -> None:
         self.peer = Client(public_key)
         self.frames: list[bytes] = []

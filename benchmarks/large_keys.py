@@ -1,6 +1,6 @@
 """What one small write costs, by the size of its key: `python -m benchmarks.large_keys`, from the root of the checkout.
 
-One replica with `sync`, as in `benchmarks.checkpoints`, gets one write after the other, each in a batch of its own. So
+One replica with `async`, as in `benchmarks.checkpoints`, gets one write after the other, each in a batch of its own. So
 a checkpoint is shared by as few writes as can be. Writes go to random places wherever a type allows that. The time is
 processor time of the replica and its client. The bytes are all that is written to files; beside them stand those that
 checkpoints write.
@@ -10,20 +10,25 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import itertools
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from random import Random
-from typing import Final, NamedTuple
+from statistics import median
+from typing import Any, Final, NamedTuple
+from unittest.mock import patch
 
 from benchmarks import machine
 from benchmarks.checkpoints import Bench
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
+from quorate.storage.state import StateLog
 
 _AT_ONCE: Final = 5000
 """So many elements are added with one operation."""
-_CHECKPOINTS: Final = 4
+_ROUNDS: Final = 3
 _SEED: Final = 7
 
 
@@ -81,39 +86,58 @@ def _written() -> int:
     return int(Path("/proc/self/io").read_text().split("wchar:")[1].split()[0])
 
 
-def _state_bytes(folder: Path) -> int:
-    return sum(path.stat().st_size for path in folder.rglob("state-*.log"))
+@contextmanager
+def _counting_leaves(sizes: list[int]) -> Iterator[None]:
+    """Note how many bytes of leaves each checkpoint writes. The sizes of the files do not tell, as they grow ahead."""
+    write = StateLog.write
+
+    def counted(log: StateLog, sequence_number: int, leaves: Mapping[Any, bytes]) -> Any:
+        sizes.append(sum(map(len, leaves.values())))
+        return write(log, sequence_number, leaves)
+
+    with patch.object(StateLog, "write", counted):
+        yield
 
 
-async def measure(folder: Path, case: Case, size: int) -> dict[str, Cost]:
-    """The cost of each kind of write to a key of this size."""
-    bench, draw, costs = Bench(folder, "sync", keys=0), Random(_SEED), {}
-    count, idle = _CHECKPOINTS * bench.interval, _operation(["SET idle 1"])
+async def _order_all(bench: Bench, operations: Iterable[bytes]) -> None:
+    for operation in operations:
+        await bench.order((operation,))
 
-    async def settle() -> None:
-        """Go on until all that has changed is written."""
-        for _ in range(2 * bench.interval):
-            await bench.order((idle,))
 
-    try:
-        for operation in _filling(case, size):
-            await bench.order((operation,))
-        await settle()
-        for index, (name, text) in enumerate(case.writes.items()):
-            places = draw.sample(range(size), count)
-            operations = [
-                _operation([text.format(at, size + index * count + new, 64 * at)]) for new, at in enumerate(places)
+async def _settle(bench: Bench) -> None:
+    """Go on until all that has changed is written."""
+    await _order_all(bench, [_operation(["SET idle 1"])] * 2 * bench.interval)
+
+
+async def _cost(bench: Bench, text: str, size: int, new: Iterator[int], draw: Random) -> Cost:
+    """Two intervals of writes, and the checkpoints that hold them."""
+    count = 2 * bench.interval
+    operations = [_operation([text.format(at, next(new), 64 * at)]) for at in draw.sample(range(size), count)]
+    leaves: list[int] = []
+    with _counting_leaves(leaves):
+        seconds, written = time.process_time(), _written()
+        await _order_all(bench, operations)
+        seconds, written, in_time = time.process_time() - seconds, _written() - written, sum(leaves)
+        await _settle(bench)
+    return Cost(seconds / count, (written + sum(leaves) - in_time) / count, sum(leaves) / count)
+
+
+async def measure(folder: Path, case: Case, sizes: Sequence[int]) -> dict[str, list[Cost]]:
+    """The cost of each kind of write, for each size of the key. The sizes take turns, and the median counts."""
+    draw, new, costs = Random(_SEED), itertools.count(max(sizes)), {}
+    with ExitStack() as stack:
+        benches = []
+        for index, size in enumerate(sizes):
+            (folder / str(index)).mkdir()
+            benches.append(bench := stack.enter_context(closing(Bench(folder / str(index), "async", keys=0))))
+            await _order_all(bench, _filling(case, size))
+            await _settle(bench)
+        for name, text in case.writes.items():
+            rounds = [
+                [await _cost(bench, text, size, new, draw) for bench, size in zip(benches, sizes, strict=True)]
+                for _ in range(_ROUNDS)
             ]
-            seconds, written, state = time.process_time(), _written(), _state_bytes(folder)
-            for operation in operations:
-                await bench.order((operation,))
-            seconds, written = time.process_time() - seconds, _written() - written
-            behind = _state_bytes(folder)
-            await settle()
-            late = _state_bytes(folder) - behind  # the last writes are in a checkpoint that comes after them
-            costs[name] = Cost(seconds / count, (written + late) / count, (behind - state + late) / count)
-    finally:
-        bench.close()
+            costs[name] = [Cost(*map(median, zip(*each, strict=True))) for each in zip(*rounds, strict=True)]
     return costs
 
 
@@ -135,12 +159,9 @@ def main(arguments: Sequence[str] | None = None) -> None:
     print(", ".join(f"{name} {value}" for name, value in machine.describe(chosen.directory).items()))
     print("one write to a key of {:,} and of {:,} elements".format(*chosen.sizes), flush=True)
     for kind in chosen.types:
-        costs = []
-        for size in chosen.sizes:
-            with tempfile.TemporaryDirectory(dir=chosen.directory) as folder:
-                costs.append(asyncio.run(measure(Path(folder), CASES[kind], size)))
-        for name in CASES[kind].writes:
-            print(_line(f"{kind} {name}", costs[0][name], costs[1][name]), flush=True)
+        with tempfile.TemporaryDirectory(dir=chosen.directory) as folder:
+            for name, costs in asyncio.run(measure(Path(folder), CASES[kind], chosen.sizes)).items():
+                print(_line(f"{kind} {name}", *costs), flush=True)
 
 
 if __name__ == "__main__":
