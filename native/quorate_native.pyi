@@ -405,11 +405,12 @@ class HotCommands:
         keyspace: object,
         largest_reply: int,
         purged: tuple[int, int],
-        work: tuple[int, int, int],
+        work: tuple[int, int, int, int],
         go_on: Callable[[bytes, Context, tuple[bytes, int] | None], bytes],
     ) -> HotCommands:
         """*purged* says how many expired keys are removed with each command; and with each operation, in format 1 of
-        the state. *work* is the budget of an operation, and what a command and an argument cost. *go_on* gets the
+        the state. *work* is the budget of an operation, and what a command, an argument and an addition cost.
+        *go_on* gets the
         operations that are not for this part, and what it has begun."""
 
     def execute(self, operation: bytes, context: Context) -> bytes:

@@ -4,10 +4,10 @@ use std::io::Write;
 
 use pyo3::intern;
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyDict};
+use pyo3::types::{PyBytes, PyDict, PyList};
 
 use super::database::Database;
-use super::parsing::integer;
+use super::parsing::{decimal, integer};
 
 /// Why a command is not executed here. It has changed nothing.
 pub enum Stop {
@@ -30,6 +30,10 @@ pub struct Classes {
     hash: Kind,
     list: Kind,
     set: Kind,
+    sorted_set: Kind,
+    stream: Kind,
+    /// `splitting.has_outgrown`. A stream counts more than its entries.
+    has_outgrown: Py<PyAny>,
 }
 
 /// The classes of one kind of container: `quorate.redis.engine.splitting`.
@@ -59,6 +63,9 @@ impl Classes {
             hash: Kind::new(py.get_type::<PyDict>().into_any())?,
             list: Kind::new(py.import("collections")?.getattr("deque")?)?,
             set: Kind::new(values.getattr("MemberSet")?)?,
+            sorted_set: Kind::new(values.getattr("SortedSet")?)?,
+            stream: Kind::new(values.getattr("Stream")?)?,
+            has_outgrown: py.import("quorate.redis.engine.splitting")?.getattr("has_outgrown")?.unbind(),
         })
     }
 }
@@ -143,6 +150,10 @@ impl<'py> Run<'_, 'py> {
             (b"lpop", [key]) => self.pop(key, 0, "popleft"),
             (b"rpop", [key]) => self.pop(key, -1, "pop"),
             (b"sadd", [key, members @ ..]) if !members.is_empty() => self.add_members(key, members),
+            (b"zadd", [key, score, member]) => self.add_scored(key, score, member),
+            (b"xadd", [key, b"*", fields @ ..]) if !fields.is_empty() && fields.len() % 2 == 0 => {
+                self.add_entry(key, fields)
+            }
             (b"expire", [key, seconds]) => self.expire(key, seconds, 1000),
             (b"pexpire", [key, milliseconds]) => self.expire(key, milliseconds, 1),
             _ => Err(Stop::Unusual),
@@ -229,6 +240,44 @@ impl<'py> Run<'_, 'py> {
             }
         }
         self.integer(count)
+    }
+
+    /// ZADD of one member, without options.
+    fn add_scored(&mut self, key: &[u8], score: &[u8], member: &[u8]) -> Result<(), Stop> {
+        let (py, member, score) = (self.py, self.bytes(member), decimal(score).ok_or(Stop::Unusual)?);
+        let before: Option<f64> = match self.database.container(key, &self.classes.sorted_set)? {
+            Some(present) => {
+                present.getattr(intern!(py, "scores"))?.call_method1(intern!(py, "get"), (&member,))?.extract()?
+            }
+            None => None,
+        };
+        if before != Some(score) {
+            self.change(key, &self.classes.sorted_set)?.call_method1(intern!(py, "set"), (member, score))?;
+        }
+        self.integer(i64::from(before.is_none()))
+    }
+
+    /// XADD with the id `*`, without options.
+    fn add_entry(&mut self, key: &[u8], fields: &[&[u8]]) -> Result<(), Stop> {
+        let (py, moment) = (self.py, self.database.moment);
+        let now = moment.milliseconds.filter(|_| moment.state_format >= 2).ok_or(Stop::Unusual)?;
+        let mut last = (0_u64, 0_u64);
+        if let Some(present) = self.database.container(key, &self.classes.stream)? {
+            let is_whole = present.get_type().is(&self.classes.stream.whole);
+            if is_whole
+                && moment.state_format >= 3
+                && self.classes.has_outgrown.bind(py).call1((&present,))?.is_truthy()?
+            {
+                return Err(Stop::Unusual);
+            }
+            last = present.getattr(intern!(py, "last"))?.extract()?;
+        }
+        let id = if now > last.0 { (now, 0) } else { (last.0, last.1.checked_add(1).ok_or(Stop::Unusual)?) };
+        let fields = PyList::new(py, fields.iter().map(|field| self.bytes(field)))?;
+        self.change(key, &self.classes.stream)?.call_method1(intern!(py, "add"), (id, fields))?;
+        let text = format!("{}-{}", id.0, id.1);
+        write!(self.replies, "${}\r\n{text}", text.len()).expect("memory can be written to");
+        self.reply(b"\r\n")
     }
 
     /// SET with options, but for GET.

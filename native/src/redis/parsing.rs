@@ -64,6 +64,13 @@ fn header(data: &mut &[u8], kind: u8) -> Option<usize> {
     usize::try_from(number).ok()
 }
 
+/// A short number of digits, which may have a minus and a point between them. None: Python has to read the text.
+pub fn decimal(text: &[u8]) -> Option<f64> {
+    let mut parts = text.strip_prefix(b"-").unwrap_or(text).splitn(2, |byte| *byte == b'.');
+    let is_plain = text.len() <= 32 && parts.all(|digits| !digits.is_empty() && digits.iter().all(u8::is_ascii_digit));
+    std::str::from_utf8(text).ok().filter(|_| is_plain)?.parse().ok()
+}
+
 /// A 64-bit integer in its shortest form. None: the text is none, or is written in another way.
 pub fn integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);

@@ -42,8 +42,8 @@ pub struct HotCommands {
     largest_reply: usize,
     /// So many expired keys are removed with each command; and with each operation, in format 1 of the state.
     purged: (usize, usize),
-    /// The budget of an operation, and what a command and an argument cost: `quorate.redis.engine.work`.
-    work: (u64, u64, u64),
+    /// The budget of an operation, and what a command, an argument and an addition cost: `quorate.redis.engine.work`.
+    work: (u64, u64, u64, u64),
     classes: Classes,
     /// Pieces of operations and replies that are too long for one message.
     pieces: Py<Table>,
@@ -71,7 +71,7 @@ impl HotCommands {
         keyspace: &Bound<'_, PyAny>,
         largest_reply: usize,
         purged: (usize, usize),
-        work: (u64, u64, u64),
+        work: (u64, u64, u64, u64),
         go_on: Py<PyAny>,
     ) -> PyResult<Self> {
         let databases = keyspace.getattr("databases")?.cast_into::<PyList>()?;
@@ -255,11 +255,14 @@ impl HotCommands {
             largest_reply: self.largest_reply,
             null,
         };
-        let (budget, a_command, an_argument) = self.work;
+        let (budget, a_command, an_argument, an_addition) = self.work;
         let mut spent = 0;
         for (number, arguments) in pipeline.commands().enumerate() {
             let length = run.replies.len();
             spent += a_command + arguments.iter().map(|argument| an_argument + argument.len() as u64).sum::<u64>();
+            if matches!(name(arguments[0]).as_slice(), b"zadd" | b"xadd") {
+                spent += an_addition;
+            }
             if spent + length as u64 > budget {
                 return Ok((run.replies, number)); // Python refuses it, if the format of the state has a budget
             }

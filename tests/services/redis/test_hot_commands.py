@@ -36,11 +36,15 @@ HOT = [
         "SADD K V V",
         "LPUSH K V V",
     ),
+    *("ZADD K S V", "ZADD K S V", "zadd K N V", "ZADD K S V S V", "ZRANGE K 0 -1 WITHSCORES", "XRANGE K - +"),
+    *("XADD K * V V", "xadd K * V V V V", "XADD K * V", "XSETID K I", "XGROUP CREATE K V 0"),
     *("SET K V EXAT 1700000001", "SET K V NX XX", "SET K V EX 0", "EXPIRE K -1", "SET K", "LPUSH K V", "APPEND K V"),
 ]
 WORDS = {
     "K": [b"a", b"b", b"c", b"d", b"e", b""],
     "V": [b"", b"value", b"\r\n", bytes(300), bytes(70_000)],
+    "S": [b"1", b"1.0", b"-0", b"0.1", b"007.50", b"1.", b".5", b"-", b"1.2.3", b"1e3", b"inf", b"9" * 32, b"NX"],
+    "I": [b"1800000000000-7", b"1800000000000-18446744073709551615", b"18446744073709551615-18446744073709551615"],
     "N": [b"0", b"7", b"-3", b"07", b"+1", b"-0", b"9223372036854775807", b"-9223372036854775808", b"1" * 19],
 }
 

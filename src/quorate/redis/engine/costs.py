@@ -4,7 +4,7 @@ A cost is charged before the command runs, so a refusal changes nothing. Only a 
 own, is charged afterwards. A command that is not in the table pays for all elements and bytes of the keys that it
 names, as often as it names them. SORT, the searches for places, patterns and scripts pay as they go.
 
-The compiled commands (`hot`) must cost nothing here, as long as they meet no long string.
+The compiled commands (`hot`) must cost here what `work.cost_of_compiled` says, as long as they meet no long string.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.splitting import MOST_WHOLE
 from quorate.redis.engine.stream import Group, Stream
 from quorate.redis.engine.values import MemberSet
-from quorate.redis.engine.work import A_NEW_BYTE
+from quorate.redis.engine.work import A_NEW_BYTE, AN_ADDITION
 
 Amounts = Callable[[Call, list[bytes]], Iterable[int]]
 """Gives the parts of a cost. Each is charged before the next is computed, so computing a cost is paid for too."""
@@ -323,7 +323,8 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("sinter sintercard sinterstore zinter zintercard zinterstore", Cost(_intersection, _LINE)),
     **_rows("sdiff sdiffstore zdiff zdiffstore", Cost(_difference, _LINE)),
     **_rows("sunion sunionstore copy", Cost(_everything(300), _LINE)),
-    **_rows("zadd zincrby zrem zpopmax zpopmin zremrangebylex zremrangebyrank zremrangebyscore", Cost(_shift, _LINE)),
+    "zadd": Cost(lambda call, arguments: (AN_ADDITION,) if len(arguments) == 4 else _shift(call, arguments)),
+    **_rows("zincrby zrem zpopmax zpopmin zremrangebylex zremrangebyrank zremrangebyscore", Cost(_shift, _LINE)),
     **_rows("zcount zlexcount zrank zrevrank zrange zrangebylex zrangebyscore", Cost(_flat(5000), _LINE)),
     **_rows("zrevrange zrevrangebylex zrevrangebyscore", Cost(_flat(5000), _LINE)),
     "zrangestore": Cost(_flat(5000), owed=_first_key(1000, A_NEW_BYTE)),
@@ -335,7 +336,7 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("sort sort_ro", Cost(_first_key(2000, 4), _LINE)),
     "pfadd": Cost(_flat(20_000, 3000, 100)),
     **_rows("pfcount pfmerge", Cost(_flat(0, 500_000))),
-    "xadd": Cost(_flat(5000)),
+    "xadd": Cost(_flat(AN_ADDITION)),
     **_rows("xdel xtrim", Cost(_shift)),
     **_rows("xrange xrevrange", Cost(_flat(5000), 2 * _LINE)),
     "xread": Cost(_both(_flat(5000, 1000), _looks), 2 * _LINE),

@@ -92,12 +92,17 @@ class LargeStream(Records, Stream):
     kind = Stream
     ids, entries, groups = same_as("index"), same_as("contents"), same_as("_groups")
     last, deleted, added = in_head("_last"), in_head("_deleted"), in_head("_added")
+    _last: Identity
+    _added: int
 
     def add(self, identity: Identity, fields: list[bytes]) -> None:
         """See `Stream`."""
         self._set(identity, fields)
-        self.last = identity
-        self.added += 1
+        self.store.steps.append((self._count_back, self._last))
+        self._last, self._added = identity, self._added + 1
+
+    def _count_back(self, last: Identity) -> None:
+        self._last, self._added = last, self._added - 1
 
     def remove(self, identity: Identity) -> bool:
         """See `Stream`."""

@@ -57,7 +57,7 @@ from quorate.redis.engine.reply import room_for
 from quorate.redis.engine.script_access import is_script_access
 from quorate.redis.engine.stream import ZERO, Stream, text_of
 from quorate.redis.engine.turns import answer_turn, take_in_turn
-from quorate.redis.engine.work import A_QUERY, cost_of_arguments
+from quorate.redis.engine.work import A_QUERY, cost_of_compiled
 from quorate.state import HASHED_A_CALL
 
 _MICROSECONDS = 1000
@@ -168,7 +168,7 @@ class RedisService:
                 return self._transaction(decoded, call, commands)
             if waiting is not None and len(commands) == 1:
                 return take_in_turn(call, waiting, commands[0], lambda: run_pipeline(call, commands, False))
-            call.work.owe(len(replies) + sum(map(cost_of_arguments, commands[:done])))
+            call.work.owe(len(replies) + sum(map(cost_of_compiled, commands[:done])))
             return replies + run_pipeline(call, commands[done:], len(decoded.commands) > LONGEST_STRING, done)
         except MalformedMessage as error:
             return CommandError(f"ERR {error}").reply

@@ -12,6 +12,8 @@ A_MILLISECOND: Final = 1_000_000
 A_COMMAND: Final = 1500
 AN_ARGUMENT: Final = 300
 """What every command costs, besides one unit for each byte of its arguments and of its reply."""
+AN_ADDITION: Final = 5000
+"""What XADD costs besides that, and ZADD of one member."""
 A_NEW_BYTE: Final = 8
 """What a byte costs that a command adds to the data and that no client has sent. So the budget bounds memory too."""
 LONG_STRING: Final = 64 << 10
@@ -43,9 +45,10 @@ def too_much_work(what: str, budget: int) -> str:
     )
 
 
-def cost_of_arguments(arguments: list[bytes]) -> int:
-    """What any command with these arguments costs at least."""
-    return A_COMMAND + AN_ARGUMENT * len(arguments) + sum(map(len, arguments))
+def cost_of_compiled(arguments: list[bytes]) -> int:
+    """What a command costs that the compiled part has executed, besides its reply."""
+    addition = AN_ADDITION if arguments[0].lower() in (b"zadd", b"xadd") else 0
+    return A_COMMAND + addition + AN_ARGUMENT * len(arguments) + sum(map(len, arguments))
 
 
 class Work:
