@@ -57,7 +57,12 @@ CONFIG SET maxmemory-policy volatile-lfu
 CONFIG SET maxmemory-policy allkeys-random
 CONFIG SET notify-keyspace-events KEA
 SWAPDB 0 2
+SETBIT b{k} {n}0000 1
+ZREM z{k} {v}
 """
+_MANY = " ".join(map(str, range(1100)))
+_SHAPES += f"HSET h{{k}} {_MANY}\nZADD z{{k}} {_MANY[:1089]}\nSADD s{{k}} {_MANY[:689]}\nRPUSH l{{k}} {_MANY[:689]}"
+"""These values are so large that they are stored in pages."""
 
 
 def _operations(count: int) -> list[Step]:

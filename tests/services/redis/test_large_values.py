@@ -33,6 +33,7 @@ WRITES = {
         LRANGE K N N | LINDEX K N | LMOVE K K LEFT RIGHT | LPOS K W | SORT K ALPHA STORE K""",
     "sets": "SADD K W W W W | SADD K W | SREM K W W | SPOP K | SPOP K 3 | SMOVE K K W | SMEMBERS K | SSCAN K 0",
     "sorted sets": """ZADD K N W N W N W N W | ZADD K N W | ZADD K N W | ZINCRBY K N W | ZREM K W W | ZPOPMIN K
+        ZADD K 0 W 0 W 0 W 0 W | ZRANGEBYLEX K (w15 [w3 | ZLEXCOUNT K [w2 (w7 | ZREMRANGEBYLEX K (w2 [w21
         ZPOPMAX K 2 | ZCOUNT K N (N | ZRANGE K N N | ZRANGE K (N N BYSCORE REV LIMIT 1 2
         ZREMRANGEBYSCORE K N N | ZREMRANGEBYRANK K N N | ZRANK K W | ZRANGEBYSCORE K (N N | ZUNION 2 K K WITHSCORES""",
     "streams": """XADD K * f W | XADD K * f W | XADD K N-* f W | XADD K MAXLEN N * f W | XADD K MINID N N-* f W
@@ -203,6 +204,20 @@ def disturb(random, family, replicas, which):
         else:
             replica.service.revert()
             replica.asked = asked
+
+
+def test_ranges_of_names_in_a_large_sorted_set(oracle, subject):
+    for server in (oracle, subject):
+        server.ask("ZADD", "k", *(part for name in names(300) for part in (0, name)))
+        server.ask("ZADD", "k", 0, b"element-00000100\0")
+    for low, high in (("[element-00000100", "(element-00000102"), ("(element-00000100", "[element-00000102")):
+        assert subject.ask("ZRANGEBYLEX", "k", low, high) == oracle.ask("ZRANGEBYLEX", "k", low, high)
+
+
+def test_a_script_can_trim_by_id_while_it_adds(subject):
+    script = "return redis.call('XADD', 'k', 'MINID', 2, '2-0', 'f', 'v')"
+    subject.ask("XADD", "k", 1, "f", "v")
+    assert (subject.ask("EVAL", script, 0), subject.ask("XLEN", "k")) == (b"$3\r\n2-0\r\n", b":1\r\n")
 
 
 # What a write costs

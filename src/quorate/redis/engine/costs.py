@@ -249,7 +249,10 @@ def _change_group(call: Call, arguments: list[bytes]) -> Iterator[int]:
 def _describe_stream(call: Call, arguments: list[bytes]) -> Iterator[int]:
     is_detailed = len(arguments) > 3
     for group in _groups(call, arguments[2]).values() if len(arguments) > 2 else ():
-        yield 500 + is_detailed * len(group.pending) * (400 + 40 * len(group.consumers))
+        if type(group) is LargeGroup and arguments[1].lower() == b"consumers":
+            yield 500
+        else:
+            yield 500 + is_detailed * len(group.pending) * (400 + 40 * len(group.consumers))
 
 
 def _look_at_keys(call: Call, arguments: list[bytes]) -> Iterator[int]:

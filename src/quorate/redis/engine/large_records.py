@@ -20,6 +20,7 @@ RECORDS_A_PAGE = 16
 _A_REMOVED_RECORD: Final = 2000
 _A_KEPT_RECORD: Final = 500
 """The work of removing many records one by one, or else of keeping the others."""
+_A_LOOK_BY_RANK: Final = 2000
 
 
 class Records(Paged):
@@ -239,6 +240,13 @@ class LargeSortedSet(Records, SortedSet):
         """See `SortedSet`."""
         count: int = self.index.bisect_left(bound)
         return count
+
+    def count_names_before(self, member: bytes) -> int:
+        """See `SortedSet`."""
+        if self.index and self.index[0][0] == self.index[-1][0]:
+            return self.count_before((self.index[0][0], member))
+        self.store.work.owe(_A_LOOK_BY_RANK * len(self).bit_length())
+        return super().count_names_before(member)
 
     def copy(self) -> SortedSet:
         """See `Paged`."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Iterable
+from operator import itemgetter
 
 
 class SortedSet:
@@ -65,3 +66,7 @@ class SortedSet:
     def count_before(self, bound: tuple[float, bytes]) -> int:
         """How many members are before this score and member."""
         return bisect_left(self.ordered, bound)
+
+    def count_names_before(self, member: bytes) -> int:
+        """How many members are before this one by their names. That means something only if all have one score."""
+        return bisect_left(self.ordered, member, key=itemgetter(1))

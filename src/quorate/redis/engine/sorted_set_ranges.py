@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
 from collections.abc import Callable
 from enum import Enum
 from math import inf, nextafter
-from operator import itemgetter
 from typing import NamedTuple
 
 from quorate.redis.engine.arguments import integer_argument, slice_of
@@ -19,8 +17,6 @@ from quorate.redis.engine.sorted_sets import read
 
 Find = Callable[[SortedSet], tuple[int, int]]
 """Finds the places in a sorted set at which a range starts and stops."""
-
-_member_of: Callable[[tuple[float, bytes]], bytes] = itemgetter(1)
 
 
 class By(Enum):
@@ -81,7 +77,7 @@ def member_range(low: bytes, high: bytes) -> Find:
             side, member, _ = end
             if side:
                 return len(members) if side > 0 else 0
-            return (bisect_right if behind else bisect_left)(members.ordered, member, key=_member_of)
+            return members.count_names_before(member + b"\0" if behind else member)
 
         start = place(first, first[2])
         return start, max(start, place(last, not last[2]))

@@ -21,6 +21,8 @@ Up to 512 fields, redis-server keeps a hash in the order of their arrival, as a 
 LARGE: Final[dict[type, type[Paged]]] = {
     each.kind: each for each in (LargeString, LargeList, LargeHash, LargeSet, LargeSortedSet, LargeStream)
 }
+_A_PART: Final = 2000
+"""The work of giving a part of a value to another key. Each group of a stream has three."""
 
 
 def has_outgrown(value: Any) -> bool:
@@ -56,6 +58,7 @@ class LargeKeys:
             self._store.steps.append((self.values.__delitem__, key))
             self.values[key] = value
             value.keep(True)
+            self._store.work.owe(_A_PART * (len(value.numbers()) - 1))
 
     def release(self, key: bytes) -> None:
         """A key loses its large value."""

@@ -32,7 +32,8 @@ _LOOKED_AT_FOR_ONE: Final = 10
 """For each entry that XAUTOCLAIM may claim, it looks at so many."""
 _MOST_CLAIMED: Final = (2**63 - 1) // 16
 _A_LOOK: Final = 500
-"""The work of looking at a pending entry."""
+_A_DELIVERY: Final = 4000
+"""The work of looking at a pending entry, and of giving one to a consumer."""
 
 
 def xreadgroup(call: Call, arguments: list[bytes]) -> bytes:
@@ -108,6 +109,7 @@ class _Plan:
 
     def carry_out(self) -> None:
         """Note what was delivered."""
+        self._call.work.spend(_A_DELIVERY * sum(len(each.ids) for each in self._deliveries))
         now = now_of(self._call)
         for key, ids, are_new in self._deliveries:
             stream = change_stream(self._call, key)
@@ -290,6 +292,7 @@ def xautoclaim(call: Call, arguments: list[bytes]) -> bytes:
     entries = bulks(list(map(text_of, claimed))) if only_ids else entries_reply(stream, claimed)
     reply = array((bulk(text_of(next_id)), entries, bulks(list(map(text_of, gone)))))
     call.check_room(reply)
+    call.work.spend(_A_DELIVERY * (len(claimed) + len(gone)))
     group = change_stream(call, key).groups[name]
     for identity in gone:
         del group.pending[identity]
