@@ -77,6 +77,7 @@ def small_pages(monkeypatch):
     for kind in MOST_WHOLE:
         monkeypatch.setitem(MOST_WHOLE, kind, 2)
     monkeypatch.setattr("quorate.redis.engine.large_records.RECORDS_A_PAGE", 2)
+    monkeypatch.setattr("quorate.redis.engine.pages.MOST_STEPS", 20)  # so that some reverts load values anew
     monkeypatch.setattr("quorate.redis.engine.large_list.ELEMENTS_A_PAGE", 3)
     monkeypatch.setattr("quorate.redis.engine.large_string.BYTES_A_PAGE", 4)
 
@@ -218,6 +219,19 @@ def test_a_script_can_trim_by_id_while_it_adds(subject):
     script = "return redis.call('XADD', 'k', 'MINID', 2, '2-0', 'f', 'v')"
     subject.ask("XADD", "k", 1, "f", "v")
     assert (subject.ask("EVAL", script, 0), subject.ask("XLEN", "k")) == (b"$3\r\n2-0\r\n", b":1\r\n")
+
+
+@pytest.mark.usefixtures("small_pages")
+@pytest.mark.parametrize("is_in_transaction", [False, True])
+def test_the_reverse_changes_between_two_checkpoints_have_a_bound(is_in_transaction):
+    subject = Replica()
+    subject.ask("SETRANGE", "k", 0, "abcdefgh")
+    digest = subject.digest()
+    for number in range(100):
+        (subject.transact if is_in_transaction else subject.run)(command("SETRANGE", "k", 2, number))
+        assert len(subject.service._keyspace._pages.steps) < 25
+    subject.service.revert()
+    assert (subject.digest(), subject.ask("GET", "k")) == (digest, b"$8\r\nabcdefgh\r\n")
 
 
 # What a write costs

@@ -439,7 +439,7 @@ class Keyspace:
         """The events that clients want messages about (`notify-keyspace-events`)."""
         self.longest_string = LONGEST_STRING_BY_DEFAULT
         """The most bytes of a string since format 2 of the state (`proto-max-bulk-len`)."""
-        self._pages = Pages(Table(PageCodec(), SHAPE, prefix=(_PAGES,)), self.work)
+        self._pages = Pages(Table(PageCodec(), SHAPE, prefix=(_PAGES,)), self.work, self.journal)
         self._tables = [
             Database(number, self.clock, self.deadlines, self._removals, self.journal, self._pages)
             for number in range(DATABASES)
@@ -504,7 +504,8 @@ class Keyspace:
         """Go back to the newest checkpoint."""
         for database in self._tables:
             database.revert()
-        self._pages.revert()
+        if outdated := self._pages.revert():
+            self._learn_keys(outdated)
         self.whole.revert()
         self._large.revert()
         self._messages.revert()
@@ -516,7 +517,10 @@ class Keyspace:
         self._pages.write()
         self._forest.install(sequence_number, leaves)
         self._learn_whole()
-        changed = self._pages.installed(leaves, _PAGES)
+        self._learn_keys(self._pages.installed(leaves, _PAGES))
+
+    def _learn_keys(self, changed: set[int]) -> None:
+        """Read all deadlines again, and the large values of which a part has one of the *changed* numbers."""
         present = (value for database in self._tables for value in database.large.values.values())
         unchanged = {value.number: value for value in present if changed.isdisjoint(value.numbers())}
         for database in self._tables:
@@ -539,6 +543,7 @@ class Keyspace:
         if watcher is not None:
             memory, noted = self.memory.plain, (watcher.keys, watcher.are_all_changed)
             watcher.keys = set()
+        self._pages.limit_steps()
         level, steps = self.journal.open(), len(self._pages.steps)
         try:
             result = run(*arguments)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, Final
 
 from quorate.redis.engine.pages import Paged
 
 BYTES_A_PAGE = 1024
+_A_REPLACED_BYTE: Final = 4
+"""A script keeps each page that it replaces, so the budget of work has to bound them."""
 
 
 class LargeString(Paged):
@@ -47,6 +49,7 @@ class LargeString(Paged):
             self.dirty.update(range(count, len(self._pages)))
 
     def _write(self, number: int, page: bytes) -> None:
+        self.store.work.owe(_A_REPLACED_BYTE * len(page))
         self._note((self._pages.__setitem__, number, self._pages[number]), number)
         self._pages[number] = page
 

@@ -21,12 +21,16 @@ from typing import Any, ClassVar, Final, Self
 import msgspec
 
 from quorate.messages.tree import Path
-from quorate.redis.engine.journal import Step
+from quorate.redis.engine.journal import Journal, Step
 from quorate.redis.engine.work import Work
 from quorate.state import Shape, Table
 
 SHAPE: Final = Shape(bits=6, levels=3)
 """A leaf is written whole. There are four times as many as for keys, so that a page seldom shares its leaf."""
+
+MOST_STEPS = 100_000
+"""Beyond so many reverse changes they are forgotten, unless a script or transaction needs them. `revert` then leaves
+the changed values to be loaded anew. No result depends on it."""
 
 _NUMBER_BYTES: Final = 7
 _LAST_NUMBER: Final = b""
@@ -54,7 +58,9 @@ class PageCodec:
 class Pages:
     """The rows of all large values, and what has changed since the newest checkpoint."""
 
-    def __init__(self, table: Table[Any], work: Work) -> None:
+    def __init__(self, table: Table[Any], work: Work, journal: Journal) -> None:
+        self._journal = journal
+        self._has_all_steps = True
         self.table = table
         """Changes only at checkpoints."""
         self.work = work
@@ -81,11 +87,21 @@ class Pages:
             function, *arguments = steps.pop()
             function(*arguments)
 
-    def revert(self) -> None:
-        """Go back to the newest checkpoint."""
-        self.undo(0)
+    def limit_steps(self) -> None:
+        """Bound the memory that reverse changes take."""
+        if len(self.steps) > MOST_STEPS and self._journal.level is None:
+            self.steps.clear()
+            self._has_all_steps = False
+
+    def revert(self) -> set[int]:
+        """Go back to the newest checkpoint. Returns the numbers of the values that have to be loaded anew for that."""
+        if self._has_all_steps:
+            self.undo(0)
+        outdated = set() if self._has_all_steps else set(self.changed)
         self.table.revert()
+        self._last_number = self.table.get(_LAST_NUMBER) or 0
         self._forget_changes()
+        return outdated
 
     def write(self) -> None:
         """Put what has changed into the table. It cannot be taken back any more."""
@@ -112,6 +128,7 @@ class Pages:
             value.dirty.clear()
         self.changed.clear()
         self.steps.clear()
+        self._has_all_steps = True
 
     def installed(self, leaves: Mapping[Path, bytes], prefix: int) -> set[int]:
         """Take over a table in which *leaves* were installed, those whose path begins with *prefix*. Returns the
@@ -170,6 +187,8 @@ class Paged:
         store = self.store
         store.steps.append(reverse)
         store.changed[self.number] = self
+        if len(store.steps) > MOST_STEPS:
+            store.limit_steps()
         if page is not None:
             self.dirty.add(page)
 
