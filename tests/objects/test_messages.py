@@ -21,7 +21,16 @@ class Tag:
 
 
 @pytest.mark.parametrize(
-    "frame", ["{}", "can't take {} (sorry", "Order(tags=frozenset({})) is not in list", "{{'k': {}}}"]
+    "frame",
+    [
+        "{}",
+        "can't take {} (sorry",
+        "Bob's are {}",
+        "'tis {}",
+        '(a 5" disk) {{ {}',
+        "Order(tags=frozenset({})) is not in list",
+        "{{'k': {}}}",
+    ],
 )
 @pytest.mark.parametrize(
     "elements",
@@ -49,7 +58,7 @@ def test_the_order_of_a_set_does_not_show(frame, elements):
         '{"b":1, "a":2}',
         "{1, 2, 10}",
         "one of {yes, no}",
-        "'{'b', 'a'",
+        "{'b', 'a'",
         "['b', 'a']",
         "no (/tmp/a.py)",
         "{" * 9999,

@@ -680,3 +680,49 @@ def test_a_scalar_is_converted_only_to_what_means_the_same():
     for value, cls in product([*values, str(UUID(int=5))], {*map(type, values), bytearray, memoryview}):
         converted = type_of(cls).adapt(value)
         assert converted == value or str(converted) == str(value), (value, cls)
+
+
+@pytest.mark.parametrize(
+    ("before", "value", "after"),
+    [
+        ("dict[str, int] = {}", "{'1.5': 1, '1.50': 2}", "dict[Decimal, int] = {}"),
+        ("set[str] = set()", "{'1.5', '1.50'}", "set[Decimal] = set()"),
+        ("dict[str, int] = {}", "{'1.5': 1, '1.50': 2}", "quorate.Map[Decimal, int] = quorate.Map()"),
+    ],
+)
+def test_two_keys_do_not_become_one(bank_of, before, value, after):
+    bank = bank_of(f"x: {before}")
+    bank["a"].do(f"self.x = {value}")
+    bank.switch(f"x: {after}")
+    with pytest.raises(TypeError, match="stored by an older version"):
+        bank["a"].show("self.x")
+
+
+@pytest.mark.parametrize("whole", ["", WHOLE.format("old['x']")])
+@pytest.mark.parametrize(
+    ("before", "value", "after", "expected"),
+    [
+        ("dict[str, int] = {}", "{'a': 3}", "Map[str, int] = quorate.Map()", "{'a': 300}"),
+        ("list[int] = []", "[3, 1]", "Log[int] = quorate.Log()", "[300, 100]"),
+        ("set[int] = set()", "{3}", "Log[int] = quorate.Log()", "[300]"),
+    ],
+)
+def test_entries_are_migrated_in_the_version_that_makes_them_entries(bank_of, before, value, after, expected, whole):
+    bank = bank_of(f"x: {before}\ny: str = ''")
+    bank["a"].do(f"self.x = {value}")
+    bank.switch(f"x: quorate.{after}\ny: str = ''\n{ENTRIES.format('100 * old')}\n{whole}")
+    for _ in range(2):
+        assert bank["a"].show("self.x") == expected
+        bank["a"].do("pass")
+        bank.restart()
+    assert "00" not in bank["a"].show("self.y")
+
+
+def test_an_entry_that_a_call_has_used_is_not_migrated_again(bank_of):
+    body = 'x: quorate.Log[int] = quorate.Log()\n@quorate.migration("m")\n' + ENTRIES
+    bank = bank_of("x: quorate.Log[int] = quorate.Log()")
+    bank["a"].do("self.x += [3, 4]")
+    bank.switch(body.format("100 * old"))
+    bank["a"].do("assert self.x[0] == 300")
+    bank.switch(body.format("1000 * old"))
+    assert bank["a"].show("self.x") == "[300, 4000]"

@@ -1,7 +1,8 @@
 """Classes and methods that are written in less usual ways behave as in plain Python, or are refused."""
 
 from collections import Counter, defaultdict, deque
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
+from enum import Enum
 from functools import cached_property, wraps
 from typing import Any
 
@@ -114,6 +115,7 @@ def test_a_subclass_is_stored_whatever_it_overrides(content):
         ("self.entries = defaultdict(list)", "would not behave like a defaultdict"),
         ("self.entries = Counter('aab')", "would not behave like a Counter"),
         ("self.items = deque([1], maxlen=2)", "would not behave like a deque"),
+        ("self.items = 'abc'", "assign a list, not text"),
     ],
 )
 def test_what_would_change_by_being_stored_is_refused(box, code, complaint):
@@ -139,3 +141,70 @@ def test_whatever_a_queue_accepts_can_be_taken(replica):
 
 
 _ = Counter, defaultdict, deque  # for the code that `do` runs
+
+
+@quorate.replicated
+class Cart:
+    LIMITS = {"tea": 3}  # noqa: RUF012
+    items = []  # noqa: RUF012
+    total: int = 0
+
+    def __setattr__(self, name, value):
+        if value < 0:
+            raise ValueError("nothing is negative")
+        super().__setattr__(name, value)
+
+    def add(self, item: str, price: int) -> None:
+        self.items.append(item)
+        self.total += price
+
+    def pay(self, price: int) -> int:
+        self.total += price
+        return self.total + self.LIMITS["tea"] + len(self.items)
+
+    def note(self) -> None:
+        self.notes = 1
+
+
+@quorate.replicated
+class Basket(Cart):
+    pass
+
+
+@pytest.mark.parametrize("cls", [Cart, Basket])
+def test_a_list_without_an_annotation_is_not_changed_and_an_own_setter_runs(cls):
+    cart = Replica(cls).open(cls, "a")
+    for price in (1, -1):
+        with pytest.raises(TypeError, match="items is no field, and would not be stored"):
+            cart.add("tea", price)
+    with pytest.raises(ValueError, match="nothing is negative"):
+        cart.pay(-1)
+    with pytest.raises(AttributeError, match="has no field 'notes'"):
+        cart.note()
+    assert cart.pay(1) == 4
+
+
+Colour, Size = Enum("Colour", "RED"), Enum("Size", "SMALL")
+UserId, TeamId = (make_dataclass(name, ["number"], frozen=True) for name in ("UserId", "TeamId"))
+
+
+@pytest.mark.parametrize("pair", [(Colour.RED, Size.SMALL), (Colour.RED, 1), (UserId(1), TeamId(1))], ids=range(3))
+def test_values_of_classes_that_replicas_lack_stay_apart(pair):
+    replica = Replica(quorate.Queue, quorate.Dict)
+    queue, values = replica.open(quorate.Queue, "q"), replica.open(quorate.Dict, "d")
+    queue.put((set(pair), dict.fromkeys(pair)))
+    assert queue.take(1).item == (set(pair), dict.fromkeys(pair))
+    if pair[1] != 1:  # an older client sends a member as its value
+        values["k"] = values[pair[0]] = pair[0]
+        assert not values.compare_and_set("k", pair[1], None)
+        assert pair[1] not in values
+
+
+def test_models_differ_by_their_extra_fields():
+    pydantic = pytest.importorskip("pydantic")
+    cls = pydantic.create_model("Doc", __config__={"extra": "allow", "frozen": True})
+    replica = Replica(quorate.Dict, quorate.Set)
+    values, all_of = replica.open(quorate.Dict[str, cls], "d"), replica.open(quorate.Set[cls], "s")
+    values["k"] = cls(n=2)
+    assert [values.compare_and_set("k", cls(n=n), cls(n=3)) for n in (1, 2)] == [False, True]
+    assert [all_of.add(one) for one in (cls(a=1, b=1), cls(a=1, b=2), cls(b=1, a=1))] == [True, True, False]

@@ -18,7 +18,7 @@ from uuid import UUID
 
 import msgspec
 
-from quorate.objects.instances import StandIn, UnknownRecord, parts_of, plain
+from quorate.objects.instances import FIELDS_SET, PRIVATE, StandIn, UnknownRecord, parts_of, plain
 
 PLAIN: Final = frozenset({int, str, bytes, float, bool, type(None), datetime, date, time, timedelta, Decimal, UUID})
 """Types whose values have no set inside."""
@@ -89,12 +89,14 @@ def stands_for(stored: Any, given: Any) -> bool:
         return True
     if isinstance(given, UnknownRecord) and isinstance(stored, dict):
         is_of_its_class = not isinstance(stored, StandIn) or stored.parts.name == given.parts.name
-        names = (name for name in stored if not str(name).startswith("__pydantic_"))
+        names = (name for name in stored if name != FIELDS_SET and (stored[name] is not None or name != PRIVATE))
         return is_of_its_class and all(name in given and stands_for(stored[name], given[name]) for name in names)
     if isinstance(stored, list | tuple) and isinstance(given, list | tuple):
         return len(stored) == len(given) and all(map(stands_for, stored, given))
     if type(stored) is type(given) is dict and stored.keys() == given.keys():
         return all(stands_for(stored[key], given[key]) for key in stored)
+    if isinstance(stored, StandIn) and isinstance(given, StandIn):  # both have their types
+        return False
     with suppress(TypeError, OverflowError, ValueError):
         return type(stored) is not float and encode(stored) == encode(given)
     return False

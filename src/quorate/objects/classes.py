@@ -17,8 +17,10 @@ from __future__ import annotations
 import dataclasses
 import inspect
 import sys
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from copy import deepcopy
 from datetime import UTC, datetime
 from functools import cached_property
 from reprlib import recursive_repr
@@ -30,12 +32,13 @@ from quorate.objects.fingerprints import LABEL, digest_of_code, fingerprint, nam
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
 from quorate.objects.instances import OpenScope, classes_in, layout_of, maker_of, module_of
 from quorate.objects.methods import READS, Method
-from quorate.objects.surroundings import pretend
+from quorate.objects.surroundings import is_of_older_format, pretend
 
 _Class = TypeVar("_Class")
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 
 _KIND: Final = "__quorate_kind__"
+_OWN_SETTER: Final = "__quorate_setattr__"
 _OUTLASTS: Final = "outlasts its object"
 Token = Annotated[int, _OUTLASTS]
 """An `int` field that never goes back: a new object begins with the highest value that a deleted one had."""
@@ -195,6 +198,27 @@ class Kind:
         """The classes that a client of it knows."""
         return OpenScope(self.classes)
 
+    @cached_property
+    def constants(self) -> list[tuple[type, str, Any]]:
+        """Its lists, dictionaries and sets that have no annotation, each with its class and a copy."""
+        found = []
+        for base in self.cls.__mro__:
+            for name, value in vars(base).items():
+                is_declared = name in self.fields or name in _annotations_of(base) or name.startswith("__")
+                if isinstance(value, list | dict | set | deque) and not is_declared:
+                    with suppress(Exception):  # its parts are any objects of the user's
+                        found += [(base, name, copy)] if (copy := deepcopy(value)) == value else []
+        return found
+
+    def refuse_changed_constants(self) -> None:
+        """If a method has changed one of these, put it back and raise TypeError: no replica would store the change."""
+        changed = [(base, name, copy) for base, name, copy in self.constants if vars(base).get(name) != copy]
+        for base, name, copy in changed:
+            setattr(base, name, deepcopy(copy))
+        for _, name, copy in changed:
+            hint = f"`{name}: {type(copy).__name__} = ...`"
+            raise TypeError(f"{self.cls.__name__}.{name} is no field, and would not be stored: annotate it, {hint}")
+
     def new_fields(self, names: Iterable[str] | None = None) -> dict[str, Any]:
         """The defaults of its fields, or of some."""
         return {name: self.defaults[name]() for name in (self.fields if names is None else names)}
@@ -214,6 +238,7 @@ class Kind:
             self.code_of_migrations,
             self.used_by_migrations,
             self.containers,
+            self.constants,
             [one.shape for one in self.types.values()],
         )
         for target in self.upgrades.keys() - {"", *self.containers}:
@@ -299,16 +324,25 @@ def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
     cls, fields = kind.cls, kind.defaults
 
     def set_field(self: Any, name: str, value: Any) -> None:
-        if type(self) is not cls:
-            kind_of(type(self))
-        if name in fields:
+        if name in (fields if type(self) is cls else kind_of(type(self)).defaults):
             self.__dict__[name] = value
         elif isinstance(getattr(cls, name, None), property):
             object.__setattr__(self, name, value)
         else:
             raise AttributeError(f"{cls.__name__} has no field {name!r}: declare it in the class, `{name}: int = 0`")
 
-    return set_field
+    def set_by_its_own(self: Any, name: str, value: Any) -> None:
+        if is_of_older_format():  # they never called it
+            set_field(self, name, value)
+        else:
+            own(self, name, value)
+        for extra in sorted(self.__dict__.keys() - kind_of(type(self)).defaults.keys()):
+            set_field(self, extra, self.__dict__.pop(extra))
+
+    found = (vars(base).get(_OWN_SETTER) or vars(base).get("__setattr__") for base in cls.__mro__[:-1])
+    own: Any = next((one for one in found if one is not None and one.__module__ != __name__), None)
+    setattr(cls, _OWN_SETTER, own)
+    return set_field if own is None else set_by_its_own
 
 
 def _fields_in(instance: Any) -> Iterator[tuple[str, Any]]:

@@ -7,13 +7,14 @@ raises changes nothing, and what a method keeps elsewhere is no part of the stat
 from __future__ import annotations
 
 import inspect
+from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 from quorate.core.ports import Context
 from quorate.objects import calls, codec, timers
 from quorate.objects.calls import Call
-from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES
+from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, Kind
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.hints import ANY
 from quorate.objects.methods import Method
@@ -78,6 +79,7 @@ class Execution:
         self._changes = 0
         """How many changes the rows would have if the method had made none."""
         self._is_migrating = False
+        self._with_constants: list[Kind] = []
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
@@ -122,7 +124,11 @@ class Execution:
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
         self._used, self._changes = {}, self._rows.changes
         target = self._use(stored, name, is_stored=not method.only_reads)
-        result = method.write_result(method.run(target, bound), write)
+        try:
+            result = method.write_result(method.run(target, bound), write)
+        finally:
+            if self._with_constants:
+                self._refuse_changed_constants()
         if method.only_reads:
             if self._has_changed():
                 method.refuse_change()
@@ -130,9 +136,16 @@ class Execution:
             self._store(None if stored.is_lenient else codec.Owners())
         return result
 
+    def _refuse_changed_constants(self) -> None:
+        with ExitStack() as each:  # all are put back, also after one has raised
+            for kind in self._with_constants:
+                each.callback(kind.refuse_changed_constants)
+
     def _use(self, stored: StoredClass, name: str, *, is_stored: bool = False) -> Any:
         key, rows = stored.key_of(name), self._rows
         if key not in self._used:
+            if stored.kind.constants and not stored.is_lenient and stored.kind not in self._with_constants:
+                self._with_constants.append(stored.kind)
             row = rows.get(key)
             loaded = stored.load(rows, key, None) if row is None else self._up_to_date(stored, key, row)
             for field in stored.kind.tokens if row is None else ():

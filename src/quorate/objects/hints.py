@@ -257,7 +257,8 @@ class Collection(Type):
             with suppress(TypeError, ArithmeticError):  # they have no order of their own
                 items = sorted(items)
         with suppress(TypeError):  # they cannot be hashed
-            return cls(items)
+            converted = cls(items)
+            return value if isinstance(value, abc.Set) and len(converted) < len(value) else converted
         return value
 
 
@@ -289,6 +290,9 @@ class Dictionary(Collection):
         if type(value) not in _MAPPINGS:
             return value
         items = [(self.parts[0].adapt(key), self.parts[1].adapt(item)) for key, item in value.items()]
+        with suppress(TypeError):  # they cannot be hashed
+            if len(dict(items)) < len(items):  # as "1.5" and "1.50" are one Decimal
+                return value
         if self.cls in (OrderedDict, Counter) and type(value) is not self.cls:
             return self.cls(dict(items))
         value.clear()

@@ -29,12 +29,13 @@ MEMBER: Final = "_name_"
 """The attribute with the name of an enum's member."""
 ITEMS: Final = "_fields"
 """The attribute with the names of a named tuple's items, so that a later version may order them otherwise."""
-_FIELDS_SET: Final = "__pydantic_fields_set__"
-_PRIVATE: Final = "__pydantic_private__"
+FIELDS_SET: Final = "__pydantic_fields_set__"
+EXTRA: Final = "__pydantic_extra__"
+PRIVATE: Final = "__pydantic_private__"
 _OF_PYDANTIC: Final[dict[str, Callable[[], Any]]] = {
-    _FIELDS_SET: set,
-    "__pydantic_extra__": type(None),
-    _PRIVATE: type(None),
+    FIELDS_SET: set,
+    EXTRA: type(None),
+    PRIVATE: type(None),
 }
 _PLAIN_CLASS: Final = 1 << 9
 """The flag of a class that a `class` statement made (Py_TPFLAGS_HEAPTYPE)."""
@@ -96,8 +97,8 @@ class Layout:
         attributes = {name: found[name] for name in self._attributes if name in found}
         if len(attributes) != len(found):
             attributes |= {name: found[name] for name in sorted(found) if name not in self._left_out}
-        if _FIELDS_SET in attributes:  # frozen, so that a frozen model has nothing mutable in it
-            attributes[_FIELDS_SET] = frozenset(attributes[_FIELDS_SET])
+        if FIELDS_SET in attributes:  # frozen, so that a frozen model has nothing mutable in it
+            attributes[FIELDS_SET] = frozenset(attributes[FIELDS_SET])
         if self.base is None:
             return Parts(self.name, self.module, attributes)
         if self.base is tuple and self.fields:
@@ -159,9 +160,9 @@ class Layout:
             raise TypeError
         if not attributes.keys() >= self._attributes.keys():
             attributes = attributes | self._defaults(name for name in self._attributes if name not in attributes)
-        if gained := self._private.keys() - (attributes.get(_PRIVATE) or {}).keys():
+        if gained := self._private.keys() - (attributes.get(PRIVATE) or {}).keys():
             defaults = {name: make() for name, make in self._private.items() if name in gained}
-            attributes = attributes | {_PRIVATE: (attributes[_PRIVATE] or {}) | defaults}
+            attributes = attributes | {PRIVATE: (attributes[PRIVATE] or {}) | defaults}
         made = self._blank(attributes, *parts.base)
         if not self._slots and attributes:
             made.__dict__.update(attributes)
@@ -169,7 +170,7 @@ class Layout:
         assign = msgspec.structs.force_setattr if isinstance(made, msgspec.Struct) else object.__setattr__
         for name, value in attributes.items():
             if name in self._slots:
-                assign(made, name, set(value) if name == _FIELDS_SET else value)
+                assign(made, name, set(value) if name == FIELDS_SET else value)
             else:
                 vars(made)[name] = value  # without a `__dict__` this raises: the attribute would be lost
         return made
@@ -346,10 +347,13 @@ class UnknownRecord(StandIn, dict[str, Any]):
 
 class _UnknownValue(StandIn):
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, StandIn) and (self.parts.name, self.parts.base) == (other.parts.name, other.parts.base)
+        if not isinstance(other, StandIn) or self.parts.name != other.parts.name:
+            return False
+        member = member_name(self)
+        return member == member_name(other) and (member is not None or self.parts.base == other.parts.base)
 
     def __hash__(self) -> int:
-        return hash(self.parts.name)
+        return hash((self.parts.name, member_name(self)))
 
     def __repr__(self) -> str:
         return f"<{self.parts.name}>"
@@ -358,12 +362,18 @@ class _UnknownValue(StandIn):
 _STAND_INS: Final = {base: type("Unknown", (StandIn, base), {}) for base in _IMMUTABLE_BASES}
 
 
+def member_name(value: Any) -> str | None:
+    """The name of the member of an enum that a stand-in stands for."""
+    name = (value.parts.attributes or {}).get(MEMBER) if isinstance(value, StandIn) else None
+    return name if type(name) is str else None
+
+
 def stand_in(parts: Parts, *, is_mutable: bool = False) -> StandIn:
     """What stands in for an instance."""
     made: Any
     if not parts.base:
         made = UnknownRecord(parts.attributes or {})
-    elif type(parts.base[0]) in _STAND_INS:
+    elif type(parts.base[0]) in _STAND_INS and MEMBER not in (parts.attributes or ()):  # a member is not its value
         made = _STAND_INS[type(parts.base[0])](parts.base[0])
     else:
         made = _UnknownValue()

@@ -18,7 +18,7 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.codec import DEPTH_MAX, write
-from quorate.objects.instances import ITEMS, MEMBER, StandIn, parts_of
+from quorate.objects.instances import EXTRA, FIELDS_SET, ITEMS, MEMBER, PRIVATE, StandIn, parts_of
 from quorate.objects.rows import encode
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
@@ -92,6 +92,7 @@ def _normal(key: Any, room: int) -> Any:
     if parts.base:
         return _normal(parts.base[0], room - 1)
     fields = parts.attributes or {}
+    fields = fields | {name: dict(sorted(fields[name].items())) for name in (EXTRA, PRIVATE) if fields.get(name)}
     return [_RECORD, parts.name, *(_normal(fields.get(name), room - 1) for name in _compared(key, fields))]
 
 
@@ -138,4 +139,4 @@ def _compared(record: Any, fields: dict[str, Any]) -> list[str]:
         return [field.name for field in dataclasses.fields(record) if field.compare]
     if hasattr(type(record), "__attrs_attrs__"):
         return [field.name for field in record.__attrs_attrs__ if field.eq]
-    return [name for name in fields if not name.startswith("__pydantic_")]
+    return [name for name in fields if name != FIELDS_SET]

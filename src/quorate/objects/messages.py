@@ -11,8 +11,9 @@ _ADDRESS: Final = re.compile(r"(?<= at 0x)[0-9a-fA-F]+(?=[>;,])")
 _FOLDER: Final = r"/[^\n']{0,4096}?/(?=[^/\n']{1,255}\.(?:py|pyc|so)[')])"
 _FOLDER_OF_MODULE: Final = re.compile(rf"(<module '[\w.]{{1,255}}' from '){_FOLDER}")
 _FOLDER_IN_ERROR: Final = re.compile(rf"( \(| from '|renaming '){_FOLDER}")
-_TOKEN: Final = re.compile(r"""(?<![^\W_bB])(['"])(?:\\.|(?!\1)[^\\\n])*+\1|, |:|[][(){}]""")
+_TOKEN: Final = re.compile(r"""(?<=[{(\[ =:<])b?(['"])(?:\\.|(?!\1)[^\\\n])*+\1|, |:|[][(){}]""")
 """What gives a `repr` its structure. Brackets inside quotes do not count."""
+_BRACE: Final = re.compile("{")
 _CLOSING: Final = {"(": ")", "[": "]", "{": "}"}
 _DEPTH_MAX: Final = 500
 _NUMBER: Final = re.compile(r"[-+.0-9e]+")
@@ -48,7 +49,7 @@ def _is_word(item: str) -> bool:
 
 def _with_sorted_sets(text: str) -> str:
     inside, end = [_Brackets("")], 0
-    for match in _TOKEN.finditer(text):
+    while match := (_TOKEN if len(inside) > 1 else _BRACE).search(text, end):  # a quote in prose begins no string
         token, present = match[0], inside[-1]
         present.items[-1].append(text[end : match.start()])
         end = match.end()

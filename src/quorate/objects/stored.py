@@ -7,7 +7,8 @@ A container has None for its value. A field that the class has lost stays in the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, MappingView
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Mapping, MappingView
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -22,7 +23,7 @@ from quorate.objects.classes import Kind
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents, plain_value_of
 from quorate.objects.format_2.classes import SHAPE
-from quorate.objects.hints import ANY, Misfit
+from quorate.objects.hints import ANY, Misfit, type_of
 from quorate.objects.instances import Scope
 from quorate.objects.migrations import Declared, History, Migration
 from quorate.objects.rows import Entry, Rows, encode
@@ -33,6 +34,10 @@ _ROW: Final = b"\x93"
 _NONE: Final = msgspec.Raw(b"\xc0")
 _read_row: Final = msgspec.msgpack.Decoder(tuple[int, list[int], msgspec.Raw]).decode
 _read_fields: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
+
+
+def _prefix_of(key: bytes, name: str) -> bytes:
+    return b"%b\0%b\0" % (key, name.encode())
 
 
 def has_types(row: bytes) -> bool:
@@ -102,6 +107,8 @@ class Loaded:
 
     def _items(self, name: str, value: Any) -> list[Any]:
         stored = self.stored
+        if isinstance(value, str | bytes) and not stored.is_lenient:
+            raise TypeError(f"{stored.kind.cls.__name__}.{name} is a Log: assign a list, not text")
         if isinstance(value, AbstractSet) and not isinstance(value, MappingView):
             if not stored.is_migrating:
                 raise TypeError(f"{stored.kind.cls.__name__}.{name} is a Log, and a set has no order: use `sorted`")
@@ -174,9 +181,7 @@ class StoredClass:
         """A container of an object. The class may have lost the field."""
         container: Map[Any, Any] | Log[Any] = Map() if self.history.containers[name][0] else Log()
         contents = self._contents.get(name) or self._contents_of(name)
-        container.attach(
-            rows, b"%b\0%b\0" % (key, name.encode()), replace(contents, is_plain=True) if is_plain else contents
-        )
+        container.attach(rows, _prefix_of(key, name), replace(contents, is_plain=True) if is_plain else contents)
         return container
 
     def load(self, rows: Rows, key: bytes, row: bytes | None) -> Loaded:
@@ -294,6 +299,26 @@ class StoredClass:
                 has_the_names = names is not None and {*found, *self.history.containers_of_format_2} == {*names, SHAPE}
                 return number + 1 if has_the_names or bytes(found[SHAPE]) == encode(shape) else 0
         return 0
+
+    def move_out(self, rows: Rows, key: bytes, row: bytes, name: str, level: int) -> bytes:
+        """Move the entries of what was a `dict` or a `list` from the row into the container, as entries of this
+        *level*: the migrations after it find them there. Returns the row without them."""
+        own_level, shapes, written = _read_row(row)
+        values = codec.read(written, Scope())
+        found, values[name] = values.get(name), None
+        container: Any = self.container(rows, key, name)
+        if not isinstance(found, Mapping if isinstance(container, Map) else list | tuple | deque | AbstractSet):
+            return row
+        contents = replace(self._contents[name], value=ANY, migrations=level, migrate=None, converts=False)
+        container.attach(rows, _prefix_of(key, name), replace(contents, is_migrating=False))
+        if isinstance(found, Mapping):
+            container.update((contents.key.adapt(one), value) for one, value in found.items())
+        else:
+            container.extend(type_of(list).adapt(found))
+        if len(container) < len(found):
+            raise TypeError(f"two keys of {contents.title} would become one: set it in `upgrade`")
+        container.flush()
+        return _ROW + encode(own_level) + encode(shapes) + codec.write(values)
 
     def _migrated_entry(self, name: str, entry: Entry) -> Entry:
         for _, migration in self._missed(0 if entry.stamp is None else entry.stamp[0], [name]):

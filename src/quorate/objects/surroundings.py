@@ -102,6 +102,11 @@ def surround(surroundings: Surroundings | None) -> Surroundings | None:
     return before
 
 
+def is_of_older_format() -> bool:
+    """Whether a method runs in a cluster of state format 1 or 2."""
+    return _present is not None and _present.context.state_format < 3
+
+
 def _ask(name: str) -> Surroundings:
     if _present is None:
         raise RuntimeError(

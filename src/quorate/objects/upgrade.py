@@ -25,7 +25,10 @@ def migrate(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
     for level, migration in stored.missed_by(row):
         if migration.replaced is not None and shapes_in(row) != migration.replaced.fields:
             row = stored.in_version(stored, migration.replaced, partial(_completed, rows=rows, key=key, row=row))
-        if not migration.target:
+        if migration.target and has_types(row):
+            move = partial(StoredClass.move_out, rows=rows, key=key, row=row, name=migration.target, level=level - 1)
+            row = stored.in_version(stored, migration, move)
+        elif not migration.target:
             run = partial(_upgrade, rows=rows, key=key, row=row, seen=seen, migration=migration)
             written, containers = stored.in_version(stored, migration, run)
             row = with_level(written, level)

@@ -150,9 +150,11 @@ class Container:
     def _value(self, place: Any, entry: Entry | None = None) -> Any:
         if place in self._live:
             return self._live[place]
-        value = self._contents.read(entry or self._known(place))
+        contents, entry = self._contents, entry or self._known(place)
+        value = contents.read(entry)
+        is_migrated = contents.migrate is not None and (entry.stamp is None or entry.stamp[0] < contents.migrations)
         is_found_by_identity = type(value) not in codec.ATOMS or value != value  # `in` finds a NaN only so
-        if is_found_by_identity and not self._contents.is_plain:
+        if (is_found_by_identity or is_migrated) and not contents.is_plain:
             self._live[place] = value
         return value
 

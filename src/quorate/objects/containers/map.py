@@ -17,6 +17,7 @@ from collections.abc import (
     ValuesView,
 )
 from contextlib import suppress
+from enum import Enum
 from reprlib import recursive_repr
 from types import MappingProxyType
 from typing import Any, Final, Generic, Self, TypeVar
@@ -27,6 +28,7 @@ from quorate.objects import calls, codec
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
 from quorate.objects.forms import Form, add_form, paired, pairs_in_a_row
 from quorate.objects.hints import VARIABLE, Misfit
+from quorate.objects.instances import StandIn, member_name, parts_of
 from quorate.objects.keys import OWN_PLACE, classes_in_key, place_of
 from quorate.objects.rows import ALIAS, Entry, encode, new_prefix, read_entry
 
@@ -190,11 +192,13 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         entry = self._entry(head, place)
         if entry is None and head.count and (head.prefix is None or is_untyped):
             return self._find_in_format_2(head, key) or (place, None)
-        is_same = entry is None or is_untyped or entry.key is None or (not entry.key and type(key) in OWN_PLACE)
-        if is_same or entry is None or (other := self._key(place, entry)) == key:
+        if entry is None or entry.key is None or (not entry.key and type(key) in OWN_PLACE):
+            return place, entry
+        other = self._key(place, entry)
+        if other == key or (is_untyped and not (_is_member(key) and _is_member(other))):
             return place, entry
         if is_to_be_set:
-            names = f"a {type(key).__name__} and a {type(other).__name__}"
+            names = f"a {_class_name(key)} and a {_class_name(other)}"
             raise TypeError(f"{contents.title} cannot tell apart {names} with the same value: use keys of one type")
         return place, None
 
@@ -204,7 +208,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
                 entry = self._entry(head, place := calls.encode(one))
                 if entry is not None and (entry.key is None or self._contents.key is VARIABLE):
                     return place, entry
-                if (meant := self._rows.get(self._prefix(head) + ALIAS + place)) is not None:
+                meant = self._rows.get(self._prefix(head) + ALIAS + place)
+                if meant is not None and parts_of(key) is None:  # two classes with equal fields have one alias
                     return meant, self._known(meant)
         return None
 
@@ -297,6 +302,14 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
 
     def _put(self, place: bytes, entry: Entry) -> None:
         self._rows.put(self._prefix(self._head()) + place, encode(entry))
+
+
+def _is_member(key: Any) -> bool:
+    return isinstance(key, Enum) or member_name(key) is not None
+
+
+def _class_name(key: Any) -> str:
+    return key.parts.name if isinstance(key, StandIn) else type(key).__name__
 
 
 class _View(MappingView):
