@@ -163,7 +163,6 @@ def play(random, family):
     """One replica runs through. The others take checkpoints, go astray and come back, start anew and fetch state."""
     steady, judge = Replica(state_format=2), Unsplit(state_format=2)
     others = [Replica(python_service, 2), Replica(RedisService, 2)]
-    has_split = False
     for step in range(300):
         for each in (steady, judge, *others):
             each.time += 10_000
@@ -183,11 +182,10 @@ def play(random, family):
             disturb(random, family, others, random.randrange(2))
         if step % 50 == 49:
             assert contents(steady) == contents(judge) == contents(others[0]) == contents(others[1]), step
-            has_split = has_split or bool(steady.large_values())
         if step % 150 == 149:
             assert steady.digest() == others[0].digest() == others[1].digest(), step
             assert not steady.has_stray_rows()
-    assert has_split or family not in WRITES
+    assert len(steady.service._keyspace._pages.table) or family not in WRITES, "no value was ever split"
 
 
 def disturb(random, family, replicas, which):
