@@ -130,7 +130,7 @@ def test_a_slow_batch_that_ends_after_skip_is_not_acknowledged_and_then_lost(up,
 def test_a_deadly_timer_is_skipped_and_runs_once_its_class_is_corrected(up, helpers) -> None:
     later = """
     def later(self, size: int) -> int:
-        return quorate.call_later(0, self._grow, size)
+        return max(quorate.call_later(number / 1000, self._grow, size) for number in range(250))
 
     def _grow(self, size: int) -> None:
         self.balance += len("x" * size)
@@ -145,7 +145,7 @@ def test_a_deadly_timer_is_skipped_and_runs_once_its_class_is_corrected(up, help
 
     Path("bank.py").write_text(BANK + later.replace('"x" * size', "str(size)"))
     up("bank")
-    helpers.eventually(lambda: call("deposit(0)") == 17, "the corrected timer", 90)
+    helpers.eventually(lambda: call("deposit(0)") == 1 + 250 * 16, "the corrected timer", 90)
 
 
 def test_disk_7_a_service_whose_code_is_edited_answers_nothing_until_it_is_put_back(up, helpers) -> None:

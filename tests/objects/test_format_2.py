@@ -170,6 +170,16 @@ class Alarm:
     def set(self) -> None:
         quorate.call_later(1, self.set)
 
+    def refuse(self, text: str) -> None:
+        raise ImportError(text)
+
+
+@pytest.mark.parametrize("text", ["{'b', 'a'}", "no (/srv/a.py)", "{" * 60_000], ids=len)
+def test_a_message_stays_as_older_replicas_have_it(text):
+    with pytest.raises(ImportError) as caught:
+        Older(Alarm).open(Alarm, "a").refuse(text)
+    assert caught.value.args == (text,)
+
 
 def test_what_came_later_names_the_remedy():
     with pytest.raises(NotImplementedError, match="run `quorate upgrade`"):

@@ -57,7 +57,7 @@ def test_the_order_of_a_set_does_not_show(frame, elements):
         "{'b': 1, 'a': 2}",
         '{"b":1, "a":2}',
         "{1, 2, 10}",
-        "one of {yes, no}",
+        "one of {name, date.year}",
         "{'b', 'a'",
         "['b', 'a']",
         "no (/tmp/a.py)",
@@ -75,3 +75,11 @@ def test_the_folders_of_modules_do_not_show():
     folder = os.fsencode(json.__path__[0])
     assert folder in str(caught.value).encode()
     assert folder not in write_exception(caught.value) + write_exception(TypeError(f"{json} is no number"))
+
+
+@pytest.mark.parametrize("unit", ['\\"', ' \\"', " '", " (/", "/", "{", "{'a', ", "<module 'a' from '/", " at 0x", ":"])
+def test_no_text_of_a_client_holds_a_replica_up(unit):
+    """A quadratic search would exceed the time limit of a test."""
+    for length in (40_000, 2_000_000):
+        text = "{" + unit * (length // len(unit))
+        assert equal_everywhere(text, ImportError()) == (text if length < 50_000 else "...")

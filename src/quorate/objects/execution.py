@@ -110,8 +110,10 @@ class Execution:
             return
         try:
             stored = self._served.classes.get(timer.kind)
-            if timer.skipped_under == self._served.version:
-                raise RuntimeError("an operator had its batch skipped: it waits for the next `quorate upgrade`")
+            if timers.is_suspended(self._rows, timer):
+                raise RuntimeError(
+                    "its method was due in a batch that was skipped: it waits for the next `quorate upgrade`"
+                )
             if stored is None or not inspect.isfunction(getattr(stored.kind.cls, timer.method, None)):
                 raise LookupError("the version in force has no such method")
             method = method_named(stored.kind.cls, timer.method)

@@ -8,7 +8,7 @@ import re
 from typing import Final
 
 _ADDRESS: Final = re.compile(r"(?<= at 0x)[0-9a-fA-F]+(?=[>;,])")
-_FOLDER: Final = r"/[^\n']{0,4096}?/(?=[^/\n']{1,255}\.(?:py|pyc|so)[')])"
+_FOLDER: Final = r"/(?:[^/\n']{0,255}+/){0,64}?(?=[\w.-]{1,255}\.(?:py|pyc|so)[')])"
 _FOLDER_OF_MODULE: Final = re.compile(rf"(<module '[\w.]{{1,255}}' from '){_FOLDER}")
 _FOLDER_IN_ERROR: Final = re.compile(rf"( \(| from '|renaming '){_FOLDER}")
 _TOKEN: Final = re.compile(r"""(?<=[{(\[ =:<])b?(['"])(?:\\.|(?!\1)[^\\\n])*+\1|, |:|[][(){}]""")
@@ -16,12 +16,25 @@ _TOKEN: Final = re.compile(r"""(?<=[{(\[ =:<])b?(['"])(?:\\.|(?!\1)[^\\\n])*+\1|
 _BRACE: Final = re.compile("{")
 _CLOSING: Final = {"(": ")", "[": "]", "{": "}"}
 _DEPTH_MAX: Final = 500
-_NUMBER: Final = re.compile(r"[-+.0-9e]+")
+_HASHED_BY_PROCESS: Final = re.compile(r"['\"<(]|^None$")
+"""In the `repr` of an element whose hash may differ. That of a number does not."""
+_LENGTH_MAX: Final = 50_000
+"""A client may choose a text. A longer one is not taken apart, and ends where it may begin to differ."""
+_MAY_DIFFER: Final = re.compile(r"\{|<module '| \(/| from '/|renaming '/")
+
+
+def without_addresses(text: str) -> str:
+    """All that state formats 1 and 2 do. The rest may change a text that their replicas agreed on."""
+    return _ADDRESS.sub("...", text)
 
 
 def equal_everywhere(text: str, error: Exception) -> str:
     """A text of this exception, as every replica has it."""
-    text = _FOLDER_OF_MODULE.sub(r"\1", _ADDRESS.sub("...", text))
+    text = without_addresses(text)
+    if len(text) > _LENGTH_MAX:
+        doubt = _MAY_DIFFER.search(text)
+        return text if doubt is None else text[: doubt.start()] + "..."
+    text = _FOLDER_OF_MODULE.sub(r"\1", text)
     if isinstance(error, ImportError | AttributeError):
         text = _FOLDER_IN_ERROR.sub(r"\1", text)
     return _with_sorted_sets(text) if "{" in text else text
@@ -37,14 +50,9 @@ class _Brackets:
 
     def text(self, closing: str = "") -> str:
         items = ["".join(item) for item in self.items]
-        # Numbers have the same hashes everywhere, and plain words are no `repr`.
-        if closing and self.is_set and not all(_NUMBER.fullmatch(one) or _is_word(one) for one in items):
+        if closing and self.is_set and any(map(_HASHED_BY_PROCESS.search, items)):
             items.sort()
         return self.opening + ", ".join(items) + closing
-
-
-def _is_word(item: str) -> bool:
-    return item.replace(" ", "_").isidentifier() and item != "None"
 
 
 def _with_sorted_sets(text: str) -> str:

@@ -21,9 +21,8 @@ class Served:
     ) -> None:
         self._catalogue: Final = catalogue
         self._use: Final = use
-        self.version: Final = catalogue.version or ""
         self.began_in_format_2: Final = catalogue.lenient is not None
-        self._version = self.version
+        self._version = catalogue.version or ""
         """The one whose modules are used."""
         self._earlier: Final[dict[tuple[str, str, int], StoredClass]] = {}
         self.trouble: NotReady | None = None

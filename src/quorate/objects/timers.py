@@ -23,6 +23,7 @@ _HEAP: Final = b"\0timers"
 _INDEX: Final = b"\0timer index\0"
 _CALL: Final = b"\0timer call\0"
 _AWAITED: Final = b"\0timer methods"
+_SUSPENDED: Final = b"\0timer methods suspended"
 _FIRST: Final = _HEAP + encode(0)
 
 _Place = tuple[int, int]
@@ -45,11 +46,10 @@ class Timer(msgspec.Struct, array_like=True):
     """The names of its arguments, with the shapes that their annotations had."""
     pause: int = 0
     """The microseconds for which it was last put off."""
-    skipped_under: str | None = None
-    """The version that was in force when its batch was skipped. It waits for another one."""
 
 
 _read_timer: Final = msgspec.msgpack.Decoder(Timer).decode
+_read_suspended: Final = msgspec.msgpack.Decoder(list[tuple[str, str]]).decode
 _read_awaited: Final = msgspec.msgpack.Decoder(dict[tuple[str, ...], int]).decode
 
 
@@ -118,6 +118,26 @@ def take_due(rows: Rows, time: int) -> tuple[int, Timer] | None:
     first = rows.get(_FIRST)
     timer = None if first is None or first[0] > time else remove(rows, first[1])
     return None if timer is None else (first[1], timer)
+
+
+def suspend(rows: Rows, timer: Timer) -> None:
+    """Let no timer call the method of this one, until `resume_all`."""
+    rows.put(_SUSPENDED, encode(sorted({*_suspended(rows), (timer.kind, timer.method)})))
+
+
+def is_suspended(rows: Rows, timer: Timer) -> bool:
+    """Whether its method is suspended."""
+    return (timer.kind, timer.method) in _suspended(rows)
+
+
+def resume_all(rows: Rows) -> None:
+    """Another version is in force."""
+    rows.put(_SUSPENDED, None)
+
+
+def _suspended(rows: Rows) -> list[tuple[str, str]]:
+    row = rows.get(_SUSPENDED)
+    return [] if row is None else _read_suspended(row)
 
 
 def awaited(rows: Rows) -> dict[tuple[str, ...], int]:

@@ -38,7 +38,7 @@ from quorate.objects.execution import Execution, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.losses import losses_of_upgrade
-from quorate.objects.messages import equal_everywhere
+from quorate.objects.messages import equal_everywhere, without_addresses
 from quorate.objects.migrations import CATALOGUE, Catalogue, read_catalogue, updated
 from quorate.objects.outdated import is_outdated
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
@@ -133,7 +133,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
                     value = execution.call(call, has_types=has_types)
                 values.append(msgspec.Raw(value))
         except Exception as error:  # noqa: BLE001 - it goes on to the caller
-            return self._raised(error, len(values), has_types)
+            return self._raised(error, len(values), has_types, is_older=execution is None)
         finally:
             surround(before)
         self._write(rows)
@@ -163,13 +163,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         if isinstance(error, NotReady) or (isinstance(error, MemoryError) and not self.table.is_asked):
             raise error
 
-    def _raised(self, error: Exception, index: int, has_types: bool) -> bytes:
+    def _raised(self, error: Exception, index: int, has_types: bool, is_older: bool = False) -> bytes:
         """The result of an operation whose call with this number raised."""
         self._raise_own_trouble(error)
         if has_types:
             return encode_plain(RaisedWithTypes(index, msgspec.Raw(write_exception(error))))
         arguments = [part if type(part) in _TRAVELS else f"<{type(part).__name__}>" for part in error.args]
-        arguments = [equal_everywhere(part, error) if type(part) is str else part for part in arguments]
+        mend = without_addresses if is_older else partial(equal_everywhere, error=error)
+        arguments = [mend(part) if type(part) is str else part for part in arguments]
         return encode(Raised(index, type(error).__name__, arguments))
 
     def next_deadline(self) -> int | None:
@@ -187,13 +188,15 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             call_nested(self._fire, served, number, timer, context._replace(client=timer.client))
 
     def skip_tick(self, context: Context) -> None:
-        """GUARD-4: any of the timers of this tick may be deadly. Those of the user's classes wait for a new version."""
+        """GUARD-4: any of the timers of this tick may be deadly. If its method is the user's, all timers of that method
+        wait for a new version, as many more may be due."""
         served = self._prepare(context)
         assert served is not None, "older formats have no deadlines"
         for number, timer in self._take_due(context):
-            stored = served.classes.get(timer.kind)
+            stored, rows = served.classes.get(timer.kind), ChangedRows(self.table)
             if stored is not None and not stored.kind.is_built_in:
-                timer.skipped_under = served.version
+                timers.suspend(rows, timer)
+            self._write(rows)
             self._put_off(number, timer, context)
 
     def _take_due(self, context: Context) -> Iterator[tuple[int, timers.Timer]]:
@@ -339,6 +342,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             if objections:
                 raise ValueError("; ".join(objections))
             rows.put(CATALOGUE, encode_plain(catalogue))
+            timers.resume_all(rows)
         rows.put(VERSION_KEY, arguments[0])
         return None
 
