@@ -726,3 +726,40 @@ def test_an_entry_that_a_call_has_used_is_not_migrated_again(bank_of):
     bank["a"].do("assert self.x[0] == 300")
     bank.switch(body.format("1000 * old"))
     assert bank["a"].show("self.x") == "[300, 4000]"
+
+
+def test_what_a_migration_moves_keeps_its_names(bank_of):
+    bank = bank_of(EUROS)
+    bank.switch("x: Entry | None = None\nc: Colour | None = None", with_pair("lat: int; lon: int"))
+    bank["a"].do("self.x, self.c = Entry(48, 2), Colour.RED")
+    head = with_pair("lon: int; lat: int").replace('"RED": "red", "BLUE": "blue"', '"RED": "blue", "BLUE": "red"')
+    moved = (
+        "y: Entry | None = None\nd: Colour | None = None\ndef upgrade(self, old): self.y, self.d = old['x'], old['c']"
+    )
+    bank.switch(moved, head)
+    assert bank["a"].show("self.y, self.d.name") == "(Entry(lon=2, lat=48), 'RED')"
+
+
+def test_a_migration_that_is_kept_drops_no_field_that_a_later_version_has_removed(bank):
+    bank.switch(CENTS)
+    bank["a"].do("pass")
+    bank.switch(CENTS.replace('owner: str = ""', ""))
+    bank["b"].do("pass")
+    bank.switch("cents: int = 0\nname: str = ''\ndef upgrade(self, old): self.name = old.get('owner', '')")
+    assert [bank[name].show("self.cents, self.name") for name in "abc"] == ["(500, 'alice')"] * 3
+
+
+def test_a_migration_of_entries_that_is_written_otherwise_runs_or_is_refused(bank_of):
+    bank = bank_of(body := "x: quorate.Log[int] = quorate.Log()\n")
+    bank["a"].do("self.x.append(5)")
+    with pytest.raises(ValueError, match="call its parameter `old`"):
+        bank.switch(body + "@staticmethod\ndef upgrade_x(one): return 100 * one")
+    bank.switch(body + "@classmethod\ndef upgrade_x(cls, old): return 100 * old")
+    assert bank["a"].show("self.x") == "[500]"
+
+
+def test_a_method_that_may_be_meant_as_a_migration_is_refused_with_changed_fields(bank):
+    with pytest.raises(ValueError, match="call its parameter `old`"):
+        bank.switch(CENTS.replace("old", "previous"))
+    bank.switch(EUROS + (method := "\ndef upgrade(self, plan): ..."))
+    bank.switch(EUROS + "\nplan: str = ''" + method)

@@ -1,16 +1,23 @@
 """Classes and methods that are written in less usual ways behave as in plain Python, or are refused."""
 
+import os
+import random
+import sys
+import time
 from collections import Counter, defaultdict, deque
 from dataclasses import dataclass, make_dataclass
+from datetime import UTC, datetime
 from enum import Enum
 from functools import cached_property, wraps
 from typing import Any
+from uuid import uuid4
 
 import pytest
 
 import quorate
 from objects.conftest import Replica
 from quorate.objects import codec
+from quorate.objects.hints import type_of
 from quorate.objects.instances import OpenScope
 
 MISSING = object()
@@ -116,6 +123,11 @@ def test_a_subclass_is_stored_whatever_it_overrides(content):
         ("self.entries = Counter('aab')", "would not behave like a Counter"),
         ("self.items = deque([1], maxlen=2)", "would not behave like a deque"),
         ("self.items = 'abc'", "assign a list, not text"),
+        ("self.value = type('Bag', (dict,), {})(); self.value.__dict__ = self.value", "is its own `__dict__`"),
+        (
+            "self.entries[make_dataclass('Id', ['x'], bases=(UserId,), frozen=True, eq=False)(1, 2)] = 1",
+            "cannot be the key",
+        ),
     ],
 )
 def test_what_would_change_by_being_stored_is_refused(box, code, complaint):
@@ -140,7 +152,7 @@ def test_whatever_a_queue_accepts_can_be_taken(replica):
     assert queue.available() == 0
 
 
-_ = Counter, defaultdict, deque  # for the code that `do` runs
+_ = Counter, defaultdict, deque, os, random, time, uuid4  # for the code that is given as text
 
 
 @quorate.replicated
@@ -208,3 +220,72 @@ def test_models_differ_by_their_extra_fields():
     values["k"] = cls(n=2)
     assert [values.compare_and_set("k", cls(n=n), cls(n=3)) for n in (1, 2)] == [False, True]
     assert [all_of.add(one) for one in (cls(a=1, b=1), cls(a=1, b=2), cls(b=1, a=1))] == [True, True, False]
+
+
+@dataclass
+class Booking:
+    until: float
+    source: str
+
+    def __post_init__(self):
+        if self.until < 0:
+            raise ValueError("no time is negative")
+        if self.until < eval(self.source):  # noqa: S307
+            raise ValueError("this is past")
+
+
+@dataclass(frozen=True, eq=False)
+class Ticket:
+    seat: int
+
+
+@quorate.replicated
+class Desk:
+    def book(self, booking: Booking) -> None:
+        pass
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "time.time()",
+        "datetime.now(UTC).year",
+        "datetime.today().year",
+        "random.randint(1, 9)",
+        "uuid4().int",
+        "os.stat('.').st_mode",
+    ],
+)
+def test_a_check_is_repeated_as_far_as_all_replicas_agree_on_it(source):
+    desk, booking = Replica(Desk).open(Desk, "a"), Booking(1e99, source)
+    booking.until = 0
+    desk.book(booking)
+    booking.until = -1
+    with pytest.raises(ValueError, match="no time is negative"):
+        desk.book(booking)
+    assert sys.getprofile() is None
+
+
+def test_the_times_of_pydantic_are_accepted_whenever_they_are_executed():
+    pydantic = pytest.importorskip("pydantic")
+    for hint in (pydantic.AwareDatetime, pydantic.FutureDatetime):
+        cls = pydantic.create_model("Slot", at=(hint, ...))
+        slot, scope = cls.model_construct(at=datetime(2000, 1, 1, tzinfo=UTC)), OpenScope()
+        assert type_of(cls).fits(codec.read_arguments(codec.write(slot, scope), scope))
+
+
+def test_a_stored_exception_does_not_show_the_order_of_a_set():
+    assert codec.write(ValueError("{'a', 'b'} is not in list")) == codec.write(ValueError("{'b', 'a'} is not in list"))
+
+
+def test_what_equals_only_itself_stays_itself(box):
+    box.do("self.value = Ticket(1); self.other = [self.value]")
+    box.do("assert self.value in self.other")
+
+
+def test_a_cached_hash_does_not_travel():
+    attrs = pytest.importorskip("attrs")
+    value = attrs.make_class("Name", ["text"], frozen=True, unsafe_hash=True, cache_hash=True)("a")
+    before = codec.write(value)
+    hash(value)
+    assert codec.write(value) == before

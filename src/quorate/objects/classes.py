@@ -298,7 +298,7 @@ def _upgrades_of(cls: type, fields: Iterable[str]) -> dict[str, Callable[..., An
     found = {}
     for target, name in (*((field, f"upgrade_{field}") for field in fields), ("", "upgrade")):
         function: Any = getattr(cls, name, None)
-        parameters = list(inspect.signature(function).parameters) if inspect.isfunction(function) else []
+        parameters = list(inspect.signature(function).parameters) if inspect.isroutine(function) else []
         if target and parameters == ["self", "old"]:
             raise TypeError(f"{cls.__name__}.{name} migrates one entry: make it a `@staticmethod` that takes `old`")
         if parameters == (["old"] if target else ["self", "old"]):

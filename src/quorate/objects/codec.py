@@ -21,6 +21,7 @@ from msgspec.msgpack import Ext
 from quorate.objects.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
 from quorate.objects.instances import Layout, Parts, Scope, StandIn, layout_of, parts_of, plain, stand_in
 from quorate.objects.rows import encode
+from quorate.objects.validation import validate
 
 DEPTH_MAX: Final = 200
 """Values may be nested so deep. An instance or a set counts twice, as reading it nests twice as many calls. The limit
@@ -95,24 +96,9 @@ def read_arguments(written: bytes | msgspec.Raw, scope: Scope) -> Any:
     value = reader.read(written)
     if reader.to_validate:
         for layout, made in reader.to_validate:
-            _validate(layout, made)
+            validate(layout, made)
         return _Reader(scope).read(written)
     return value
-
-
-def _validate(layout: Layout, made: Any) -> None:
-    assert layout.validate is not None
-    try:
-        layout.validate(made)
-    except AttributeError:
-        raise TypeError(
-            f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
-            "itself: let it accept that"
-        ) from None
-    except ValueError as error:
-        if type(error).__module__.startswith("pydantic"):  # its text names its version
-            raise ValueError(f"an argument is no valid {layout.name}: make it with its constructor") from None
-        raise
 
 
 class Owners:

@@ -423,6 +423,8 @@ def type_of(hint: Any, given: Given | None = None) -> Type:
     cls = NoneType if hint is None else origin or hint
     if not isinstance(cls, type) or cls in (Any, object) or getattr(cls, "_is_protocol", False):
         return ANY
+    if cls.__module__.startswith("pydantic.") and not is_model(cls):  # an `AwareDatetime` is a `datetime`
+        return ANY
     return _of_class(hint, cls, tuple(type_of(one, given) for one in arguments if one is not ...))
 
 

@@ -22,6 +22,8 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 import msgspec
 
+from quorate.objects.messages import equal_everywhere
+
 _IMMUTABLE_BASES: Final = (str, bytes, int, float, tuple, frozenset, Decimal)
 _FILLED_BY: Final[dict[Any, Callable[[Any, Any], None]]] = {list: list.extend, dict: dict.update, set: set.update}
 _NO_STATE: Final = frozenset({"__dict__", "__weakref__", "__orig_class__"})
@@ -29,6 +31,7 @@ MEMBER: Final = "_name_"
 """The attribute with the name of an enum's member."""
 ITEMS: Final = "_fields"
 """The attribute with the names of a named tuple's items, so that a later version may order them otherwise."""
+_CACHED_HASH: Final = "_attrs_cached_hash"
 FIELDS_SET: Final = "__pydantic_fields_set__"
 EXTRA: Final = "__pydantic_extra__"
 PRIVATE: Final = "__pydantic_private__"
@@ -75,7 +78,9 @@ class Layout:
         private = {name: _private_maker(one) for name, one in getattr(cls, "__private_attributes__", {}).items()}
         self._private: Final = {name: make for name, make in private.items() if make is not None and _is_constant(make)}
         self.has_factories: Final = self.fields != makers
-        self.is_mutable: Final = not _is_frozen(cls) if base is None else base not in (Enum, *_IMMUTABLE_BASES)
+        has_identity = base is None and (not _is_frozen(cls) or not defines_equality(cls))
+        self.is_mutable: Final = has_identity or base not in (None, Enum, *_IMMUTABLE_BASES)
+        """Whether it matters that an instance in two places is one."""
         members = {name: member for one in reversed(cls.__mro__) for name, member in vars(one).items()}
         own = {name for one in cls.__mro__ if one.__flags__ & _PLAIN_CLASS for name in vars(one)} - _NO_STATE
         self._slots: Final = sorted(name for name in own if isinstance(members[name], MemberDescriptorType))
@@ -92,6 +97,8 @@ class Layout:
         if self.base is Enum:
             return Parts(self.name, self.module, {MEMBER: value._name_}, (value._value_,))
         found = getattr(value, "__dict__", {})
+        if found is value:
+            raise TypeError(f"a {self.name} is its own `__dict__`, and cannot travel: give it a `__getattr__` instead")
         if self._slots:
             found = found | {name: getattr(value, name) for name in self._slots if hasattr(value, name)}
         attributes = {name: found[name] for name in self._attributes if name in found}
@@ -99,6 +106,8 @@ class Layout:
             attributes |= {name: found[name] for name in sorted(found) if name not in self._left_out}
         if FIELDS_SET in attributes:  # frozen, so that a frozen model has nothing mutable in it
             attributes[FIELDS_SET] = frozenset(attributes[FIELDS_SET])
+        if _CACHED_HASH in attributes:
+            attributes[_CACHED_HASH] = None
         if self.base is None:
             return Parts(self.name, self.module, attributes)
         if self.base is tuple and self.fields:
@@ -108,7 +117,10 @@ class Layout:
     def _base_of(self, value: Any) -> Any:
         assert self.base is not None
         if issubclass(self.base, BaseException):  # `args` lacks the file name of an OSError
-            return self.base.__reduce__(value)[1], value.args
+            both = self.base.__reduce__(value)[1], value.args
+            return tuple(
+                tuple(equal_everywhere(one, value) if type(one) is str else one for one in each) for each in both
+            )
         if self.base in (str, bytes, int, float):  # `str(value)` would ask the subclass
             return self.base.__getnewargs__(value)[0]
         if self.base is dict:  # nor may anything else that a subclass has overridden be used
@@ -119,7 +131,7 @@ class Layout:
         """A `cached_property` is not stored, so that no client can forge one. Says where that would lose a value."""
         for name in (name for name in self.caches if name in getattr(value, "__dict__", ())):
             cached, computed = vars(value)[name], getattr(self.cls, name).func(value)
-            is_comparable = cached is None or any("__eq__" in vars(one) for one in type(cached).__mro__[:-1])
+            is_comparable = cached is None or defines_equality(type(cached))
             if is_comparable and (cached != computed) is True and computed == computed:
                 yield (
                     f"`{self.name}.{name}` is a cached_property, which is not stored, and it would be computed "
@@ -223,8 +235,8 @@ class Layout:
     def validate(self) -> Callable[[Any], object] | None:
         """Runs the checks of the constructor again, and may spoil the instance. None: there are none."""
         cls = self.cls
-        if is_model(cls):
-            return _validate_model
+        if is_model(cls):  # `FutureDatetime` and its like read the clock in compiled code
+            return None if "'now_op'" in repr(cls.__pydantic_core_schema__) else _validate_model
         has_init_variables = len(getattr(cls, "__dataclass_fields__", ())) > len(self.fields) and any(
             field._field_type.name == "_FIELD_INITVAR" for field in cls.__dataclass_fields__.values()
         )
@@ -248,6 +260,11 @@ def _layout_of(cls: type[Any]) -> Layout | None:
 
 layout_of: Final[Callable[[type], Layout | None]] = cache(_layout_of)
 """The layout of a class. None: its instances cannot be stored."""
+
+
+def defines_equality(cls: type) -> bool:
+    """Whether its instances may equal others than themselves."""
+    return any("__eq__" in vars(one) for one in cls.__mro__[:-1])
 
 
 def is_model(cls: type[Any]) -> bool:
@@ -392,7 +409,12 @@ def parts_of(value: Any) -> Parts | None:
 
 def plain(parts: Parts) -> Any:
     """An instance without its class: the dictionary of a record, the value of an enum. That dictionary may be in a set,
-    and becomes an instance again when it is stored."""
+    and becomes an instance again when it is stored. So do a named tuple and a member, which go by their names."""
+    has_names = not {ITEMS, MEMBER}.isdisjoint(parts.attributes or ())
+    if parts.base and has_names and type(parts.base[0]) in _STAND_INS:
+        named: Any = _STAND_INS[type(parts.base[0])](parts.base[0])
+        named.parts, named.is_mutable = parts, False
+        return named
     if parts.base:
         return parts.base[0]
     fields = {name: value for name, value in (parts.attributes or {}).items() if name not in _OF_PYDANTIC}

@@ -128,6 +128,11 @@ def _is_equal_by_parts(key: Any) -> bool:
     equals: Any = type(key).__eq__
     if isinstance(key, StandIn | Enum):
         return True
+    if any(getattr(one, "eq_key", None) for one in getattr(type(key), "__attrs_attrs__", ())):
+        return False
+    owner = next(one for one in type(key).__mro__ if "__eq__" in vars(one))
+    if dataclasses.is_dataclass(owner) and len(dataclasses.fields(owner)) != len(dataclasses.fields(key)):
+        return False
     code = getattr(equals, "__code__", None)
     if code is None:
         return equals is not object.__eq__

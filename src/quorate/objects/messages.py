@@ -28,7 +28,7 @@ def without_addresses(text: str) -> str:
     return _ADDRESS.sub("...", text)
 
 
-def equal_everywhere(text: str, error: Exception) -> str:
+def equal_everywhere(text: str, error: BaseException) -> str:
     """A text of this exception, as every replica has it."""
     text = without_addresses(text)
     if len(text) > _LENGTH_MAX:

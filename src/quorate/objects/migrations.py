@@ -35,6 +35,10 @@ _BACK_OR_ON: Final = (
     "{title} has the fields that it had before its last migration, and not that migration. To go back, use the files "
     "of version {version} unchanged. To go on, keep the migration in this version"
 )
+_NEAR_MISS: Final = (
+    "{title} looks like a migration, and is none: call its parameter `old`. If it is something else, rename it, or add "
+    "it in a version that leaves the fields alone"
+)
 _ABANDONED: Final = (
     "{title} was rolled back, and some objects have had it. To run it for all objects, give it a new name with "
     "`@quorate.migration`"
@@ -72,6 +76,8 @@ class Migration(msgspec.Struct, array_like=True):
     """It was rolled back, and another migration followed. Nothing goes through it any more."""
     code: str = ""
     """A digest of the code that runs it."""
+    fields: list[str] = []
+    """Those of the class that runs it."""
 
 
 class History(msgspec.Struct, array_like=True):
@@ -121,6 +127,7 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
     for kind in own:
         history = new.classes[new.name_of(kind)]
         is_of_format_2 = catalogue.version is None and catalogue.lenient == version
+        objections += _near_misses(history, kind)
         objections += _note_migrations(history, kind, version, is_of_format_2)
         objections += _note_containers(history, kind, is_of_format_2)
         if kind.used_by_migrations & _FUNCTIONS_OF_METHODS:  # a use that is hidden from this raises when it runs
@@ -184,23 +191,24 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
     level, history.level = history.level, _level_of(history, own, shapes, version)
     objections += _unclear_direction(history, kind, shapes) + _stranded_entries(history, kind, level)
     for one in own:
-        _choose_code(one, history, version, kind.code_of_migrations[one.target])
+        _choose_version(one, history, kind, version)
         one.after = shapes[one.target]
     fields = {name: declared.shape for name, declared in kind.types.items()}
     history.shapes, history.declared = shapes, Declared(version, history.level, fields)
     return objections
 
 
-def _choose_code(migration: Migration, history: History, version: str, code: str) -> None:
-    """Let this version run a migration that it contains. But the entries that `upgrade` stores have yet to go through
-    the later migrations of entries. If those change their type, the earlier version goes on running it, until it is
-    corrected: the correction is written for the present types."""
+def _choose_version(migration: Migration, history: History, kind: Kind, version: str) -> None:
+    """Let this version run a migration that it contains, unless it is not corrected and was written for another class:
+    one with a field that it would now drop, or with entries that later migrations give another type."""
+    code = kind.code_of_migrations[migration.target]
     later = history.migrations[migration.level : history.level] if migration.version and not migration.target else []
     changes_types = any(one.before != one.after for one in later)
-    if changes_types and code == migration.code:
+    lacks_fields = not migration.target and not set(migration.fields) <= set(kind.fields)
+    if (changes_types or lacks_fields) and code == migration.code:
         return
     migration.level = migration.level if later and not changes_types else history.level
-    migration.version, migration.code = version, code
+    migration.version, migration.code, migration.fields = version, code, list(kind.fields)
 
 
 def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[str]:
@@ -212,6 +220,17 @@ def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[s
         for name in kind.fields
         if name in history.shapes and name not in kind.containers
     ]
+
+
+def _near_misses(history: History, kind: Kind) -> list[str]:
+    """Functions that would be migrations with another name for their parameter. But `upgrade(self, plan)` may well be
+    an ordinary method, unless it is new and the fields change with it."""
+    names = [f"upgrade_{field}" for field in kind.containers if field not in kind.upgrades]
+    found = [name for name in names if name not in kind.methods and callable(getattr(kind.cls, name, None))]
+    if history.shapes != _shapes_of(kind):
+        new = (name for name in ("upgrade", *names) if name in kind.methods and name not in history.signatures)
+        found += [name for name in new if len(kind.methods[name].types) == 1]
+    return [_NEAR_MISS.format(title=f"{kind.cls.__name__}.{name}") for name in found]
 
 
 def _title_of(kind: Kind, target: str) -> str:

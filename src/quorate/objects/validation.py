@@ -1,0 +1,62 @@
+"""Repeats the checks of an argument's constructor at a replica, as a client need not have run them.
+
+Constructors are written for clients, where they may well look at the clock. At a replica the verdict would then differ
+from that of the others, or of a replay. So a check ends, and counts as passed, where it begins to do that.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from traceback import walk_stack
+from typing import Any, Final
+
+from quorate.objects.instances import Layout
+
+_DIFFER: Final = frozenset({
+    *("time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "localtime", "gmtime"),
+    *("datetime.now", "datetime.utcnow", "datetime.today", "date.today"),
+    *("urandom", "Random.random", "Random.getrandbits", "open", "stat", "lstat", "listdir", "scandir", "getaddrinfo"),
+})  # fmt: skip
+"""The built-in functions behind clocks, random numbers and files."""
+
+
+class _WouldDiffer(BaseException):
+    """It is no `Exception`, so that a check which catches those does not go on."""
+
+
+def validate(layout: Layout, made: Any) -> None:
+    """Raise what the checks raise. They may spoil the instance."""
+    assert layout.validate is not None
+    try:
+        _run_while_deterministic(layout.validate, made)
+    except AttributeError:
+        raise TypeError(
+            f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
+            "itself: let it accept that"
+        ) from None
+    except ValueError as error:
+        if type(error).__module__.startswith("pydantic"):  # its text names its version
+            raise ValueError(f"an argument is no valid {layout.name}: make it with its constructor") from None
+        raise
+
+
+def _run_while_deterministic(check: Callable[[Any], object], made: Any) -> None:
+    before = sys.getprofile()
+    with suppress(_WouldDiffer):
+        sys.setprofile(_watch)
+        try:
+            check(made)
+        finally:
+            sys.setprofile(before if callable(before) else None)
+
+
+def _watch(frame: Any, event: str, function: Any) -> None:
+    if event == "c_call" and getattr(function, "__qualname__", "") in _DIFFER and not _is_importing(frame):
+        raise _WouldDiffer
+
+
+def _is_importing(frame: Any) -> bool:
+    """Only the first import of a module reads files, so that must not count."""
+    return any(one.f_code.co_filename.startswith("<frozen importlib") for one, _ in walk_stack(frame))
