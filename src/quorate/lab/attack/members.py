@@ -40,6 +40,10 @@ class Laboratory(NamedTuple):
         """Who the members are."""
         return self.cluster.configuration
 
+    def read_configuration_files(self) -> list[bytes]:
+        """The configuration as the folder has it now, unparsed: a cheap way to see that it has changed."""
+        return [(folder / CLUSTER_FILE).read_bytes() for folder in (self.cluster.client(), self.cluster.replica(0))]
+
 
 def is_laboratory(directory: Path) -> bool:
     """Whether the cluster in *directory* was made as a laboratory."""

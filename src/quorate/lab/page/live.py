@@ -20,8 +20,8 @@ import msgspec
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.lab.attack.callers import now
-from quorate.lab.attack.control import Told, Watch, ask
-from quorate.lab.attack.members import load_laboratory
+from quorate.lab.attack.control import Told, Watch, ask, tell
+from quorate.lab.attack.members import Laboratory, load_laboratory
 from quorate.lab.page.interventions import Interventions, decode_deed
 from quorate.lab.page.routes import LINES
 from quorate.lab.page.server import Answer, Route, as_json
@@ -41,6 +41,8 @@ PATIENCE: Final = 5_000_000
 """When the page has not asked for so long, in microseconds, nobody asks the replicas."""
 SETTLED: Final = 300_000
 """What a replica has seen is complete so long, in microseconds, before its last answer."""
+SILENT: Final = ("kill", "pause")
+"""The troubles with which a replica does not answer."""
 
 
 class Place:
@@ -54,25 +56,37 @@ class Place:
         self.heard_at = 0
         """When it has answered last."""
         self.told: Told | None = None
-        self.trouble: tuple[str, int] | None = None
-        """What is wrong with it, and since when."""
+        self.troubles: dict[str, int] = {}
+        """All that is wrong with it, and since when."""
+
+    def has(self, *troubles: str) -> bool:
+        """Whether it has one of these troubles."""
+        return any(trouble in self.troubles for trouble in troubles)
 
 
 class LiveCluster:
     """Watches the laboratory in a folder, from a thread of its own."""
 
     def __init__(self, directory: Path, has_values: bool) -> None:
-        laboratory = load_laboratory(directory)
-        settings = laboratory.configuration.settings
         self.name = directory.name
+        self._directory = directory
+        self._has_values = has_values
+        self._lock = Lock()
+        self._wanted_at = -PATIENCE
+        self._files: list[bytes] = []
+        """The configuration files as they were read last."""
+        self._begin(load_laboratory(directory))
+
+    def _begin(self, laboratory: Laboratory) -> None:
+        """Know nothing but the configuration. All that is set here holds for one incarnation only."""
+        settings = laboratory.configuration.settings
+        self._laboratory = laboratory
         self._quorums = quorums_of(laboratory.configuration.replica_count)
         self._interval = settings.checkpoint_interval
         self._answers = self._quorums.quorum if settings.read_only_path else self._quorums.weak
-        self._has_values = has_values
         self._places = [Place(at, folder) for at, folder in enumerate(laboratory.cluster.replicas())]
         self._events: list[Line] = []
         self._clients: dict[str, int] = {}
-        self._lock = Lock()
         self._stride = 1
         self._highest = 0
         self._measured = (0.0, 0, 0)
@@ -82,11 +96,24 @@ class LiveCluster:
         self._visitor = Visitor(laboratory)
         self._views: deque[tuple[int, int]] = deque(maxlen=VIEWS_MAX)
         """Views that honest replicas were in, and since when at the latest."""
-        self._wanted_at = -PATIENCE
-        self._loop = asyncio.new_event_loop()
+
+    def _notice_new_start(self) -> None:
+        """Begin anew if the folder holds another incarnation, as after `quorate up` has started the cluster empty."""
+        try:
+            files = self._laboratory.read_configuration_files()
+            if files == self._files:
+                return
+            laboratory = load_laboratory(self._directory)
+        except (OSError, QuorateError):
+            return  # it is being written, or is gone: its replicas are shown as dead until it is back
+        self._files = files
+        if laboratory.configuration.incarnation != self._laboratory.configuration.incarnation:
+            self._visitor.leave()
+            self._begin(laboratory)
 
     def start(self) -> None:
         """Begin to watch."""
+        self._loop = asyncio.new_event_loop()
         Thread(target=self._run, daemon=True).start()
 
     def routes(self) -> dict[str, Route]:
@@ -95,11 +122,24 @@ class LiveCluster:
 
     def _on_request(self, body: bytes) -> Answer:
         """Send the cluster a request, and wait for its answer."""
-        asyncio.run_coroutine_threadsafe(self._visitor.ask(), self._loop).result()
+        with self._lock:
+            self._notice_new_start()
+        asyncio.run_coroutine_threadsafe(self._request(), self._loop).result()
         return as_json("done")
+
+    async def _request(self) -> None:
+        places = self._places
+        seem_dead = all(place.has("kill") for place in places)
+        if seem_dead and not any(await asyncio.gather(*(tell(place.folder, ANSWER_SECONDS) for place in places))):
+            raise ConfigurationError(
+                f"no replica of this cluster runs. Start it: quorate up --lab --dir {self._directory}"
+            )
+        await self._visitor.ask()
 
     def _on_do(self, body: bytes) -> Answer:
         """Do something to a replica."""
+        with self._lock:
+            self._notice_new_start()
         doing = self._interventions.do(decode_deed(body), self._faulty())
         asyncio.run_coroutine_threadsafe(doing, self._loop).result()
         return as_json("done")
@@ -109,17 +149,17 @@ class LiveCluster:
             return {
                 at
                 for at, place in enumerate(self._places)
-                if place.trouble is not None or (place.told is not None and place.told.has_lied)
+                if place.troubles or (place.told is not None and place.told.has_lied)
             }
 
     def _run(self) -> None:
         asyncio.set_event_loop(self._loop)
-        self._loop.run_until_complete(asyncio.gather(*(self._follow(at) for at in range(len(self._places)))))
-
-    async def _follow(self, at: int) -> None:
-        """Fetch again and again what one replica has seen."""
-        place = self._places[at]
         while True:
+            self._loop.run_until_complete(asyncio.gather(*map(self._follow, self._places)))
+
+    async def _follow(self, place: Place) -> None:
+        """Fetch again and again what one replica has seen, until its incarnation is over."""
+        while place in self._places:
             if now() > self._wanted_at + PATIENCE:  # nobody looks at the page
                 await asyncio.sleep(PULL_SECONDS)
                 continue
@@ -127,10 +167,13 @@ class LiveCluster:
             try:
                 told = await ask(place.folder, Watch(place.after, self._stride, self._has_values), ANSWER_SECONDS)
             except QuorateError:
-                self._note_trouble(place, "pause" if at in self._interventions.paused else "kill")
+                with self._lock:
+                    self._note_silence(place, "pause" if place.replica in self._interventions.paused else "kill")
                 await asyncio.sleep(PULL_SECONDS)
                 continue
             with self._lock:
+                if place not in self._places:
+                    return
                 self._take(place, told)
                 self._note_view(place, asked_at, told.view)
                 self._measure()
@@ -139,12 +182,14 @@ class LiveCluster:
     # -------------------------------------------------------------------------------------------- what was seen
 
     def _take(self, place: Place, told: Told) -> None:
-        if told.seen_until < place.after:  # the process has started again
+        is_new = told.seen_until < place.after or (place.told is not None and place.told.pid != told.pid)
+        if is_new and place.after:  # the process has started again, and counts its lines from 0
             place.after = 0
             return
         place.told, place.after = told, told.seen_until
         place.heard_before, place.heard_at = place.heard_at, now()
-        self._note_trouble(place, "lie" if told.lies else "cut" if len(told.deaf_to) >= len(self._places) - 1 else "")
+        has = {"lie": bool(told.lies), "cut": len(told.deaf_to) >= len(self._places) - 1}
+        self._note_troubles(place, [what for what in has if has[what]])
         for data in told.seen:
             event: Line = {"by": place.replica, **msgspec.json.decode(data)}
             if not self._has_values:
@@ -165,10 +210,13 @@ class LiveCluster:
         """The newest view that an honest replica had entered by then."""
         return max((view for since, view in self._views if since <= moment), default=0)
 
+    def _note_silence(self, place: Place, why: str) -> None:
+        """A replica does not answer. What it said last about itself still holds."""
+        self._note_troubles(place, [*(what for what in place.troubles if what not in SILENT), why])
+
     @staticmethod
-    def _note_trouble(place: Place, what: str) -> None:
-        if what != (place.trouble or ("",))[0]:
-            place.trouble = (what, place.heard_before or now()) if what else None
+    def _note_troubles(place: Place, troubles: Sequence[str]) -> None:
+        place.troubles = {what: place.troubles.get(what, place.heard_before or now()) for what in troubles}
 
     def _measure(self) -> None:
         """Once a second: how fast the cluster is, and how few numbers are looked at because of that."""
@@ -219,6 +267,7 @@ class LiveCluster:
             return self._find(after)
 
     def _find(self, after: int) -> tuple[Line, list[Line], list[Line]]:
+        self._notice_new_start()
         if (events := self._view_change(after)) is None:
             events = self._life_of_a_number(after)
         events.sort(key=lambda event: event["t"])
@@ -226,13 +275,13 @@ class LiveCluster:
         more: dict[str, Any] = {"answers": self._answers, "rate": self._rate, "number": self._highest}
         begin = next((event["t"] for event in events if event.get("m") != "REQUEST"), now())  # a request may be older
         more["view"] = self._view_at(begin - 1)
+        more["incarnation"] = self._laboratory.configuration.incarnation
         return header(*sizes, **more), list(self._troubles()), events
 
     def _troubles(self) -> Iterator[Line]:
         """What is wrong with replicas now, and since when."""
         for at, place in enumerate(self._places):
-            if place.trouble is not None:
-                what, since = place.trouble
+            for what, since in place.troubles.items():
                 lies = {"how": place.told.lies} if what == "lie" and place.told is not None else {}
                 yield {"k": "do", "t": since, "what": what, "who": at, **lies}
 
@@ -250,6 +299,8 @@ class LiveCluster:
             proposals = [event for event in mine if event["k"] == "msg" and event["m"] == "PRE-PREPARE"]
             if proposals and max(event["t"] for event in mine) < settled:
                 followed = {request for event in proposals for request in event["r"] or ()}
+                if followed and all(map(_opens_session, followed)):
+                    continue  # the request that it was opened for begins before it ends, and would be passed over
                 asked = [
                     event for event in self._events if event["k"] == "msg" and followed & set(event.get("r") or ())
                 ]
@@ -258,8 +309,7 @@ class LiveCluster:
 
     def _settled(self) -> int:
         """Until when all running replicas have told what they saw."""
-        silent = ("kill", "pause")
-        heard = [place.heard_at for place in self._places if place.trouble is None or place.trouble[0] not in silent]
+        heard = [place.heard_at for place in self._places if not place.has(*SILENT)]
         return min(heard, default=0) - SETTLED
 
     def _view_change(self, after: int) -> list[Line] | None:
@@ -304,8 +354,7 @@ class LiveCluster:
     def _unheard(self, sender: int, receiver: int) -> list[int] | None:
         """The arrivals of a message that its receiver has not told of. It is lost if one of the two is cut off or dead.
         Else it is merely late."""
-        troubles = [self._places[node].trouble for node in (sender, receiver)]
-        return [] if any(trouble is not None and trouble[0] in ("cut", "kill") for trouble in troubles) else None
+        return [] if any(self._places[node].has("cut", "kill") for node in (sender, receiver)) else None
 
     def _with_clients(self, event: Line) -> Line:
         """The event with numbers for clients instead of the beginnings of their keys."""
@@ -323,6 +372,10 @@ def decode_moment(body: bytes) -> int:
         return msgspec.json.decode(body, type=int)
     except msgspec.DecodeError as error:
         raise ConfigurationError(f"this is no time: {error}") from None
+
+
+def _opens_session(request: str) -> bool:
+    return request.split(".")[1:2] == ["0"]
 
 
 def _is_of_view_change(event: Line) -> bool:

@@ -17,7 +17,9 @@ Newest = Callable[[int], tuple[Line, list[Line], list[Line]]]
 
 
 class LiveRecorder:
-    """Appends one episode after the other. What happens in between is left out, as on the page."""
+    """Appends one episode after the other. What happens in between is left out, as on the page.
+
+    A file holds one incarnation: the next one gives the same sequence numbers to other requests."""
 
     def __init__(self, path: Path, newest: Newest) -> None:
         try:
@@ -26,6 +28,7 @@ class LiveRecorder:
             raise ConfigurationError(f"--record {path}: {error.strerror}") from error
         self._newest = newest
         self._start: int | None = None
+        self._incarnation: str | None = None
         self._last = 0
         self._known: set[tuple[int, str]] = set()
         """What is wrong with which replica, as far as the file says it."""
@@ -56,7 +59,10 @@ class LiveRecorder:
             return
         if self._start is None:
             self._start = events[0]["t"]
+            self._incarnation = header.get("incarnation")
             self._file.write(encode_line(header))
+        if header.get("incarnation") != self._incarnation:
+            return
         present = {(trouble["who"], trouble["what"]) for trouble in troubles}
         for trouble in troubles:
             if (trouble["who"], trouble["what"]) not in self._known:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Final
 
 from quorate.client.aio import AsyncClient
@@ -20,6 +21,7 @@ class Visitor:
     def __init__(self, laboratory: Laboratory) -> None:
         self._laboratory = laboratory
         self._client: AsyncClient | None = None
+        self._loop: asyncio.AbstractEventLoop | None = None
 
     async def ask(self) -> None:
         """Have one request executed. Raises QuorateError if the service has no such request, or nobody answers."""
@@ -27,4 +29,10 @@ class Visitor:
         operation = dialect_of(configuration.service).encode(OPERATION)
         if self._client is None:
             self._client = AsyncClient(self._laboratory.callers[1], configuration)
+            self._loop = asyncio.get_running_loop()
         await self._client.invoke(operation, PATIENCE_SECONDS)
+
+    def leave(self) -> None:
+        """Close the connections. Any thread may call this."""
+        if self._client is not None and self._loop is not None:
+            self._loop.call_soon_threadsafe(self._client.close)

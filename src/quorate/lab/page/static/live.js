@@ -60,7 +60,10 @@ export class Live {
     const { isFree } = this;
     const lines = parseLines(await (await ask("/live", isFree ? this.after : Number.MAX_SAFE_INTEGER)).text());
     if (turn !== this.turn) return;
-    const [{ number, rate, until, present }] = lines;
+    const [{ number, rate, until, present, incarnation }] = lines;
+    // After the cluster was started empty, the picture is of one that is gone.
+    if (incarnation !== this.incarnation)
+      Object.assign(this, { incarnation, numbering: new Numbering(), shown: null, isWanted: true });
     title(
       `A running cluster, in slow motion. It has reached sequence number ${number.toLocaleString("en")}, and does ${rate.toLocaleString("en")} ${rate === 1 ? "operation" : "operations"} a second. ${SKIPPED}`,
     );
