@@ -13,6 +13,8 @@ LOOK = """(count) => {
   const look = (place) => {
     player.seek(place);
     const box = (element) => ["left", "top", "right", "bottom"].map((side) => element.getBoundingClientRect()[side]);
+    const { figure } = lab, inFigure = (x) => new DOMPoint(x).matrixTransform(figure.svg.getScreenCTM().inverse()).x;
+    const timeAt = (x) => player.pace.time(figure.left + inFigure(x) / figure.unit);
     return {
       now: player.now,
       caption: document.getElementById("caption").textContent.replaceAll("\\u00a0", " "),
@@ -38,6 +40,7 @@ LOOK = """(count) => {
         colours: all("[data-from]", ballot).map(({ dataset, classList }) => [dataset.digest, classList[0]]),
         status: ballot.querySelector(".status")?.textContent ?? "",
         tick: ballot.querySelector(".tick") !== null,
+        tickAt: all(".tick", ballot).map((tick) => timeAt(box(tick)[0] + 1))[0],
       })),
     };
   };
@@ -308,6 +311,10 @@ class Judge:
         assert len({voter for voter, _ in dots}) == len(dots), f"a replica has two dots: {ballot}"
         assert {tuple(dot) for dot in dots} <= self.votes(ballot, now), f"a dot for a vote that never came: {ballot}"
         self.ticks += ballot["tick"]
+        if ballot["tick"]:
+            before = {voter for voter, _ in self.votes(ballot, ballot["tickAt"] + 1)}
+            needed = self.header["answers"] if kind == "reply" else self.quorum
+            assert len(before) >= needed, f"a tick stands before the vote that earns it: {ballot}"
         most = max(sum(digest == other for _, other in dots) for _, digest in dots)
         if count := re.match(r"(\d+)( votes| of |/|$)", ballot["status"]):
             assert int(count[1]) < self.quorum, f"enough votes, no tick, and no word why: {ballot}"

@@ -50,6 +50,11 @@ def test_the_live_page_is_true_and_usable(running):
         do(page, primary, "Stop lying")
         expect(fault).to_have_text("has lied")
         expect(page.locator("#meter")).to_contain_text(f"1 faulty (replica {primary} lied")
+        do(page, primary, "It gives clients wrong answers.")
+        do(page, primary, "Lose its connections")
+        expect(fault).to_have_text("lies, is cut off")
+        do(page, primary, "Work again")
+        expect(fault).to_have_text("has lied")
         do(page, primary, "Die")
         expect(fault).to_have_text("is dead")
 

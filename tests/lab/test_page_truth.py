@@ -169,6 +169,41 @@ def test_what_would_puzzle_a_reader_of_the_paper_is_explained(page, link, name):
     assert words in " ".join([text_of(page, "#findings"), *(caption["text"] for caption in seen["told"])])
 
 
+@pytest.mark.parametrize("size", [WIDE, NARROW], ids=("wide", "narrow"))
+def test_a_ballot_stands_where_its_deciding_vote_arrives(page, link, size):
+    page.set_viewport_size(size)
+    deeds = (*lies("equivocate", 0), Deed(55_000, "kill", 0))
+    play(page, link, Experiment(seed=5, clients=2, end=230_000, deeds=deeds), 3)
+    page.evaluate("lab.goTo(lab.run.viewChanges.get(1).ballots[0].step.t + 1)")
+    assert page.locator('.ballot[data-about*="view-change"] .tick').count() == 1
+
+
+def test_a_view_change_alone_is_evidence_of_two_proposals(page, link):
+    """A running cluster shows a view change without the proposals that caused it."""
+    text = run_file(Experiment(seed=5, clients=2, end=230_000, deeds=lies("equivocate", 0)))
+    kept = [line for line in text.splitlines() if json.loads(line).get("m") in (None, "VIEW-CHANGE", "NEW-VIEW")]
+    open_at(page, link, "/watch")
+    page.evaluate(PLAY, "\n".join(kept))
+    page.evaluate("lab.goTo(lab.run.end)")
+    assert "heard of two different proposals" in text_of(page, "#findings")
+
+
+def test_a_new_view_that_backups_had_to_pass_on_is_evidence(page, link):
+    deeds = (Deed(63_000, "kill", 0), *lies("withhold-new-view", 1))
+    play(page, link, Experiment(seed=2, replicas=7, clients=2, end=222_000, deeds=deeds), 1)
+    assert "only to replicas 5 and 6. Replica 2 got it from another backup" in text_of(page, "#findings")
+
+
+def test_all_troubles_of_a_replica_are_named(page, link):
+    play(page, link, Experiment(end=60_000, deeds=(*lies("wrong-replies", 3), Deed(45_000, "cut", 3))), 1)
+    assert text_of(page, '.node[data-node="3"] .fault') == "lies, is cut off"
+
+
+def test_a_new_link_takes_away_the_notice_about_the_old_one(page, link):
+    page.evaluate("""async () => (await import("./notice.js")).notify("the lab does not answer any more")""")
+    open_at(page, link, "/tour/2")
+
+
 def test_a_recording_names_the_replicas_that_an_attacker_took_over(page, link):
     lines = []
     takeovers = tuple(Takeover(replica, ("phantom-vote",), 40_000, False) for replica in (2, 3))

@@ -5,14 +5,16 @@ const KEY = "quorate-lab-key";
 const recorded = JSON.parse(document.getElementById("recorded")?.textContent ?? "null");
 let key = "";
 
+// Returns whether the link has brought a key.
 export function takeKey() {
-  if (recorded) return;
+  if (recorded) return false;
   const [, given] = location.hash.match(/[#&]key=([\w-]+)/) ?? [];
   if (given) {
     localStorage.setItem(KEY, given);
     history.replaceState(null, "", location.pathname + location.hash.replace(/&?key=[\w-]+/, ""));
   }
   key = given ?? localStorage.getItem(KEY) ?? "";
+  return Boolean(given);
 }
 
 export async function ask(path, question = null) {

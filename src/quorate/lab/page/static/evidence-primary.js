@@ -4,6 +4,7 @@ import { duration, quoted, replicas, versionsOf } from "./words.js";
 
 const SECOND = 1e6;
 const LATE = 5; // times as long as usual
+const TWO = "the primary told others something else";
 
 const IMPATIENT = [
   "the oldest request was not executed in time",
@@ -38,7 +39,20 @@ export function twoProposals(suspect) {
     const t = Math.max(rival.t, Math.min(end, (times.prepare ?? rival.t) + 1800));
     return { t, text: `For sequence number ${number} it told ${versionsOf(suspect.run, told)}.${how}` };
   }
-  return null;
+  return reportOfTwoProposals(suspect);
+}
+
+// A running cluster shows a view change without the proposals that caused it.
+function reportOfTwoProposals({ run, who, since }) {
+  const found = run.steps.find(
+    ({ e, t, view, reason, isHonest }) =>
+      e === "view-change" && isHonest && t >= since && reason === TWO && run.views.primaryOf(view - 1) === who,
+  );
+  if (!found) return null;
+  return {
+    t: found.t,
+    text: `Backups told each other what it had proposed, and replica ${found.by} heard of two different proposals for one number.`,
+  };
 }
 
 export function sameRequestTwice(suspect) {

@@ -114,6 +114,21 @@ export function withheldNewView({ run, who, since, mine }) {
       text: `It sent its NEW-VIEW for view ${view} ${whom}. Replica ${gaveUp.by} waited in vain, and asked for view ${view + 1}.`,
     };
   }
+  return passedOnNewView({ run, who, since, mine });
+}
+
+// The view began all the same, because backups pass a NEW-VIEW on.
+function passedOnNewView({ run, who, since, mine }) {
+  for (const { e, t, by, view, isHonest } of run.steps) {
+    if (e !== "entered-view" || !isHonest || by === who || run.views.primaryOf(view) !== who) continue;
+    if (!(run.viewChanges.get(view)?.t >= since)) continue;
+    const told = mine.filter(({ m, v, t: sent }) => m === "NEW-VIEW" && v === view && sent < t).map(({ to }) => to);
+    if (told.length && !told.includes(by))
+      return {
+        t,
+        text: `It sent its NEW-VIEW for view ${view} only to ${replicas(told)}. Replica ${by} got it from another backup.`,
+      };
+  }
   return null;
 }
 

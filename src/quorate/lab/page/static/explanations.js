@@ -1,7 +1,7 @@
 // An explanation of everything that can be clicked, and the rule that it follows.
 
 import { whyEnough } from "./captions.js";
-import { capital, duration, nameOf, quoted, roleOf, TROUBLES, waitOf } from "./words.js";
+import { capital, duration, faultOf, nameOf, quoted, roleOf, waitOf } from "./words.js";
 
 const MESSAGES = {
   REQUEST: ["“Please execute this.” The client authenticates it, so nobody can change it on the way.", "REQ-1"],
@@ -81,12 +81,12 @@ function timeOf({ isGuessed, took, arrival, t }) {
 }
 
 function explainReplica(run, node, now) {
-  const trouble = run.troubleOf(node, now);
+  const fault = faultOf(run, node, now);
   const log = run.logOf(node, now).map(({ number, label }) => `${number}: ${label}`);
   const facts = [
     ["role", roleOf(run, node, now)],
     ["executed last", run.isHonest(node, now) ? log.join(", ") || "nothing yet" : "nobody knows"],
-    ...(trouble ? [["fault", `it ${TROUBLES[trouble.what]}`]] : []),
+    ...(fault ? [["fault", `it ${fault}`]] : []),
   ];
   const why =
     waitOf(run, node, now) ??

@@ -18,12 +18,14 @@ const CHECKING = "checking…";
 
 export function drawBallots(figure) {
   const { run, now } = figure;
+  const first = figure.pace.time(figure.frame?.[0] ?? 0) - 1;
   const draw = (ballot, begin, end, isStacked = false) => {
     // What a liar has counted means nothing, and a replica that is dead or recovers counts nothing.
     const isOut = ({ what, who, t, until }) =>
       ["lie", "recover"].includes(what) && who === ballot.by && t <= Math.min(now, end) && !(until < begin);
     const isGone = run.deeds.some(isOut) || run.deedAt(ballot.by, "kill", begin);
-    if (begin >= figure.since && begin <= now && !isGone && figure.shows(ballot.kind.toUpperCase()))
+    const isInSight = begin >= first && begin <= now && Math.max(begin, ballot.votes.at(-1)?.t ?? 0) >= figure.since;
+    if (isInSight && !isGone && figure.shows(ballot.kind.toUpperCase()))
       drawBallot(figure, ballot, begin, isStacked);
   };
   for (const { t, ballots } of run.viewChanges.values())
@@ -47,20 +49,25 @@ function fooledFirst(ballots) {
 }
 
 // Where there is room, dots have the numbers of their replicas, and a word says what the ballot has come to.
-function measure({ run, unit, width }, { kind }, isStacked) {
+// `rest` is the room that is left for the tick and the word.
+function measure({ run, unit, width }, { kind }, isStacked, rest) {
   const step = run.n > 7 ? 9 : run.n > 4 && unit < 130 ? 10 : 14;
   const dots = 4 + run.n * step;
   const room = Math.max(unit * (kind === "reply" ? 2 : 1.45), isStacked ? width * 0.65 : 0);
-  const hasWords = dots + widthOf("committed", SIZE) + 24 <= room;
+  const hasWords = dots + widthOf("committed", SIZE) + 24 <= Math.min(room, dots + rest);
   return { step, dots, hasWords, width: dots + (hasWords ? widthOf("committed", SIZE) + 24 : 28) };
 }
 
 // It stands where its votes arrive, and leaves the figure with them: else it would pass for the next round's.
+// It follows votes that come late, so its tick is never left of the vote that earns it.
 function drawBallot(figure, ballot, begin, isStacked) {
   const state = ballot.at(figure.now);
   if (!state.votes.some(({ t }) => figure.x(t) >= 0)) return;
-  const size = measure(figure, ballot, isStacked);
-  const x = figure.x(begin) + Math.max(figure.unit * 0.45, figure.unit * 1.15 - size.width / 2),
+  const counted = state.votes.filter(({ digest }) => digest === state.digest).slice(0, ballot.needed);
+  const latest = figure.x(Math.max(begin, ...counted.map(({ t }) => t)));
+  const size = measure(figure, ballot, isStacked, state.isDone ? figure.width - latest : Infinity);
+  const usual = figure.x(begin) + Math.max(figure.unit * 0.45, figure.unit * 1.15 - size.width / 2);
+  const x = Math.max(usual, latest - size.dots),
     y = figure.y(ballot.by);
   const [above, below] = [y - HEIGHT - 12, y + 12];
   const places = (x < 0 ? [x] : [x, x + 8, x + 20, x + size.width + 3]).map((left) => [left, above]);
@@ -82,7 +89,7 @@ function drawBallot(figure, ballot, begin, isStacked) {
     return made;
   });
   const status = statusOf(figure.run, ballot, state, figure.now);
-  const key = JSON.stringify([state, status]);
+  const key = JSON.stringify([state, status, size.hasWords]);
   if (group.dataset.key !== key) group.replaceChildren(...parts(figure.run, ballot, state, status, size));
   group.dataset.key = key;
   set(group, { transform: `translate(${box.x.toFixed(1)} ${(box.y + HEIGHT / 2).toFixed(1)})` });

@@ -6,7 +6,7 @@ import { Display } from "./display.js";
 import { $ } from "./dom.js";
 import { Guide } from "./guide.js";
 import { Live } from "./live.js";
-import { notify } from "./notice.js";
+import { dismiss, notify } from "./notice.js";
 import { Workbench } from "./workbench.js";
 
 const TITLES = { tour: "Tour", watch: "Watch", break: "Break it", live: "Live" };
@@ -51,7 +51,7 @@ async function start(act) {
 }
 
 addEventListener("hashchange", () => {
-  takeKey();
+  if (takeKey()) dismiss(); // the notice was about the lab of the old link
   start(screens.tour ? route : begin);
 });
 addEventListener("unhandledrejection", (event) => {

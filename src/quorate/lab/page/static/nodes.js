@@ -1,7 +1,7 @@
 // The two ends of each lane: whose it is and how it is, and what it has executed.
 
 import { $, button, element, put, refresh } from "./dom.js";
-import { capital, nameOf, roleOf, TROUBLES } from "./words.js";
+import { capital, faultOf, nameOf, roleOf } from "./words.js";
 
 const SHOWN = 2;
 
@@ -45,7 +45,7 @@ export function showNodes(run, now) {
     }
     row.classList.toggle("primary", node === run.views.primaryAt(now));
     put(row.querySelector(".role"), roleOf(run, node, now));
-    put(row.querySelector(".fault"), TROUBLES[run.troubleOf(node, now)?.what] ?? (run.hasLied(node) ? "has lied" : ""));
+    put(row.querySelector(".fault"), faultOf(run, node, now) || (run.hasLied(node) ? "has lied" : ""));
     showLog($("logs").children[place], run, node, now);
   }
 }

@@ -34,7 +34,7 @@ function numberBefore(run, now) {
 // Liars can break safety when they are more than f. Who is merely away can only make the others wait.
 export function showMeter(run, now) {
   const all = run.faultyAt(now).length;
-  const former = run.faultyAt(now).filter((node) => !run.troubleOf(node, now));
+  const former = run.faultyAt(now).filter((node) => !run.troublesOf(node, now).length);
   const why = former.length ? ` (${replicas(former)} lied: faulty until restarted)` : "";
   const liars = run.liarsAt(now).length;
   const boxes = "■".repeat(all) + "□".repeat(Math.max(0, run.f - all));

@@ -240,9 +240,9 @@ export class Run {
     return !this.deedAt(node, "lie", now);
   }
 
-  // Whether a replica or a client is dead, lies, is cut off, stands still or recovers; null if all is well.
-  troubleOf(node, now) {
-    return ["kill", "lie", "cut", "pause", "recover"].map((what) => this.deedAt(node, what, now)).find(Boolean) ?? null;
+  // Whether a replica or a client is dead, lies, is cut off, stands still or recovers: all of these that hold.
+  troublesOf(node, now) {
+    return ["kill", "lie", "cut", "pause", "recover"].filter((what) => this.deedAt(node, what, now));
   }
 
   // A replica of a live cluster that has stopped lying may have spoilt its own state, so it stays faulty.
@@ -251,7 +251,7 @@ export class Run {
   }
 
   faultyAt(now) {
-    return [...Array(this.n).keys()].filter((node) => this.troubleOf(node, now) || this.hasLied(node));
+    return [...Array(this.n).keys()].filter((node) => this.troublesOf(node, now).length || this.hasLied(node));
   }
 
   // A liar counts until it has recovered, since what it said before is believed for so long.

@@ -1,14 +1,14 @@
 // The figure as a table, for those who cannot see it: who has heard whom about the present sequence number.
 
 import { element, refresh } from "./dom.js";
-import { roleOf, TROUBLES } from "./words.js";
+import { faultOf, roleOf } from "./words.js";
 
 const COLUMNS = ["Replica", "State", "Prepare", "Commit", "Executed last"];
 
 export function showTable(table, run, now) {
   const round = run.roundAt(now);
   const rows = Array.from({ length: run.n }, (_, node) => {
-    const state = [`Replica ${node}`, TROUBLES[run.troubleOf(node, now)?.what] ?? roleOf(run, node, now)];
+    const state = [`Replica ${node}`, faultOf(run, node, now) || roleOf(run, node, now)];
     if (!run.isHonest(node, now)) return [...state, "unknown", "unknown", "unknown"];
     if (run.deedAt(node, "recover", now)) return [...state, "does not vote", "does not vote", "catches up"];
     const log = run.logOf(node, now).map(({ label }) => label);

@@ -2,13 +2,19 @@
 
 import { letter } from "./run.js";
 
-export const TROUBLES = {
+const TROUBLES = {
   lie: "lies",
   kill: "is dead",
   cut: "is cut off",
   pause: "stands still",
   recover: "recovers",
 };
+
+// All that is wrong with a node, for example "lies, is cut off". One that is dead does nothing else.
+export function faultOf(run, node, now) {
+  const troubles = run.troublesOf(node, now);
+  return (troubles.includes("kill") ? ["kill"] : troubles).map((what) => TROUBLES[what]).join(", ");
+}
 
 export function nameOf(run, node) {
   return node < run.n ? `replica ${node}` : `client ${letter(node - run.n)}`;
