@@ -56,11 +56,14 @@ class Hands:
         self._cutter = cutter
         self._paused: dict[int, int] = {}
         """The processes that are stopped."""
+        self._cuts: dict[tuple[str | int, ...], Sequence[Path]] = {}
+        """The paths of each attack on links that has not ended."""
 
     async def begin(self, attack: Attack, replicas: Sequence[int], seed: int) -> None:
         """Begin the attack with these replicas."""
         if attack.perturbation in SHAPES:
-            await self._cutter.cut(lost_paths(attack.perturbation, replicas, self._replica_count))
+            self._cuts[attack.name, *replicas] = lost_paths(attack.perturbation, replicas, self._replica_count)
+            await self._apply_cuts()
             return
         for replica in replicas:
             if attack.kind is Kind.REPLICA:
@@ -71,7 +74,8 @@ class Hands:
     async def end(self, attack: Attack, replicas: Sequence[int]) -> None:
         """End the attack, as far as it can be undone."""
         if attack.perturbation in SHAPES:
-            await self._cutter.mend()
+            self._cuts.pop((attack.name, *replicas), None)
+            await self._apply_cuts()
         for replica in replicas:
             with suppress(NotRunning):
                 if attack.kind is Kind.REPLICA:
@@ -80,6 +84,11 @@ class Hands:
                     await self.resume(replica)
                 elif attack.name == "clock-jump":
                     await ask(self._folder(replica), Jump(0))
+
+    async def _apply_cuts(self) -> None:
+        """A cutter replaces all cuts, so it is given those of all attacks."""
+        lost = list(dict.fromkeys(path for paths in self._cuts.values() for path in paths))
+        await (self._cutter.cut(lost) if lost else self._cutter.mend())
 
     async def _perturb(self, name: str, replica: int) -> None:
         match name:
