@@ -404,6 +404,26 @@ def test_a_version_of_an_older_quorate_keeps_the_modules_that_were_found_first()
         assert ask(restarted) == 1
 
 
+@pytest.mark.parametrize("has_newer_files", [False, True])
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_a_backup_of_folders_that_only_an_older_quorate_has_used_has_the_imported_modules(layout, has_newer_files):
+    name, files = LAYOUTS[layout]
+    write(files, 1)
+    module = source_of(name)
+    old = version_of(module.read_bytes())
+    folder_of(module).mkdir()
+    if has_newer_files:  # otherwise the folder of versions was not rescued
+        shutil.copy(module, folder_of(module) / f"{old}.py")
+    sources = classes.sources_of(name)
+    empty()
+    if has_newer_files:
+        write(files, 2)
+    classes.unpack(name, sources, old)
+    restarted = load_service(name)
+    restarted.first_version = old
+    assert ask(restarted) == 1
+
+
 def empty():
     for path in Path().iterdir():
         shutil.rmtree(path) if path.is_dir() else path.unlink()

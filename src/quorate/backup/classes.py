@@ -39,8 +39,13 @@ def sources_of(service: str) -> tuple[bytes, ...]:
     if module is None:
         return ()
     try:
-        imports = [source for source in _read(module, f"*{IMPORTS}") if is_whole(source)]
-        return tuple(sorted({whole_source(module), *_read(module, "*.py"), *imports}))
+        kept = _read(module, "*.py") or [module.read_bytes()]  # the version that an older Quorate would name
+        imports = _read(module, f"*{IMPORTS}")
+        # No replica of this Quorate has completed these yet. Else the machine that restores would, with its own files.
+        known = set(map(_name_of, imports))
+        older = [own for own in kept if f"{version_of(own)}{IMPORTS}" not in known]
+        imports += [whole_source(module, own) + IMPORTS_END for own in older if not is_whole(own)]
+        return tuple(sorted({whole_source(module), *kept, *filter(is_whole, imports)}))
     except OSError as error:
         raise ConfigurationError(f"{error.filename} cannot be read: {error.strerror}") from error
 
