@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import math
+import os
 import threading
 import time
 from collections.abc import Callable, Generator
@@ -281,6 +282,7 @@ class Held:
         self._sure_until = -math.inf
         """By the client's clock. It counts from before a call was sent, so it is no later than `until`."""
         self._is_over = False
+        self._process: Final = os.getpid()
         self._stop: Callable[[], object] = lambda: None
 
     def check(self) -> None:
@@ -364,6 +366,8 @@ class Held:
 
     def _release(self, error: BaseException | None) -> Steps[None]:
         """Only the replicas know whether the lease has lasted. The block's own exception goes before that news."""
+        if os.getpid() != self._process:  # a child that was forked inside the block: the lease is its parent's
+            return
         self._stop()
         self._is_over = True
         try:

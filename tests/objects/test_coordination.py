@@ -3,6 +3,7 @@
 import asyncio
 from datetime import timedelta
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -244,6 +245,13 @@ def test_a_block_that_is_cancelled_while_its_answer_is_on_the_way_leaves_no_leas
     monkeypatch.setattr(cluster, "ask_later", ask_later)
     asyncio.run(main())
     assert it.available() == 1
+
+
+def test_a_child_that_is_forked_inside_a_block_does_not_release(cluster, monkeypatch):
+    lock = cluster.open(quorate.Lock, "x")
+    with lock:
+        monkeypatch.setattr("quorate.blocking.os", SimpleNamespace(getpid=lambda: -1))
+    assert lock.available() == 0
 
 
 def test_tasks_share_one_opened_semaphore(cluster):

@@ -14,6 +14,13 @@ from quorate.objects.messages import equal_everywhere
 Colour = Enum("Colour", "RED BLUE GREEN")
 
 
+class Role(Enum):
+    ADMIN, USER = 1, 2
+
+    def __repr__(self):
+        return self.name
+
+
 @dataclass(frozen=True)
 class Tag:
     text: str
@@ -40,6 +47,7 @@ class Tag:
         [b"a", b"b, }", b"c"],
         [None, 1, 2],
         list(Colour),
+        list(Role),
         [("a", 1), ("b", 2), ()],
         [Tag("a"), Tag("b: c"), frozenset("x")],
     ],
@@ -57,7 +65,7 @@ def test_the_order_of_a_set_does_not_show(frame, elements):
         "{'b': 1, 'a': 2}",
         '{"b":1, "a":2}',
         "{1, 2, 10}",
-        "one of {name, date.year}",
+        "one of {b}",
         "{'b', 'a'",
         "['b', 'a']",
         "no (/tmp/a.py)",

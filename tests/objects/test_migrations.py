@@ -763,3 +763,19 @@ def test_a_method_that_may_be_meant_as_a_migration_is_refused_with_changed_field
         bank.switch(CENTS.replace("old", "previous"))
     bank.switch(EUROS + (method := "\ndef upgrade(self, plan): ..."))
     bank.switch(EUROS + "\nplan: str = ''" + method)
+
+
+@pytest.mark.parametrize("kind", ["dict[str, list[int]] = {}", "quorate.Map[str, list[int]] = quorate.Map()"])
+@pytest.mark.parametrize(
+    ("code", "expected"),
+    [
+        ("old['x']['a'].append(3); self.y = old['x']", "({'a': [1], 'b': [2]}, {'a': [1, 3], 'b': [2]})"),
+        ("self.y = old['x']; self.y['b'].append(3)", "({'a': [1], 'b': [2]}, {'a': [1], 'b': [2, 3]})"),
+        ("self.x['c'] = old['x'].pop('a'); old['x'].clear()", "({'a': [1], 'b': [2], 'c': [1]}, {})"),
+    ],
+)
+def test_a_map_in_old_behaves_as_a_dict_there_does(bank_of, kind, code, expected):
+    bank = bank_of(f"x: {kind}")
+    bank["a"].do("self.x.update(a=[1], b=[2])")
+    bank.switch(f"x: {kind}\ny: {kind}\ndef upgrade(self, old): {code}")
+    assert bank["a"].show("self.x, self.y") == expected

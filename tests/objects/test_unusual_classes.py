@@ -7,6 +7,7 @@ import time
 from collections import Counter, defaultdict, deque
 from dataclasses import dataclass, make_dataclass
 from datetime import UTC, datetime
+from decimal import Decimal
 from enum import Enum
 from functools import cached_property, wraps
 from typing import Any
@@ -52,6 +53,8 @@ class Box:
     other: Any = None
     entries: quorate.Map[Any, Any] = quorate.Map()
     items: quorate.Log[Any] = quorate.Log()
+    forgotten = quorate.Map()
+    sample = Invoice(1)
 
     def do(self, code: str) -> None:
         exec(code)  # noqa: S102
@@ -123,6 +126,9 @@ def test_a_subclass_is_stored_whatever_it_overrides(content):
         ("self.entries = Counter('aab')", "would not behave like a Counter"),
         ("self.items = deque([1], maxlen=2)", "would not behave like a deque"),
         ("self.items = 'abc'", "assign a list, not text"),
+        ("self.value = Counter(); self.value.unit = 'kg'", "cannot travel with attributes"),
+        ("self.forgotten['a'] = 1", "Box.forgotten is no field"),
+        ("self.sample.net += 1", "Box.sample is no field"),
         ("self.value = type('Bag', (dict,), {})(); self.value.__dict__ = self.value", "is its own `__dict__`"),
         (
             "self.entries[make_dataclass('Id', ['x'], bases=(UserId,), frozen=True, eq=False)(1, 2)] = 1",
@@ -289,3 +295,31 @@ def test_a_cached_hash_does_not_travel():
     before = codec.write(value)
     hash(value)
     assert codec.write(value) == before
+
+
+def test_a_cache_in_a_slot_does_not_travel():
+    attrs = pytest.importorskip("attrs")
+
+    @attrs.define
+    class Order:
+        net: int
+
+        @cached_property
+        def price(self):
+            return 2 * self.net
+
+    order, scope = Order(1), OpenScope()
+    codec.write(order, scope, codec.Owners())
+    order.net = order.price
+    assert codec.read(codec.write(order, scope), scope).price == 4
+    with pytest.raises(TypeError, match="is a cached_property"):
+        codec.write(order, scope, codec.Owners())
+
+
+def test_what_a_dict_gives_is_what_it_expects():
+    values = Replica(quorate.Dict).open(quorate.Dict[str, Decimal | dict | UserId], "d")
+    values["empty"] = {}
+    assert not values.compare_and_set("empty", UserId(1), {})
+    prices = Replica(quorate.Dict).open(quorate.Dict[str, Decimal], "d")
+    prices["tea"] = 0.1
+    assert prices.compare_and_set("tea", prices["tea"], Decimal(1))

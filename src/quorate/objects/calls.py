@@ -87,7 +87,7 @@ def stands_for(stored: Any, given: Any) -> bool:
     state format 2 has dropped, and fills in the fields that a record's class has gained."""
     if stored == given:
         return True
-    if isinstance(given, UnknownRecord) and isinstance(stored, dict):
+    if isinstance(given, UnknownRecord) and isinstance(stored, dict) and (stored or isinstance(stored, StandIn)):
         is_of_its_class = not isinstance(stored, StandIn) or stored.parts.name == given.parts.name
         names = (name for name in stored if name != FIELDS_SET and (stored[name] is not None or name != PRIVATE))
         return is_of_its_class and all(name in given and stands_for(stored[name], given[name]) for name in names)
@@ -95,6 +95,8 @@ def stands_for(stored: Any, given: Any) -> bool:
         return len(stored) == len(given) and all(map(stands_for, stored, given))
     if type(stored) is type(given) is dict and stored.keys() == given.keys():
         return all(stands_for(stored[key], given[key]) for key in stored)
+    if type(stored) is float and type(given) is Decimal:
+        return Decimal(repr(stored)) == given
     if isinstance(stored, StandIn) and isinstance(given, StandIn):  # both have their types
         return False
     with suppress(TypeError, OverflowError, ValueError):

@@ -17,7 +17,6 @@ from __future__ import annotations
 import dataclasses
 import inspect
 import sys
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from copy import deepcopy
@@ -200,12 +199,12 @@ class Kind:
 
     @cached_property
     def constants(self) -> list[tuple[type, str, Any]]:
-        """Its lists, dictionaries and sets that have no annotation, each with its class and a copy."""
+        """Its mutable values that have no annotation, each with its class and a copy."""
         found = []
         for base in self.cls.__mro__:
             for name, value in vars(base).items():
                 is_declared = name in self.fields or name in _annotations_of(base) or name.startswith("__")
-                if isinstance(value, list | dict | set | deque) and not is_declared:
+                if not is_declared and codec.may_change(value):
                     with suppress(Exception):  # its parts are any objects of the user's
                         found += [(base, name, copy)] if (copy := deepcopy(value)) == value else []
         return found

@@ -59,11 +59,14 @@ def write_arguments(value: Any, scope: Scope) -> bytes:
     return _write(value, scope, _ARGUMENT_DEPTH_MAX)[0]
 
 
-def is_mutable(value: Any) -> bool:
-    """Whether a value that can be written has a part that can be changed in place."""
+def may_change(value: Any) -> bool:
+    """Whether a value has data that can be changed in place. A function or a bare `object()` has none."""
     if type(value) in ATOMS:
         return False
-    writer = _write(value, None, DEPTH_MAX)[1]
+    try:
+        writer = _write(value, None, DEPTH_MAX)[1]
+    except TypeError:
+        return isinstance(value, list | dict | set)
     return bool(writer.mutables or writer.in_sets)
 
 
@@ -155,6 +158,8 @@ class _Writer:
         if kind is set or kind is frozenset:
             return [_TAGS[FORMS[kind].tag], *self._sorted(value, room - 1)], kind is set
         if (form := FORMS.get(kind)) is not None:
+            if isinstance(value, dict) and getattr(value, "__dict__", None):
+                raise TypeError(f"a {kind.__name__} cannot travel with attributes; make a subclass, or a dataclass")
             return [_TAGS[form.tag], *self._all(list(form.parts(value)), room)], form.is_mutable
         parts = parts_of(value)
         if parts is None:

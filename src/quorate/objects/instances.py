@@ -83,8 +83,10 @@ class Layout:
         """Whether it matters that an instance in two places is one."""
         members = {name: member for one in reversed(cls.__mro__) for name, member in vars(one).items()}
         own = {name for one in cls.__mro__ if one.__flags__ & _PLAIN_CLASS for name in vars(one)} - _NO_STATE
-        self._slots: Final = sorted(name for name in own if isinstance(members[name], MemberDescriptorType))
-        self.caches: Final = [name for name in members if isinstance(members[name], cached_property)]
+        self.caches: Final = _caches_of(cls, members)
+        """What computes each `cached_property`."""
+        stored = own - self.caches.keys()
+        self._slots: Final = sorted(name for name in stored if isinstance(members[name], MemberDescriptorType))
         self._left_out: Final = _NO_STATE.union(self.caches)
         self._methods: Final = {name for name in own if hasattr(type(members[name]), "__get__")} - {
             *self._slots,
@@ -129,8 +131,13 @@ class Layout:
 
     def stale_caches(self, value: Any) -> Iterator[str]:
         """A `cached_property` is not stored, so that no client can forge one. Says where that would lose a value."""
-        for name in (name for name in self.caches if name in getattr(value, "__dict__", ())):
-            cached, computed = vars(value)[name], getattr(self.cls, name).func(value)
+        for name, compute in self.caches.items():
+            try:
+                holder = getattr(self.cls, name)
+                cached = vars(value)[name] if isinstance(holder, cached_property) else holder.__get__(value)
+            except (KeyError, AttributeError):
+                continue
+            computed = compute(value)
             is_comparable = cached is None or defines_equality(type(cached))
             if is_comparable and (cached != computed) is True and computed == computed:
                 yield (
@@ -260,6 +267,15 @@ def _layout_of(cls: type[Any]) -> Layout | None:
 
 layout_of: Final[Callable[[type], Layout | None]] = cache(_layout_of)
 """The layout of a class. None: its instances cannot be stored."""
+
+
+def _caches_of(cls: type, members: dict[str, Any]) -> dict[str, Callable[[Any], Any]]:
+    """Attrs turns those of a class with slots into slots, and keeps their functions with its `__getattr__`."""
+    caches = {name: member.func for name, member in members.items() if isinstance(member, cached_property)}
+    for base in reversed(cls.__mro__) if hasattr(cls, "__attrs_attrs__") else ():
+        for default in getattr(vars(base).get("__getattr__"), "__defaults__", None) or ():
+            caches |= default if isinstance(default, dict) else {}
+    return caches
 
 
 def defines_equality(cls: type) -> bool:

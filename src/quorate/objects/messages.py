@@ -16,8 +16,8 @@ _TOKEN: Final = re.compile(r"""(?<=[{(\[ =:<])b?(['"])(?:\\.|(?!\1)[^\\\n])*+\1|
 _BRACE: Final = re.compile("{")
 _CLOSING: Final = {"(": ")", "[": "]", "{": "}"}
 _DEPTH_MAX: Final = 500
-_HASHED_BY_PROCESS: Final = re.compile(r"['\"<(]|^None$")
-"""In the `repr` of an element whose hash may differ. That of a number does not."""
+_NUMBER: Final = re.compile(r"[-+.0-9e]+")
+"""Numbers have the same hashes everywhere. Anything else may be the `repr` of an element that has not."""
 _LENGTH_MAX: Final = 50_000
 """A client may choose a text. A longer one is not taken apart, and ends where it may begin to differ."""
 _MAY_DIFFER: Final = re.compile(r"\{|<module '| \(/| from '/|renaming '/")
@@ -50,7 +50,7 @@ class _Brackets:
 
     def text(self, closing: str = "") -> str:
         items = ["".join(item) for item in self.items]
-        if closing and self.is_set and any(map(_HASHED_BY_PROCESS.search, items)):
+        if closing and self.is_set and not all(map(_NUMBER.fullmatch, items)):
             items.sort()
         return self.opening + ", ".join(items) + closing
 

@@ -45,7 +45,7 @@ class Method:
         self.keywords: Final = tuple(one.name for one in parameters if one.kind is one.KEYWORD_ONLY)
         self.is_decorated: Final = hasattr(function, "__wrapped__") and function.__module__ != "quorate.batteries"
         self._is_generic: Final = bool(given)
-        self._mutable_defaults: Final = [name for name, value in self.defaults.items() if _is_mutable(value)]
+        self._mutable_defaults: Final = [name for name, value in self.defaults.items() if codec.may_change(value)]
         """They are copied for each call, as a change would be no part of the state. A sentinel stays itself."""
 
     def bind(self, arguments: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
@@ -161,13 +161,6 @@ class Method:
     def refuse_change(self) -> NoReturn:
         """A method that only reads has changed something."""
         raise TypeError(f"{self.title} changes the object: take `@quorate.reads` away from it")
-
-
-def _is_mutable(default: Any) -> bool:
-    try:
-        return codec.is_mutable(default)
-    except TypeError:
-        return isinstance(default, list | dict | set)
 
 
 def finish(running: Coroutine[Any, Any, Any], title: str) -> Any:

@@ -51,7 +51,7 @@ def _upgrade(
     before = stored if migration.replaced is None else replace(stored, level=migration.replaced.level)
     twins = _Twins()
     fields = stored.read(row, twins.typed)
-    old = _Old(before.read_plain(rows, key, row, twins.plain))
+    old = _Old(before.read_plain(ChangedRows(rows), key, row, twins.plain))  # what it does to `old` is not stored
     twins.pair()
     old.earlier = dict(seen)
     seen |= old

@@ -154,7 +154,7 @@ class Container:
         value = contents.read(entry)
         is_migrated = contents.migrate is not None and (entry.stamp is None or entry.stamp[0] < contents.migrations)
         is_found_by_identity = type(value) not in codec.ATOMS or value != value  # `in` finds a NaN only so
-        if (is_found_by_identity or is_migrated) and not contents.is_plain:
+        if is_found_by_identity or is_migrated:
             self._live[place] = value
         return value
 

@@ -229,7 +229,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             raise TypeError(f"this field has other keys: {misfit.at(contents.title)}") from None
         written = b"" if type(key) in OWN_PLACE else codec.write(key, contents.scope)
         is_copy = contents.key is VARIABLE or contents.is_lenient or not self.is_attached
-        if written and not is_copy and codec.is_mutable(key):
+        if written and not is_copy and codec.may_change(key):
             raise TypeError(f"a key of {contents.title} can be changed in place, which would be lost: make it frozen")
         if head.last is None:
             head.first, head.prefix = place, new_prefix(self._rows)
