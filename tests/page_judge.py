@@ -66,6 +66,10 @@ class Judge:
         self.header, *events = lines
         self.n, self.f, self.quorum = self.header["n"], self.header["f"], self.header["quorum"]
         self.deeds = [line for line in events if line["k"] == "do"]
+        self.reported = [line for line in events if line["k"] == "view"]
+        for end in (line for line in events if line["k"] == "over"):
+            same = (deed for deed in self.deeds if (deed["what"], deed["who"]) == (end["what"], end["who"]))
+            next(deed for deed in same if "until" not in deed)["until"] = end["t"]
         self.recoveries = []
         for deed in (deed for deed in self.deeds if deed["what"] == "recover"):
             ends = (line["t"] for line in events if line.get("e") == "recovered" and line["by"] == deed["who"])
@@ -100,8 +104,8 @@ class Judge:
             self.batches[message["d"]].append(message["r"])
 
     def is_honest(self, node, t):
-        turns = [d["what"] for d in self.deeds if d["what"] in ("lie", "recover") and d["who"] == node and d["t"] <= t]
-        return turns[-1:] != ["lie"]
+        turns = [d for d in self.deeds if d["what"] in ("lie", "recover") and d["who"] == node and d["t"] <= t]
+        return not turns or turns[-1]["what"] != "lie" or turns[-1].get("until", 1e18) <= t
 
     def recovers(self, node, now):
         return [deed for deed in self.recoveries if deed["who"] == node and deed["t"] <= now < deed["until"]]
@@ -130,11 +134,20 @@ class Judge:
 
     def is_down(self, node, now):
         """By what the replica's process did, not by what was planned for it."""
+        if self.header["source"] == "live":
+            return self.has(node, "kill", now)
         lives = [say for say in self.says if say["who"] == node and say["text"].startswith(("crashes", "starts"))]
         return [say["text"] for say in lives if say["t"] <= now][-1:] == ["crashes"]
 
     def is_paused(self, node, now):
-        return any((d["what"], d.get("who")) == ("pause", node) and d["t"] <= now < d["until"] for d in self.deeds)
+        return self.has(node, "pause", now)
+
+    def has(self, node, what, now):
+        deeds = (deed for deed in self.deeds if (deed["what"], deed.get("who")) == (what, node))
+        return any(deed["t"] <= now < deed.get("until", 1e18) for deed in deeds)
+
+    def reports_of(self, replica, now):
+        return [line for line in self.reported if line["who"] == replica and line["t"] <= now]
 
     def came(self, kinds, now, to):
         return [m for kind in kinds for m in self.sent[kind] if m["to"] == to and any(t <= now for t in m["at"])]
@@ -143,11 +156,13 @@ class Judge:
         """The view that a replica has entered or asked for last, and whether it has entered it."""
         moves = [step for event in ("view-change", "entered-view") for step in self.did(event, now, by=replica)]
         since = max([0, *(deed["t"] for deed in self.recoveries if deed["who"] == replica and deed["t"] <= now)])
-        return max([(0, True), *((step["view"], step["e"] == "entered-view") for step in moves if step["t"] >= since)])
+        known = [(0, True), *((line["view"], line["entered"]) for line in self.reports_of(replica, now))]
+        return max([*known, *((step["view"], step["e"] == "entered-view") for step in moves if step["t"] >= since)])
 
     def has_reason(self, now, by, view, reason):
         """Whether a replica asked for a view for this reason, and had seen what the reason says."""
         noted = " ".join(step["reason"] for step in self.did("view-change", now, by=by, view=view))
+        noted += " ".join(line.get("reason", "") for line in self.reports_of(by, now) if line["view"] == view)
         if reason == "f + 1 others have asked for a later view":
             askers = {m.get("as", m["from"]) for m in self.came(["VIEW-CHANGE"], now, by) if m["v"] >= view}
             return "f + 1" in noted and len(askers - {by}) > self.f
@@ -498,6 +513,7 @@ def _(judge, now):
 def _(judge, now, by, view, reason):
     judge.leaver = by, view
     judge.askers = {m.get("as", m["from"]) for m in judge.about["VIEW-CHANGE", (view, None)] if m["t"] <= now}
+    judge.askers |= {line["who"] for line in judge.reported if line["view"] == view and line["t"] <= now}
     return judge.view_of(by, now) == (view, False) and judge.has_reason(now, by, view, reason)
 
 

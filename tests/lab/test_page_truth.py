@@ -9,10 +9,12 @@ import pytest
 from msgspec.structs import replace
 
 from browsing import NARROW, WIDE, browsing, open_at, serving, text_of
+from live_script import SECOND, Script
 from page_judge import LOOK, Judge
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
 from quorate.lab.page.experiment import Deed, Experiment, Stage, plan_of, record, run_experiment
 from quorate.lab.page.lies import describe_lies
+from quorate.lab.page.live_recorder import LiveRecorder
 from quorate.lab.page.routes import routes_of
 from quorate.lab.sim.plan import Takeover
 from samples import long_except
@@ -299,3 +301,95 @@ def test_the_tour_is_shown_truly(page, link, size):
         _, seen = judge_the_page(page, 3)
         last = seen["sights"][-1]
         assert any(ballot["tick"] for ballot in last["ballots"]) or step in ("2", "6/3", "7"), step
+
+
+PLAY_LIVE = """async (lines) => {
+  const { inPhases } = await import("./phases.js"), { showFindings } = await import("./findings.js");
+  lab.take(inPhases(lines), { tell: (now) => showFindings(lab.run, [], now, {}) });
+}"""
+
+
+@pytest.fixture
+def script(page, link, cluster, monkeypatch):
+    if not page.url.endswith("/watch"):
+        open_at(page, link, "/watch")
+    script = Script(cluster.path)
+    monkeypatch.setattr("quorate.lab.page.live.now", lambda: script.now)
+    script.wait(2)
+    return script
+
+
+def play_live(page, lines):
+    """Judge all pictures of these lines. Returns the last one."""
+    times = [line["t"] for line in lines[1:]]
+    assert times == sorted(times)
+    page.evaluate(PLAY_LIVE, lines)
+    seen = json.loads(page.evaluate(LOOK, 1))
+    judge = Judge(seen["lines"])
+    for sight in seen["sights"]:
+        judge.check_sight(sight)
+    return seen["sights"][-1]
+
+
+FAULTS = {
+    "cut": {"deaf_to": frozenset(range(3))},
+    "pause": {"silence": "pause"},
+    "kill": {"silence": "kill"},
+    "lie": {"lies": ("mute",)},
+}
+
+
+@pytest.mark.parametrize("what", FAULTS)
+def test_a_fault_ends_in_a_recording(page, script, tmp_path, what):
+    recorder = LiveRecorder(tmp_path / "run.jsonl", script.live.newest)
+    for state, voters in ((FAULTS[what], range(3)), ({}, range(4))):
+        script.states[3] = state
+        script.request(voters)
+        recorder.look()
+    recorder.start()
+    recorder.end()
+    last = play_live(page, [json.loads(line) for line in (tmp_path / "run.jsonl").read_text().splitlines()])
+    assert last["plates"][3] == ["backup", "has lied" if what == "lie" else ""]
+    troubled = "lab.run.flights.filter(({ from, t }) => lab.run.troublesOf(from, t).length).length"
+    assert page.evaluate(troubled) == 0 or what == "lie"
+
+
+def leave_replica_3_behind(script):
+    script.states[3] = {**FAULTS["cut"]}
+    script.wait()
+    script.leave_view(3, ())
+    script.wait(5)
+    del script.states[3]["deaf_to"]
+    script.send(3, range(4), "VIEW-CHANGE", v=1, prepared=[], checkpoints=[])
+    script.wait()
+
+
+def test_a_replica_that_left_its_view_earlier_still_waits_and_replies_after_the_commits(page, script):
+    leave_replica_3_behind(script)
+    script.request(range(3), late=[3])
+    last = play_live(page, script.episode())
+    assert last["plates"][3] == ["wants view 1", ""]
+    assert "Replica 3 wants view 1: a request has waited for too long." in text_of(page, "#findings")
+    assert page.evaluate("[lab.run.flights.at(-1).from, lab.figure.headings.at(-1).text]") == [3, "Reply"]
+
+
+def test_a_long_view_change_keeps_its_order_and_its_times(page, script):
+    leave_replica_3_behind(script)
+    for _ in range(18):
+        script.send(3, range(4), "VIEW-CHANGE", v=1, prepared=[], checkpoints=[])
+        script.wait()
+    script.states[0] = FAULTS["kill"]
+    script.wait(2)
+    for by in (1, 2):
+        script.leave_view(by, (1, 2, 3))
+    script.send(1, (2, 3), "NEW-VIEW", v=1, chosen=[], checkpoints=[])
+    for by in (1, 2, 3):
+        script.note(by, "step", e="entered-view", view=1)
+        script.states[by] = {"view": 1}
+    script.wait()
+    last = play_live(page, script.episode())
+    assert last["plates"][0][1] == "is dead"
+    fates = "lab.run.flights.filter((m) => m.from === 3 && m.to === 0).map((m) => [!m.arrival, lab.run.isInVain(m)])"
+    assert page.evaluate(fates) == [[True, False], [False, False]], "lost in the cut, then received alive"
+    pauses = page.evaluate("lab.player.pace.pauses.map((pause) => lab.run.timeBetween(...pause))")
+    assert round(max(pauses) / SECOND) == 19

@@ -111,6 +111,8 @@ class Told(Struct, frozen=True):
     """The view that it works in. None: it waits for a new one."""
     executed: int = 0
     """The last sequence number that it has executed."""
+    wanted_view: int | None = None
+    """The view that it waits for, if it does."""
 
 
 class Refused(Struct, frozen=True):

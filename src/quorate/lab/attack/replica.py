@@ -104,11 +104,12 @@ class LabFittings(Fittings):
     def _told(self, command: Command) -> Told:
         turncoat = self.turncoat
         until, seen = 0, tuple[bytes, ...]()
-        view, executed = None, 0
+        view, wanted_view, executed = None, None, 0
         if isinstance(command, Watch):
             until, seen = turncoat.witness.tell(command.after, command.stride, command.has_values)
             report = turncoat.report()
             view, executed = report.view if report.status == Mode.NORMAL.value else None, report.last_executed
+            wanted_view = report.view if report.status == Mode.VIEW_CHANGE.value else None
         return Told(
             replica_id=self._folder.replica_id,
             pid=os.getpid(),
@@ -119,6 +120,7 @@ class LabFittings(Fittings):
             clock_offset=self.clock.offset,
             refusals=turncoat.refusals(),
             events=turncoat.events() if isinstance(command, Tell) and command.record else (),
+            wanted_view=wanted_view,
             seen=seen,
             seen_until=until,
             operations=turncoat.witness.operations,

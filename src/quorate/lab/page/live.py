@@ -8,9 +8,10 @@ stays smooth however busy the cluster is.
 from __future__ import annotations
 
 import asyncio
+import math
 import time
-from collections import Counter, deque
-from collections.abc import Iterator, Sequence
+from collections import Counter, defaultdict, deque
+from collections.abc import Sequence
 from pathlib import Path
 from threading import Lock, Thread
 from typing import Any, Final
@@ -23,6 +24,7 @@ from quorate.lab.attack.callers import now
 from quorate.lab.attack.control import Told, Watch, ask, tell
 from quorate.lab.attack.members import Laboratory, load_laboratory
 from quorate.lab.page.interventions import Interventions, decode_deed
+from quorate.lab.page.live_history import History, holding_at, with_changes
 from quorate.lab.page.routes import LINES
 from quorate.lab.page.server import Answer, Route, as_json
 from quorate.lab.page.visitor import Visitor
@@ -52,16 +54,14 @@ class Place:
         self.replica = replica
         self.folder = folder
         self.after = 0
-        self.heard_before = 0
         self.heard_at = 0
         """When it has answered last."""
         self.told: Told | None = None
-        self.troubles: dict[str, int] = {}
-        """All that is wrong with it, and since when."""
+        self.history = History(replica)
 
     def has(self, *troubles: str) -> bool:
         """Whether it has one of these troubles."""
-        return any(trouble in self.troubles for trouble in troubles)
+        return any(trouble in self.history.troubles for trouble in troubles)
 
 
 class LiveCluster:
@@ -149,7 +149,7 @@ class LiveCluster:
             return {
                 at
                 for at, place in enumerate(self._places)
-                if place.troubles or (place.told is not None and place.told.has_lied)
+                if place.history.troubles or (place.told is not None and place.told.has_lied)
             }
 
     def _run(self) -> None:
@@ -187,16 +187,21 @@ class LiveCluster:
             place.after = 0
             return
         place.told, place.after = told, told.seen_until
-        place.heard_before, place.heard_at = place.heard_at, now()
+        before, place.heard_at = place.heard_at, now()
+        events: list[Line] = [{"by": place.replica, **msgspec.json.decode(data)} for data in told.seen]
         has = {"lie": bool(told.lies), "cut": len(told.deaf_to) >= len(self._places) - 1}
-        self._note_troubles(place, [what for what in has if has[what]])
-        for data in told.seen:
-            event: Line = {"by": place.replica, **msgspec.json.decode(data)}
+        found = {what: told.lies if what == "lie" else () for what in has if has[what]}
+        place.history.note_troubles(found, before, place.heard_at, events)
+        for event in events:
             if not self._has_values:
                 event.pop("text", None)  # another page may have asked for it
             self._events.append(event)
+            if event.get("e") in ("view-change", "entered-view"):
+                place.history.note_view(event["t"], event["view"], event["e"] == "entered-view", event.get("reason"))
             if event.get("e") == "entered-view":
                 self._note_view(place, event["t"], event["view"])
+        if (view := told.wanted_view if told.view is None else told.view) is not None:  # it may have moved unwatched
+            place.history.note_view(place.heard_at, view, told.view is not None)
         del self._events[:-EVENTS_MAX]
         if not told.lies:
             self._highest = max(self._highest, told.executed)
@@ -212,11 +217,8 @@ class LiveCluster:
 
     def _note_silence(self, place: Place, why: str) -> None:
         """A replica does not answer. What it said last about itself still holds."""
-        self._note_troubles(place, [*(what for what in place.troubles if what not in SILENT), why])
-
-    @staticmethod
-    def _note_troubles(place: Place, troubles: Sequence[str]) -> None:
-        place.troubles = {what: place.troubles.get(what, place.heard_before or now()) for what in troubles}
+        found = {what: trouble.how for what, trouble in place.history.troubles.items() if what not in SILENT}
+        place.history.note_troubles({**found, why: ()}, place.heard_at and place.heard_at + 1, now())
 
     def _measure(self) -> None:
         """Once a second: how fast the cluster is, and how few numbers are looked at because of that."""
@@ -246,28 +248,36 @@ class LiveCluster:
 
     def _episode(self, after: int) -> list[Line]:
         """The newest episode after a moment as a whole run file, whose times begin with 0."""
-        head, troubles, events = self._find(after)
+        head, changes, events = self._find(after)
         start = events[0]["t"] if events else now()
         until = events[-1]["t"] if events else after
         # A new primary proposes before the backups have entered its view, and that is the next episode.
         seen = next((event["t"] for event in events if event.get("e") == "entered-view"), until)
-        present = {"view": self._view_at(now()), "troubles": [{**trouble, "t": 0} for trouble in troubles]}
-        shown = [{**trouble, "t": max(start, min(until, trouble["t"]))} for trouble in troubles] + events
+        holding = [{**change, "t": 0} for change in holding_at(changes, math.inf).values()]
+        present = {
+            "view": self._view_at(now()),
+            "troubles": [change for change in holding if change["k"] == "do"],
+            "views": [change for change in holding if change["k"] == "view"],
+        }
+        shown = [{**line} for line in with_changes(events, changes, start, {})] if events else []
         for event in shown:
             event["t"] -= start
             if event.get("at"):
                 event["at"] = [arrival - start for arrival in event["at"]]
         lied = [place.replica for place in self._places if place.told is not None and place.told.has_lied]
-        return [{**head, "until": seen, "present": present, "lied": lied}, *shown, {"k": "end", "t": until - start}]
+        end = {"k": "end", "t": shown[-1]["t"] if shown else 0}
+        return [{**head, "until": seen, "present": present, "lied": lied}, *shown, end]
 
     def newest(self, after: int) -> tuple[Line, list[Line], list[Line]]:
-        """The header, what is wrong with replicas, and the newest episode after a moment."""
+        """The header, the changes of faults and views, and the newest episode after a moment."""
         self._wanted_at = now()
         with self._lock:
             return self._find(after)
 
     def _find(self, after: int) -> tuple[Line, list[Line], list[Line]]:
         self._notice_new_start()
+        for place in self._places:
+            place.history.note_heard(self._events)
         if (events := self._view_change(after)) is None:
             events = self._life_of_a_number(after)
         events.sort(key=lambda event: event["t"])
@@ -276,14 +286,8 @@ class LiveCluster:
         begin = next((event["t"] for event in events if event.get("m") != "REQUEST"), now())  # a request may be older
         more["view"] = self._view_at(begin - 1)
         more["incarnation"] = self._laboratory.configuration.incarnation
-        return header(*sizes, **more), list(self._troubles()), events
-
-    def _troubles(self) -> Iterator[Line]:
-        """What is wrong with replicas now, and since when."""
-        for at, place in enumerate(self._places):
-            for what, since in place.troubles.items():
-                lies = {"how": place.told.lies} if what == "lie" and place.told is not None else {}
-                yield {"k": "do", "t": since, "what": what, "who": at, **lies}
+        changes = [change for place in self._places for change in place.history.changes()]
+        return header(*sizes, **more), sorted(changes, key=lambda change: change["t"]), events
 
     def _life_of_a_number(self, after: int) -> list[Line]:
         """All that belongs to the newest number that is done. Empty: there is none."""
@@ -328,7 +332,13 @@ class LiveCluster:
 
     def _join(self, events: Sequence[Line]) -> list[Line]:
         """Give each message its arrival, as its receiver told it, and one line for each receiver."""
-        arrivals = {_key(event, event["by"]): event["t"] for event in reversed(events) if event["k"] == "got"}
+        arrivals: defaultdict[tuple[Any, ...], list[int]] = defaultdict(list)
+        sendings: defaultdict[tuple[Any, ...], list[int]] = defaultdict(list)
+        for event in events:
+            if event["k"] == "got":
+                arrivals[_key(event, event["by"])].append(event["t"])
+            for receiver in self._receivers(event) if event["k"] == "msg" else ():
+                sendings[event["by"], _key(event, receiver)].append(event["t"])
         found: list[Line] = []
         for event in events:
             if event["k"] == "got":
@@ -344,17 +354,27 @@ class LiveCluster:
                 ends = (client, sender) if plain["m"] == "REQUEST" else (sender, client)
                 found.append(self._with_clients({**plain, "from": ends[0], "to": ends[1], "at": None}))
                 continue
-            to = event.get("to")
-            for receiver in [other for other in range(len(self._places)) if other != sender] if to is None else [to]:
-                arrival = arrivals.get(_key(event, receiver))
-                at = [max(arrival, event["t"])] if arrival is not None else self._unheard(sender, receiver)
+            for receiver in self._receivers(event):
+                key = _key(event, receiver)
+                at = self._arrival(event, receiver, arrivals[key], sendings[sender, key])
                 found.append(self._with_clients({**plain, "from": sender, "to": receiver, "at": at}))
         return found
 
-    def _unheard(self, sender: int, receiver: int) -> list[int] | None:
-        """The arrivals of a message that its receiver has not told of. It is lost if one of the two is cut off or dead.
-        Else it is merely late."""
-        return [] if any(self._places[node].has("cut", "kill") for node in (sender, receiver)) else None
+    def _receivers(self, message: Line) -> list[int]:
+        to = message.get("to")
+        return [other for other in range(len(self._places)) if other != message["by"]] if to is None else [to]
+
+    def _arrival(self, message: Line, receiver: int, arrivals: list[int], sendings: list[int]) -> list[int] | None:
+        """When a message arrived, given when all its copies were sent and arrived.
+
+        One that its receiver has not told of is lost if one of the two was cut off or dead. Else it is merely late."""
+        t = message["t"]
+        if any(self._places[node].history.had(("cut", "kill"), t) for node in (message["by"], receiver)):
+            again = min((sent for sent in sendings if sent > t), default=math.inf)
+            before = max((sent for sent in sendings if sent < t), default=None)
+            mine = [arrival for arrival in arrivals if arrival < again and (before is None or arrival >= t)]
+            return [max(t, min(mine))] if mine else []
+        return [min((arrival for arrival in arrivals if arrival >= t), default=t)] if arrivals else None
 
     def _with_clients(self, event: Line) -> Line:
         """The event with numbers for clients instead of the beginnings of their keys."""

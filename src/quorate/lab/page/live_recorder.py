@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from pathlib import Path
 from threading import Event, Thread
 from typing import IO, Final
 
 from quorate.errors import ConfigurationError
+from quorate.lab.page.live_history import Holding, holding_at, with_changes
 from quorate.lab.run_file.lines import Line, encode_line
 
 LOOK_SECONDS: Final = 1.0
 
 Newest = Callable[[int], tuple[Line, list[Line], list[Line]]]
-"""The header, what is wrong with replicas, and the newest episode after a moment. All times are the machine's."""
+"""The header, the changes of faults and views, and the newest episode after a moment. Times are the machine's."""
 
 
 class LiveRecorder:
@@ -30,8 +32,9 @@ class LiveRecorder:
         self._start: int | None = None
         self._incarnation: str | None = None
         self._last = 0
-        self._known: set[tuple[int, str]] = set()
-        """What is wrong with which replica, as far as the file says it."""
+        self._known: Holding = {}
+        """The faults and views of the replicas, as far as the file says them."""
+        self._changes: list[Line] = []
         self._is_over = Event()
         self._thread = Thread(target=self._run, daemon=True)
 
@@ -44,6 +47,7 @@ class LiveRecorder:
         self._is_over.set()
         self._thread.join()
         if self._start is not None:
+            self._append([], math.inf)
             self._write({"k": "end", "t": self._last})
         self._file.close()
 
@@ -53,24 +57,25 @@ class LiveRecorder:
 
     def look(self) -> None:
         """Write what is new."""
-        header, troubles, events = self._newest(self._last)
+        header, changes, events = self._newest(self._last)
         events = [event for event in events if event["t"] > self._last]
-        if not events:
-            return
-        if self._start is None:
-            self._start = events[0]["t"]
+        if self._start is None and events:
+            self._start = self._last = events[0]["t"]
             self._incarnation = header.get("incarnation")
             self._file.write(encode_line(header))
         if header.get("incarnation") != self._incarnation:
             return
-        present = {(trouble["who"], trouble["what"]) for trouble in troubles}
-        for trouble in troubles:
-            if (trouble["who"], trouble["what"]) not in self._known:
-                self._write({**trouble, "t": max(events[0]["t"], self._last)})
-        self._known = present
-        for event in events:
-            self._write(event)
-        self._last = events[-1]["t"]
+        self._changes = changes
+        if events:
+            self._append(events, events[-1]["t"])
+
+    def _append(self, events: list[Line], until: float) -> None:
+        """Later changes have to wait: the next episode may begin before them."""
+        changes = [change for change in self._changes if change["t"] <= until]
+        for line in with_changes(events, changes, self._last, self._known):
+            self._write(line)
+            self._last = line["t"]
+        self._known = holding_at(changes, until)
         self._file.flush()
 
     def _write(self, line: Line) -> None:

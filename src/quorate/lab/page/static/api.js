@@ -21,7 +21,7 @@ export async function ask(path, question = null) {
   const body = JSON.stringify(question);
   if (recorded) return new Response(recorded[`${path} ${body}`]);
   const answer = await fetch(path, { method: "POST", headers: { Authorization: `Bearer ${key}` }, body }).catch(() => {
-    throw new Error("the lab does not answer any more. Start `quorate lab` again, and open its link.");
+    throw new Error("the lab does not answer any more. Open the newest link of `quorate lab` or `quorate up --lab`.");
   });
   if (!answer.ok) throw Object.assign(new Error(await answer.text()), { status: answer.status });
   return answer;

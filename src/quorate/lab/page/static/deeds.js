@@ -2,7 +2,13 @@
 
 // A recovery ends the lies of its replica, and lasts until the replica says that it has recovered.
 export function readDeeds(events) {
-  const deeds = events.filter(({ k }) => k === "do").map((deed) => ({ ...deed }));
+  const deeds = [];
+  for (const event of events) {
+    if (event.k === "do") deeds.push({ ...event });
+    // In a running cluster nobody knows beforehand when a fault will end.
+    const ended = event.k === "over" && deeds.findLast(({ what, who }) => what === event.what && who === event.who);
+    if (ended) ended.until ??= event.t;
+  }
   for (const [place, recovery] of deeds.entries()) {
     if (recovery.what !== "recover") continue;
     const { who, t } = recovery;

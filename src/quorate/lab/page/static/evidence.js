@@ -11,6 +11,7 @@ import { capital, nameOf } from "./words.js";
 
 const SIGNS = { ...ofClients, ...ofPrimaries, ...ofRecoveries, ...ofRefusals, ...ofViews, ...ofVoters };
 const SHOWN = 2;
+const DURATION = /\d (µs|ms|s)\b/;
 
 // By liar: its lie, the findings in the order of their times, and what became of it as the primary.
 export function findEvidence(run, { lies, ordinary }) {
@@ -22,7 +23,9 @@ export function findEvidence(run, { lies, ordinary }) {
       const suspect = { run, who, since, mine, ordinary };
       const isInTime = (finding) => finding && !(finding.t > deed.until);
       const signs = new Set(deed.how.flatMap((name) => lies.get(name)?.signs ?? []));
-      const found = [...signs].map((sign) => SIGNS[sign](suspect)).filter(isInTime);
+      // Columns of equal width distort time, so what is measured in them is no evidence.
+      const isSound = (finding) => isInTime(finding) && !(run.header.isInPhases && DURATION.test(finding.text));
+      const found = [...signs].map((sign) => SIGNS[sign](suspect)).filter(isSound);
       const findings = found.slice(0, SHOWN).sort((a, b) => a.t - b.t);
       const sequels = [ofViews.relented(suspect), ofViews.replaced(suspect)].filter(isInTime).sort((a, b) => a.t - b.t);
       return { deed, lie: lies.get(deed.how[0]), name: capital(nameOf(run, who)), findings, sequels };

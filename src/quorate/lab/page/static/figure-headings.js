@@ -12,12 +12,14 @@ const TOGETHER_MAX = 3;
 export function headingsOf(run) {
   const headings = [];
   const add = (t, kind, text) => t >= run.start && headings.push({ t, kind, text });
-  for (const { times, isCarried, ballots } of run.rounds) {
+  for (const { times, isCarried, ballots, replies } of run.rounds) {
     add(times.request, "REQUEST", "Request");
     if (!isCarried) add(times.propose, "PRE-PREPARE", "Pre-prepare");
     add(times.prepare, "PREPARE", "Prepare");
     add(times.commit, "COMMIT", "Commit");
     add(times.reply, "REPLY", ballots.some(({ isTentative }) => isTentative) ? "Tentative reply" : "Reply");
+    const final = run.header.isInPhases && [...replies.values()].flat().find(({ tentative }) => !tentative);
+    if (final && final.t > times.reply) add(final.t, "REPLY", "Reply"); // it has a column of its own
   }
   for (const { t } of readsOf(run)) add(t, "READ", "Read");
   for (const { t } of run.checkpoints.values()) add(t, "CHECKPOINT", "Checkpoint");
@@ -45,7 +47,9 @@ export function drawHeadings(figure) {
   }
   for (const [from, until] of figure.pace.pauses) {
     if (from < figure.since || until > figure.now) continue;
-    const text = `${duration(until - from)} pass`;
+    const passed = figure.run.timeBetween(from, until);
+    if (passed === null) continue;
+    const text = `${duration(passed)} pass`;
     write(figure, `pause ${from}`, "pause", text, 12, (figure.x(from) + figure.x(until) - widthOf(text, 12)) / 2, ROW);
   }
 }

@@ -38,7 +38,8 @@ export function showFindings(run, evidence, now, actions) {
 
 // While a view change is under way the captions explain it. This is for a replica that they have moved on from.
 function isLeftWaiting(run, replica, now) {
-  return now > run.views.of(replica, now).t + VIEW_CHANGE_TAKES;
+  const { t, isReported } = run.views.of(replica, now);
+  return isReported || now > t + VIEW_CHANGE_TAKES;
 }
 
 // Why the lie does no harm. That holds only with at most f liars, and what promises progress only with f faults of any kind.
@@ -66,7 +67,8 @@ function judgement({ t, what, text }, now, { goTo }) {
 
 function describeLiar(run, liar, actions) {
   const { name, lie, deed, remedy, isOver } = liar;
-  if (isOver) return element("div", {}, `${name} lied earlier, and has been restarted with an honest program.`);
+  const end = run.header.source === "live" ? "that lie has ended" : "has been restarted with an honest program";
+  if (isOver) return element("div", {}, `${name} lied earlier, and ${end}.`);
   return element(
     "div",
     {},
@@ -80,6 +82,8 @@ function describeLiar(run, liar, actions) {
 function itemsOf(run, { lie, deed, findings, seen, sequels }, { goTo, showScene }) {
   if (seen.length) return [...seen, ...sequels].sort((a, b) => a.t - b.t).map(({ text }) => [text]);
   if (findings.length) return [["The evidence is still to come. ", button("Show me when", () => goTo(findings[0].t))]];
+  if (run.header.source === "live")
+    return [[`What is shown here holds no evidence of it, but it is only a part of what happened. ${lie?.occasion ?? ""}`]];
   const why = hadItsTurn(run, lie, deed)
     ? "It was the primary, but this run holds no evidence of the lie. "
     : `This run holds no evidence of it. ${lie?.occasion ?? ""} `;

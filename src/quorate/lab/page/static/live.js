@@ -67,7 +67,7 @@ export class Live {
     title(
       `A running cluster, in slow motion. It has reached sequence number ${number.toLocaleString("en")}, and does ${rate.toLocaleString("en")} ${rate === 1 ? "operation" : "operations"} a second. ${SKIPPED}`,
     );
-    const idle = [{ ...lines[0], view: present.view }, ...present.troubles, { k: "end", t: 0 }];
+    const idle = [{ ...lines[0], view: present.view }, ...present.troubles, ...present.views, { k: "end", t: 0 }];
     this.present = new Run(idle);
     if (!isFree) return;
     this.after = until;

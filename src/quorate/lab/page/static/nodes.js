@@ -45,7 +45,7 @@ export function showNodes(run, now) {
     }
     row.classList.toggle("primary", node === run.views.primaryAt(now));
     put(row.querySelector(".role"), roleOf(run, node, now));
-    put(row.querySelector(".fault"), faultOf(run, node, now) || (run.hasLied(node) ? "has lied" : ""));
+    put(row.querySelector(".fault"), faultOf(run, node, now) || (run.hasLied(node, now) ? "has lied" : ""));
     showLog($("logs").children[place], run, node, now);
   }
 }

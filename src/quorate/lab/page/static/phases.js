@@ -19,7 +19,7 @@ const APART = 200000; // what is so far apart, in microseconds, belongs to diffe
 export function inPhases([header, ...events]) {
   const shown = [];
   let begin = 0;
-  for (const episode of episodesIn(events)) {
+  for (const episode of episodesIn(events.map((event) => ({ ...event, real: event.t })))) {
     const { moved, length } = arrange(episode);
     for (const event of moved) {
       const at = event.at?.map((arrival) => arrival + begin) ?? event.at;
@@ -27,14 +27,16 @@ export function inPhases([header, ...events]) {
     }
     begin += length + REST;
   }
-  return [header, ...shown];
+  return [{ ...header, isInPhases: true }, ...shown];
 }
 
+// Columns reorder messages, but never across the beginning or the end of a fault.
 function episodesIn(events) {
   const episodes = [[]];
   let last = events[0]?.t ?? 0;
   for (const event of events) {
-    if (event.t > last + APART && event.k !== "end") episodes.push([]);
+    const isDivided = isFault(event) && episodes.at(-1).some(({ k }) => k === "msg");
+    if (isDivided || (event.t > last + APART && event.k !== "end")) episodes.push([]);
     episodes[episodes.length - 1].push(event);
     last = event.t;
   }
@@ -45,7 +47,7 @@ function arrange(events) {
   const groups = new Map();
   for (const event of events) {
     if (event.k !== "msg") continue;
-    const key = keyOf(event.m, event.m === "REPLY" ? "" : event.v);
+    const key = keyOf(event.m, event.m === "REPLY" ? Boolean(event.tentative) : event.v);
     groups.set(key, [...(groups.get(key) ?? []), event]);
   }
   const median = (group) => group.map((event) => event.t).sort((a, b) => a - b)[group.length >> 1];
@@ -73,18 +75,21 @@ function arrange(events) {
       .filter(({ key }) => key === keyOf(kind, event.view) || (event.view === undefined && key.startsWith(`${kind} `)))
       .map(({ key }) => moved.get(key))
       .pop();
-  const shown = events.map((event) => {
+  const firstMessage = events.findIndex(({ k }) => k === "msg");
+  const shown = events.map((event, place) => {
+    if (isFault(event) || (event.k === "view" && place < firstMessage)) return { ...event, t: 0 };
     if (event.k === "msg") return moved.get(event);
     if (event.k === "end") return { ...event, t: columns.length * WIDTH };
     const begin = beginOf(STEPS[event.e], event);
     if (event.e === "view-change")
       return { ...event, t: moved.get(keyOf("VIEW-CHANGE", event.view)) ?? after(event.t) };
-    return {
-      ...event,
-      t: event.k === "do" && event.t === 0 ? 0 : begin === undefined ? after(event.t) : begin + FLIGHT + SPREAD + 50,
-    };
+    return { ...event, t: begin === undefined ? after(event.t) : begin + FLIGHT + SPREAD + 50 };
   });
   return { moved: shown.sort((a, b) => a.t - b.t), length: columns.length * WIDTH };
+}
+
+function isFault({ k }) {
+  return k === "do" || k === "over";
 }
 
 function keyOf(kind, view) {

@@ -246,17 +246,27 @@ export class Run {
   }
 
   // A replica of a live cluster that has stopped lying may have spoilt its own state, so it stays faulty.
-  hasLied(node) {
-    return this.header.lied?.includes(node) ?? false;
+  hasLied(node, now) {
+    const hasStopped = this.deeds.some(({ what, who, until }) => what === "lie" && who === node && until <= now);
+    return this.header.source === "live" && (hasStopped || (this.header.lied?.includes(node) ?? false));
   }
 
   faultyAt(now) {
-    return [...Array(this.n).keys()].filter((node) => this.troublesOf(node, now).length || this.hasLied(node));
+    return [...Array(this.n).keys()].filter((node) => this.troublesOf(node, now).length || this.hasLied(node, now));
   }
 
   // A liar counts until it has recovered, since what it said before is believed for so long.
   liarsAt(now) {
     return [...this.liars].filter((node) => !this.isHonest(node, now) || this.deedAt(node, "recover", now)?.isOfLiar);
+  }
+
+  // How much time really passed between two moments with nothing drawn between them. Null: nobody knows.
+  timeBetween(from, until) {
+    if (!this.header.isInPhases) return until - from;
+    const drawn = [...this.flights, ...this.events.filter(({ k, e }) => k === "do" || k === "over" || e === "view-change")];
+    const last = drawn.reduce((most, { t, real, took }) => (t <= from ? Math.max(most, real + (took ?? 0)) : most), 0);
+    const next = drawn.reduce((least, { t, real }) => (t >= until ? Math.min(least, real) : least), Infinity);
+    return next > last && next < Infinity ? next - last : null;
   }
 
   roundAt(now) {

@@ -12,6 +12,12 @@ export class Views {
         entered[event.who] = 0; // it has forgotten its view
         this.moves.push({ t: event.t, by: event.who, view: 0, isEntered: true });
       }
+      if (event.k === "view" && run.isHonest(event.who, event.t)) {
+        const { t, who: by, view, reason, entered: isEntered } = event;
+        entered[by] = isEntered ? view : view - 1;
+        this.moves.push({ t, by, view, reason, isEntered, isReported: true }); // its messages are not in the run
+        if (isEntered && view > this.at(t)) this.begun.set(view, t);
+      }
       const move = moveOf(event);
       if (!move || move.by >= run.n || move.view <= entered[move.by] || !run.isHonest(move.by, move.t)) continue;
       this.moves.push(move);

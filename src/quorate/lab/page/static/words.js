@@ -89,14 +89,16 @@ export function waitOf(run, replica, now) {
   if (!roleOf(run, replica, now).startsWith("wants")) return null;
   const own = run.views.of(replica, now),
     { view } = own;
-  return `Replica ${replica} wants view ${view}: ${reasonOf(own)}. ${stateOfView(run, view, now)} It does not vote until it enters a view.`;
+  const why = own.reason ? `: ${reasonOf(own)}` : "";
+  return `Replica ${replica} wants view ${view}${why}. ${stateOfView(run, view, now)} It does not vote until it enters a view.`;
 }
 
 function stateOfView(run, view, now) {
   if (run.views.at(now) > view) return `Others have gone on to view ${run.views.at(now)}.`;
   if (run.views.at(now) === view) return `View ${view} has begun without it.`;
   const calls = run.messages.filter(({ m, v, t }) => m === "VIEW-CHANGE" && v === view && t <= now);
-  const askers = new Set(calls.map(({ as, from }) => as ?? from));
+  const earlier = run.views.moves.filter((move) => move.isReported && move.view === view && move.t <= now);
+  const askers = new Set([...calls.map(({ as, from }) => as ?? from), ...earlier.map(({ by }) => by)]);
   return askers.size < run.quorum
     ? `That takes ${run.quorum} VIEW-CHANGEs${askers.size ? `, and only ${replicas(askers)} sent one` : ""}.`
     : `A quorum has asked for it, and it is the turn of replica ${run.views.primaryOf(view)}.`;

@@ -1,0 +1,66 @@
+"""A running laboratory without processes: its replicas report from a script."""
+
+from __future__ import annotations
+
+import json
+
+from quorate.lab.attack.control import Told
+from quorate.lab.page.live import LiveCluster
+
+SECOND = 1_000_000
+WAITED = "the oldest request was not executed in time"
+
+
+class Script:
+    """Four replicas that report what they are told to, by a clock that moves only here."""
+
+    def __init__(self, folder):
+        self.live, self.now, self.number = LiveCluster(folder, has_values=False), SECOND, 0
+        self.seen, self.states = [[] for _ in range(4)], [{} for _ in range(4)]
+
+    def note(self, by, k, **fields):
+        self.now += 100
+        self.seen[by].append(json.dumps({"k": k, "t": self.now, **fields}).encode())
+
+    def send(self, by, hearers, m, **fields):
+        self.note(by, "msg", m=m, to=None, **{"as": by}, **fields)
+        for hearer in sorted(set(hearers) - {by}):
+            self.note(hearer, "got", m=m, **{"as": by}, **fields)
+
+    def wait(self, seconds=1):
+        for _ in range(seconds):
+            self.now += SECOND
+            for at, place in enumerate(self.live._places):
+                if silence := self.states[at].get("silence"):
+                    self.live._note_silence(place, silence)
+                    continue
+                told = {"lies": (), "has_lied": False, "view": 0, "seen": tuple(self.seen[at])} | self.states[at]
+                self.live._take(place, Told(at, pid=1, failure="", seen_until=9, **told))
+                self.seen[at] = []
+
+    def request(self, voters=range(4), late=()):
+        self.number += 1
+        n, r = self.number, [f"ab.7.{self.number}"]
+        slot, step = {"v": 0, "n": n, "d": f"a{n}"}, {"view": 0, "sequence_number": n, "digest": f"a{n}"}
+        self.send(0, [*voters, *late], "PRE-PREPARE", r=r, **slot)
+        for by in voters[1:]:
+            self.send(by, [*voters, *late], "PREPARE", **slot)
+        for by in voters:
+            self.note(by, "step", e="prepared", **step)
+            self.note(by, "msg", m="REPLY", v=0, r=r, d="ee", tentative=True)
+        for by in voters:
+            self.send(by, [*voters, *late], "COMMIT", **slot)
+        for by in voters:
+            self.note(by, "step", e="committed", **step)
+            self.note(by, "step", e="executed", **step)
+        for by in late:
+            self.note(by, "msg", m="REPLY", v=1, r=r, d="ee")
+        self.wait()
+
+    def leave_view(self, by, hearers):
+        self.note(by, "step", e="view-change", view=1, reason=WAITED)
+        self.send(by, hearers, "VIEW-CHANGE", v=1, prepared=[], checkpoints=[])
+        self.states[by] |= {"view": None}
+
+    def episode(self):
+        return [json.loads(line) for line in b"".join(self.live.routes()["/live"](b"0")[1]).splitlines()]
