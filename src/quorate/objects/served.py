@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import decimal
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final
@@ -72,6 +73,7 @@ class Served:
         self, present: StoredClass, migration: Migration | Declared, run: Callable[[StoredClass], Any]
     ) -> Any:
         version, key = self._version, (present.name, migration.version, migration.level)
+        arithmetic = decimal.getcontext()
         try:
             kinds = self._switch(migration.version)
             if key not in self._earlier:
@@ -82,6 +84,7 @@ class Served:
             return run(self._earlier[key])
         finally:
             self._switch(version)
+            decimal.setcontext(arithmetic)
 
     def _switch(self, version: str) -> Mapping[str, Kind]:
         self._version = version
