@@ -127,9 +127,13 @@ class Table(Generic[Value]):
         """Remove all keys."""
         self._refuse_if_asked(b"")
         before = self._changes.before
-        known = before.copy()
-        before.update(self._values)  # in one go: a loop would take twice as long
-        before.update(known)
+        if len(before) > len(self._values):  # else each further `clear` would cost as much as the first
+            for key, value in self._values.items():
+                before.setdefault(key, value)
+        else:
+            known = before.copy()
+            before.update(self._values)  # in one go: a loop would take twice as long
+            before.update(known)
         self._values.clear()
 
     # Order

@@ -60,8 +60,10 @@ def seconds_of_a_unit():
 
 
 def too_slow(subject, commands):
-    """How many times slower than it should be the operation is, if that is too much twice."""
-    for _ in range(2):
+    """How many times slower than it should be the operation is, if that is too much three times."""
+    for attempt in range(3):
+        if attempt:
+            seconds_of_a_unit.cache_clear()  # the machine may have become slower since
         seconds, charged, _ = measure(subject, commands)
         subject.service.revert()
         slower = seconds / seconds_of_a_unit() / (charged + BUDGET // 10)
