@@ -52,8 +52,10 @@ from quorate.services.counter import CounterService
 
 class Total(CounterService):
     def execute(self, operation, context):
-        while operation == b"add 100" and not os.path.exists("finish"):
+        while operation == b"add 100":  # it is slow also for a replica that begins late
             time.sleep(0.05)
+            if os.path.exists("finish"):
+                break
         return super().execute(operation, context)
 """
 EDITED = TOTAL.replace("execute(operation, context)", "execute(operation.replace(b'add 7', b'add 6'), context)")

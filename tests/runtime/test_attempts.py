@@ -117,3 +117,10 @@ def test_a_list_of_skipped_batches_that_is_damaged_is_refused(tmp_path: Path) ->
     (tmp_path / skipped.FILE).write_text("7\n")
     with pytest.raises(ConfigurationError, match="line 1, names no batch; `quorate skip` writes this file"):
         read_skipped(tmp_path, HERE)
+
+
+def test_the_native_core_learns_of_a_skip_although_this_replica_has_not_begun_the_batch(tmp_path: Path) -> None:
+    life = Executing(tmp_path, HERE)
+    assert life.quiet_file is not None
+    write_skipped(tmp_path, HERE, frozenset({Batch(7, DIGEST)}))
+    assert life.quiet_file is None

@@ -108,7 +108,7 @@ class Executing:
     @property
     def quiet_file(self) -> mmap.mmap | None:
         """The file, if nothing speaks against any batch. Then compiled code does there what `begin` and `end` would."""
-        is_quiet = self._suspect is None and not self._skipped and self._done() >= self._wary_until
+        is_quiet = self._suspect is None and not self._skipped_now() and self._done() >= self._wary_until
         return self._map if is_quiet else None
 
     def begin(self, sequence_number: int, digest: bytes) -> None:
@@ -150,11 +150,15 @@ class Executing:
         return suspect.batch.digest
 
     def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
-        """Whether an operator had the batch skipped. The file is read again if it has changed."""
+        """Whether an operator had the batch skipped."""
+        return Batch(sequence_number, digest) in self._skipped_now()
+
+    def _skipped_now(self) -> frozenset[Batch]:
+        """The file is read again if it has changed."""
         stamp = self._stamp()
         if stamp != self._skipped_stamp:
             self._skipped, self._skipped_stamp = read_skipped(self._folder, self._incarnation), stamp
-        return Batch(sequence_number, digest) in self._skipped
+        return self._skipped
 
     def _stamp(self) -> tuple[int, int, int] | None:
         """What changes whenever the list of skipped batches is written; None: there is none."""
