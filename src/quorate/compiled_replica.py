@@ -120,10 +120,10 @@ class CompiledReplica(Replica):
         self.rules.give_back()
         super().greet(replica)
 
-    def worked(self, took: int, counted: int = 0) -> None:
-        """The last turn took so many microseconds, which `now` leaves out, and *counted* more."""
+    def worked(self, took: int) -> None:
+        """The last turn took so many microseconds, which `now` leaves out."""
         self.rules.give_back()
-        super().worked(took, counted)
+        super().worked(took)
 
     def check_invariants(self) -> None:
         """Raise InvariantViolation if something does not hold that must always hold."""

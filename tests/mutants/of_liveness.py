@@ -144,8 +144,8 @@ OF_LIVENESS = [
     liveness(
         "the others are given no time for long work",
         "core.suspicion.timers:on_work",
-        "core.pace.worked_until = max(core.pace.worked_until, core.now + given)",
-        "pass",
+        "core.pace.worked_until = core.now + took",
+        "timers.started -= took",
         "TIMER-9",
     ),
     liveness(

@@ -76,7 +76,7 @@ class FakeCore:
     def greet(self, replica: int) -> None:
         self.greeted.append(replica)
 
-    def worked(self, took: int, counted: int = 0) -> None:
+    def worked(self, took: int) -> None:
         self.long_turns.append(took)
 
     def next_deadline(self) -> int | None:

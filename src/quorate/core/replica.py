@@ -153,9 +153,9 @@ class Replica:
         """A link to another replica opened, which has to know this replica's keys to believe anything (KEY-4)."""
         session_keys.greet(self._core, replica)
 
-    def worked(self, took: int, counted: int = 0) -> None:
-        """The last turn took so many microseconds, which `now` leaves out, and *counted* more (TIMER-9)."""
-        timers.on_work(self._core, took, counted)
+    def worked(self, took: int) -> None:
+        """The last turn took so many microseconds, which `now` leaves out (TIMER-9)."""
+        timers.on_work(self._core, took)
 
     def next_deadline(self) -> int | None:
         """When `settle` has to be called at the latest, in microseconds of the monotonic clock; None: never."""

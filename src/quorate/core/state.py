@@ -131,8 +131,6 @@ class Timers:
         self.timed: object = None
         """What the timer runs for: a client whose request waits, or a sequence number."""
         self.started = 0
-        self.excused: tuple[object, int] = (None, 0)
-        """A view with what the timer ran for in it, and how many long turns were not counted for that (TIMER-9)."""
         self.lagged_at = 0
         """What was executed when the primary last got another timeout because this replica lags (TIMER-8)."""
         self.lagged_since: int | None = None

@@ -9,7 +9,7 @@ The rules measure with it how long a primary takes. Two things must not count ag
 
 Nothing is left out because of a dead or lazy primary, as it gives nobody any work. But somebody who keeps all
 replicas busy could stop the clock. Therefore at most a minute is left out at once, and three quarters of the time in
-the long run. The rules are told of the rest too, and have a bound of their own for it.
+the long run.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ STANDSTILL: Final = 500_000
 LONG_TURN: Final = 20_000
 """Microseconds. A turn that takes less is ordinary work."""
 GRANTED_MAX: Final = 30_000_000
-"""Microseconds of work that may be left out at once."""
+"""Microseconds of work that may be left out at once. A longer command may cost a view."""
 
 
 class AwakeClock:
@@ -40,8 +40,6 @@ class AwakeClock:
         self._granted = 0
         """How much time was left out for work lately."""
         self._granted_at = 0
-        self.counted = 0
-        """How much of the last turn was not left out, although the turn was long."""
 
     def now(self) -> int:
         """Monotonic time, for deadlines. It stands still during a turn, as the whole turn may be left out later."""
@@ -78,7 +76,7 @@ class AwakeClock:
     def worked(self) -> int:
         """The turn ends. Returns how many microseconds of it are left out: usually all of a long one."""
         ended, self._is_in_turn = self._clock.now(), False
-        took, self.counted = ended - self._began, 0
+        took = ended - self._began
         if took < LONG_TURN:
             return 0
         self._granted = max(0, self._granted - (ended - self._granted_at) * 3 // 8)
@@ -86,5 +84,4 @@ class AwakeClock:
         left_out = min(took, GRANTED_MAX - self._granted)
         self._granted += left_out
         self._left_out += left_out
-        self.counted = took - left_out
         return left_out

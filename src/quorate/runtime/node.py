@@ -45,8 +45,8 @@ class Core(Protocol):
     def greet(self, replica: int) -> None:
         """A link to another replica opened."""
 
-    def worked(self, took: int, counted: int = 0) -> None:
-        """The last turn took long. *took* is left out of the times that the replica gets, and *counted* is not."""
+    def worked(self, took: int) -> None:
+        """The last turn took long, and is left out of the times that the replica gets."""
 
     def next_deadline(self) -> int | None:
         """When to call `settle` although nothing came."""
@@ -197,8 +197,8 @@ class Node:
         raise_if_failed()
         self._driver.perform(effects)
         left_out = self._clock.worked()
-        if left_out or self._clock.counted:
-            self._core.worked(left_out, self._clock.counted)
+        if left_out:
+            self._core.worked(left_out)
         self._deadline = self._core.next_deadline()
         self._alarm.set(self._deadline)
         if self._inbox:

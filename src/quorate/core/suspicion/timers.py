@@ -14,12 +14,10 @@ TIMER-6, TIMER-7  A primary that does not tell all replicas the same is left: se
 TIMER-8  A replica that lags behind f + 1 others gives the primary another timeout, as long as it has executed something
          in the last one: the others have what it waits for. All of these together end at `view_change_timeout_max_ms`.
 TIMER-9  A replica that worked for so long that it heard nobody does not count that time. It gives the others as much
-         again. If it works all the time, that holds for sixteen long turns of each wait.
+         again.
 TIMER-10 The primary has more time while many mebibytes of requests wait.
 TIMER-11 The timer also runs for a tick that is overdue (TIME-2). Else the service's timers would never run under a dead
          primary while no client asks for anything.
-TIMER-12 A replica that waits for votes on a proposal gives the primary another timeout while it hears some others, but
-         no quorum. The rest may be executing already, and no view could begin without them. That ends as with TIMER-8.
 """
 
 from __future__ import annotations
@@ -33,8 +31,6 @@ from quorate.core.state import Mode
 
 TIME_FOR_A_MEBIBYTE: Final = 250_000
 """Microseconds. In that time all replicas receive, check and write a mebibyte of requests, also on a busy machine."""
-EXCUSED_TURNS: Final = 16
-"""So many long turns may pass while a correct primary orders what is in progress and the request that waits."""
 
 
 def on_view_left(core: Core) -> None:
@@ -87,31 +83,17 @@ def on_progress(core: Core) -> None:
         timers.progress_since = core.now
 
 
-def on_work(core: Core, took: int, counted: int) -> None:
+def on_work(core: Core, took: int) -> None:
     """TIMER-9: this replica has worked for long. Its `now` leaves that time out, so all its deadlines are as far away
     as before. The others are given as much again, as they may have begun later, or are slower machines.
 
     Example: a command takes this replica two seconds and the primary three. Without that time a request that came
-    meanwhile would wait here for longer than a timeout while the primary still executes.
-
-    The clock of a replica that works all the time has to go on, so it has *counted* a part of the turn. That is made
-    up for here, but only for a few turns. Else a primary could pass a client over for ever, by keeping all busy."""
+    meanwhile would wait here for longer than a timeout while the primary still executes."""
     timers = core.timers
-    given = counted + min(took + counted, timers.limit) if counted and excuse_turn(core, took + counted) else took
-    core.pace.worked_until = max(core.pace.worked_until, core.now + given)
-    timers.started = min(timers.started + given, core.pace.worked_until)  # the others' extra time does not add up
+    timers.started += took
     if timers.view_change_deadline is not None:
-        timers.view_change_deadline += given
-
-
-def excuse_turn(core: Core, length: int) -> bool:
-    """Whether the timer leaves out the whole of this turn. Turns far shorter than the timeout cost no view anyway."""
-    timers, wait = core.timers, (core.view, core.timers.timed)
-    turns = timers.excused[1] if timers.excused[0] == wait else 0
-    if turns == EXCUSED_TURNS or 4 * length < timers.timeout:
-        return False
-    timers.excused = wait, turns + 1
-    return True
+        timers.view_change_deadline += took
+    core.pace.worked_until = core.now + took
 
 
 def watch_clock(core: Core, sequence_number: int, batch: OpenBatch, since: int, is_vouched: bool) -> None:
@@ -162,29 +144,8 @@ def rings_at(core: Core) -> int:
 
 def is_own_fault(core: Core) -> bool:
     """Whether another primary would change nothing, as the trouble is this replica's own: its service cannot execute
-    anything, or it lags and is catching up, or it hears too few others."""
-    return guard.stops_execution(core) or catches_up(core) or hears_no_quorum(core)
-
-
-def hears_no_quorum(core: Core) -> bool:
-    """TIMER-12: whether a proposal waits for the votes of replicas that have fallen silent.
-
-    Example: backup 1 sends its PREPARE first. With it and their own, backups 2 and 3 are prepared, and execute a long
-    operation. Their PREPAREs leave only when they have finished. So backup 1 and the primary have nothing to do for as
-    long as the operation takes, and TIMER-9 knows nothing of it. Those who wait for that reason always hear each other.
-
-    The first time only the last half of the timeout counts, as the others may have begun late. After that all of it
-    does, so that a replica is heard in the end which lacks nothing and seldom speaks."""
-    timers = core.timers
-    since = core.now if timers.lagged_since is None else timers.lagged_since
-    if core.log.highest_proposed <= core.last_executed or core.now >= since + timers.limit:
-        return False
-    lately = core.now - timers.timeout // 2 if timers.lagged_since is None else timers.started
-    heard = sum(1 for time in core.answered_status.values() if time >= lately)
-    if not 0 < heard < core.quorums.quorum - 1:
-        return False
-    timers.lagged_since = since
-    return True
+    anything, or it lags and is catching up."""
+    return guard.stops_execution(core) or catches_up(core)
 
 
 def lags(core: Core) -> bool:

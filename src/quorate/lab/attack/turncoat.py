@@ -77,9 +77,9 @@ class Turncoat:
         """A link to another replica has opened."""
         self._replica.greet(replica)
 
-    def worked(self, took: int, counted: int = 0) -> None:
+    def worked(self, took: int) -> None:
         """The last turn took long."""
-        self._replica.worked(took, counted)
+        self._replica.worked(took)
 
     def next_deadline(self) -> int | None:
         """When `settle` has to be called although nothing has arrived."""
