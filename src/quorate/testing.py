@@ -18,7 +18,6 @@ import sys
 from collections.abc import Callable
 from copy import copy
 from datetime import UTC, datetime, timedelta
-from decimal import localcontext
 from hashlib import sha256
 from types import ModuleType, TracebackType
 from typing import Any, Final, Generic, Self, TypeVar, get_origin, overload
@@ -102,9 +101,8 @@ class _Replica:
     def ask(self, client: bytes, operation: bytes, only_reads: bool) -> bytes:
         """The answer to an operation."""
         context = Context(client, 0, b"", 0, state_format=self.state_format)
-        with localcontext():  # the service sets its own
-            answer = self.service.query(operation, context) if only_reads else None
-            return self.service.execute(operation, self._next_context(client)) if answer is None else answer
+        answer = self.service.query(operation, context) if only_reads else None
+        return self.service.execute(operation, self._next_context(client)) if answer is None else answer
 
     def _next_context(self, client: bytes) -> Context:
         for event in self.waiting:
@@ -146,8 +144,7 @@ class _Replica:
         return True
 
     def _tick(self) -> None:
-        with localcontext():
-            self.service.tick(self._next_context(b""))
+        self.service.tick(self._next_context(b""))
         failures, self._failures[:] = self._failures[:], []
         for title, error in failures:
             raise TimerFailed(f"the timer {title} raised {type(error).__name__}: {error}") from error

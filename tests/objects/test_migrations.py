@@ -1,10 +1,9 @@
 """Upgrades keep data: each migration runs once for each object and entry, whatever happens in between."""
 
-import contextvars
 import shutil
 import sys
 import textwrap
-from decimal import Decimal, localcontext
+from decimal import Decimal
 from itertools import product
 from uuid import UUID
 
@@ -780,23 +779,3 @@ def test_a_map_in_old_behaves_as_a_dict_there_does(bank_of, kind, code, expected
     bank["a"].do("self.x.update(a=[1], b=[2])")
     bank.switch(f"x: {kind}\ny: {kind}\ndef upgrade(self, old): {code}")
     assert bank["a"].show("self.x, self.y") == expected
-
-
-@pytest.mark.parametrize("is_direct", [False, True])
-def test_each_call_computes_with_the_decimal_context_that_its_version_has_set(bank_of, is_direct):
-    def third():
-        return bank["a"].third(3 if is_direct else True)  # the native extension takes no `bool` for an `int`
-
-    body = "n: int = 0\ndef third(self, n: int) -> str:\n    self.n += 1; return str(Decimal(1) / 3)"
-    body += "\ndef spoil(self): decimal.getcontext().prec = 1"
-    head = f"import decimal\n{HEAD}"
-    with localcontext():
-        bank = bank_of(body)
-        bank.switch(body, f"import decimal\ndecimal.getcontext().prec = 4\n{HEAD}")
-        bank["a"].spoil()
-        assert third() == "0.3333"
-        bank.write(body, f"import decimal\ndecimal.getcontext().prec = 2\n{HEAD}")
-        bank.restart()
-        assert [contextvars.Context().run(third) for _ in range(3)] == ["0.3333"] * 3
-        bank.switch(body, head)
-        assert third() == "0." + "3" * 28

@@ -7,7 +7,6 @@ happens it drops what it has done, and Python executes the operation.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from decimal import Context, setcontext
 from functools import partial
 from typing import Any, Final, NamedTuple, NoReturn
 
@@ -55,13 +54,13 @@ class DirectHost:
     next_seed = open = name_of = set_timer = cancel_timer = _leave
 
 
-def plans_of(served: Served, arithmetic: Context) -> dict[str, dict[str, Plan]]:
+def plans_of(served: Served) -> dict[str, dict[str, Plan]]:
     """By the names of their classes and their own, the methods that can be called directly."""
     simple = (one for one in served.classes.values() if _are_simple(one.kind.types.values()) and not one.kind.constants)
-    return {one.kind.name: _plans(one, arithmetic) for one in simple if served.is_the_only_one(one)}
+    return {one.kind.name: _plans(one) for one in simple if served.is_the_only_one(one)}
 
 
-def _plans(stored: StoredClass, arithmetic: Context) -> dict[str, Plan]:
+def _plans(stored: StoredClass) -> dict[str, Plan]:
     fields, plans = [(name, one.hint) for name, one in stored.kind.types.items()], {}
     for name, method in stored.kind.methods.items():
         if _are_simple(method.types.values()) and not (
@@ -70,14 +69,9 @@ def _plans(stored: StoredClass, arithmetic: Context) -> dict[str, Plan]:
             defaults = {name: value for name, value in method.defaults.items() if type(value) in _SIMPLE}
             parameters = [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
             row = stored.kind.cls, f"{stored.name}/", stored.header, fields
-            function = partial(_call, arithmetic, method.function)
+            function = partial(call_nested, method.function)
             plans[name] = Plan(*row, function, parameters, method.write_result, method.only_reads)
     return plans
-
-
-def _call(arithmetic: Context, *call: Any) -> Any:
-    setcontext(arithmetic.copy())
-    return call_nested(*call)
 
 
 def _are_simple(types: Iterable[Type]) -> bool:

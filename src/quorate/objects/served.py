@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import decimal
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final
@@ -73,7 +72,6 @@ class Served:
         self, present: StoredClass, migration: Migration | Declared, run: Callable[[StoredClass], Any]
     ) -> Any:
         version, key = self._version, (present.name, migration.version, migration.level)
-        arithmetic = decimal.getcontext()
         try:
             kinds = self._switch(migration.version)
             if key not in self._earlier:
@@ -84,7 +82,6 @@ class Served:
             return run(self._earlier[key])
         finally:
             self._switch(version)
-            decimal.setcontext(arithmetic)
 
     def _switch(self, version: str) -> Mapping[str, Kind]:
         self._version = version

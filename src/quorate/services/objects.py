@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import decimal
 import logging
 from array import array
 from collections.abc import Callable, Iterator, Mapping
@@ -86,8 +85,6 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         self.first_version = self._version
         """The version that is in force while the state names none. A replica sets the one that it began with, so that
         its log is executed again by the code that answered it."""
-        self._arithmetic = decimal.getcontext().copy()
-        """The context of `decimal` with which each operation begins: what the last one did to it is in no state."""
         self._format_in_force = 0
         """The state format under which the state is known to say that they are in force; 0: none."""
         self._served: tuple[bytes, Served] | None = None
@@ -117,7 +114,6 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def _execute(self, operation: bytes, context: Context) -> bytes:
         served = self._prepare(context)
-        decimal.setcontext(self._arithmetic.copy())
         try:
             calls = decode_calls(operation)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
@@ -219,7 +215,6 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
     def _fire(self, served: Served, number: int, timer: timers.Timer, context: Context) -> None:
         rows = ChangedRows(self.table)
-        decimal.setcontext(self._arithmetic.copy())
         execution = Execution(served, self, context, rows)
         before = surround(Surroundings(context, execution))
         try:
@@ -266,7 +261,6 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             return
         version = self.table.get(VERSION_KEY) or self.first_version or self._versions.present
         self._kinds, self._version = self._versions.kinds(version), version
-        self._arithmetic = decimal.getcontext().copy()
 
     def _serve(self, rows: ChangedRows) -> Served:
         """The classes of the version that is in force. *rows* get the catalogue, if that is not up to date."""
@@ -292,8 +286,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """Only the classes that are in force may be called directly."""
         self._format_in_force = state_format
         if self._direct is not None:
-            known = self._served if state_format >= 3 else None
-            self._direct.learn({} if known is None else plans_of(known[1], self._arithmetic))
+            self._direct.learn(plans_of(self._served[1]) if state_format >= 3 and self._served is not None else {})
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """Answer an operation that only reads at once. None: it has to be ordered."""

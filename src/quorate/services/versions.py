@@ -16,14 +16,12 @@ replicas.
 
 from __future__ import annotations
 
-import decimal
 import os
-import sys
 from collections.abc import Callable
 from hashlib import sha256
 from pathlib import Path
 from types import ModuleType
-from typing import Final, NamedTuple
+from typing import Final
 
 from quorate.errors import NotReady
 from quorate.folder_sync import sync_folder
@@ -40,9 +38,6 @@ IMPORTS_END: Final = b"# These imports were found on disk.\n"
 """The last line of such a file. It tells it from a version in a backup."""
 _NO_IMPORTS: Final = b"# This version was kept whole: it imports no module of the user's.\n" + IMPORTS_END
 """The end of that file for a version of one file, which looks like one of an older Quorate but lacks nothing."""
-_FIRST_CONTEXT: Final = decimal.Context()
-_ARITHMETIC: Final = "__quorate_decimal__"
-"""The attribute of a module that keeps the context as its import has left it. It is imported once, and loaded often."""
 _START_NS: Final = 10 * 10**9
 """An older Quorate kept its version within this time after it was started."""
 
@@ -117,12 +112,6 @@ def staged(module: Path) -> list[str]:
     return sorted(kept | {version_of(whole_source(module))})
 
 
-class _Imported(NamedTuple):
-    modules: Modules
-    kinds: dict[str, Kind]
-    arithmetic: decimal.Context
-
-
 class Versions:
     """The versions of one module, as a replica uses them."""
 
@@ -136,16 +125,15 @@ class Versions:
         self._taken = taken_names(root_of(path))  # once, so that it does not depend on the versions that came before
         modules = Modules(KeptFiles(name, path, source, self._taken, is_sealed=is_whole(source)))
         modules.adopt()
-        self._known = {self.present: self._import(modules)}
+        self._known = {self.present: (modules, kinds_of(modules.load()))}
 
     def kinds(self, version: str) -> dict[str, Kind]:
-        """The classes of a version, whose modules and context of `decimal` are used from now on. Raises NotReady if
-        this machine does not have it, or cannot use it."""
+        """The classes of a version, whose modules are used from now on. Raises NotReady if this machine does not have
+        it, or cannot use it."""
         if version not in self._known:
             self._known[version] = self._load(version)
-        modules, kinds, arithmetic = self._known[version]
+        modules, kinds = self._known[version]
         modules.use()
-        decimal.setcontext(arithmetic.copy())
         return kinds
 
     def load_again(self) -> None:
@@ -154,16 +142,7 @@ class Versions:
         self._known[self.present][0].disown()
         self._known[self.present] = self._load(self.present)
 
-    def _import(self, modules: Modules) -> _Imported:
-        """A module may set the context of `decimal`. That is a part of its version, and no other one inherits it."""
-        modules.use()
-        if self._name.partition(".")[0] not in sys.modules:
-            decimal.setcontext(_FIRST_CONTEXT.copy())
-        module = modules.load()
-        arithmetic = vars(module).setdefault(_ARITHMETIC, decimal.getcontext().copy())
-        return _Imported(modules, self._kinds_of(module), arithmetic)
-
-    def _load(self, version: str) -> _Imported:
+    def _load(self, version: str) -> tuple[Modules, dict[str, Kind]]:
         files = [path for path in (folder_of(self._path) / f"{version}.py", self._path) if path.is_file()]
         sources = [*map(Path.read_bytes, files), *([whole_source(self._path)] if self._path in files else [])]
         source = next((one for one in sources if version_of(one) == version), None)
@@ -178,9 +157,9 @@ class Versions:
         whole = with_imports(self._path, source)
         modules = Modules(KeptFiles(self._name, self._path, whole, self._taken, is_sealed=is_whole(source)))
         try:
-            imported = self._import(modules)
-            for kind in imported.kinds.values():
+            kinds = self._kinds_of(modules.load())
+            for kind in kinds.values():
                 kind.check()
         except (Exception, SystemExit) as error:  # an import may end so at this machine alone: that is no result
             raise NotReady(f"version {version} of {self._path.name} cannot be used: {error}{mend}") from error
-        return imported
+        return modules, kinds
