@@ -7,9 +7,11 @@ BIN := $(VENV)/bin
 ARGS ?=
 WORKERS = $$(($$(nproc) + 1)) # one of them runs clusters, which often wait for something
 TESTS_IN_PYTHON := tests/messages tests/auth tests/client tests/state tests/gateways tests/services tests/runtime
-LONG_IN_PYTHON := tests/services/redis/test_texts_against_redis.py tests/runtime/test_changed_settings.py
+LONG_IN_PYTHON := tests/runtime/test_changed_settings.py \
+  $(addprefix tests/services/redis/test_,texts_against_redis.py work.py large_values.py random_scripts.py)
 OTHER_PYTHONS := 3.13 3.15 # Debian 13's, and the newest
-TESTS_ON_OTHER_PYTHONS := tests/objects --ignore tests/objects/test_types.py tests/messages/test_codec.py \
+TESTS_ON_OTHER_PYTHONS := tests/objects --ignore tests/objects/test_types.py \
+  --deselect tests/objects/test_imported_modules.py::test_a_backup_of_folders tests/messages/test_codec.py \
   tests/paper/test_4_2_normal_case.py tests/core/test_guard.py tests/core/test_compiled_nesting.py \
   tests/client/test_sync.py tests/end_to_end/test_watch.py tests/test_api_reference.py
 WITHOUT_CLUSTERS := -m 'not processes and not long'

@@ -151,6 +151,7 @@ def of_session(session: int) -> list[str]:
 
 
 @pytest.mark.processes
+@pytest.mark.long
 def test_ctrl_c_keeps_what_was_run_and_leaves_nothing_behind(tmp_path: Path) -> None:
     """A real local cluster. Ctrl-C goes to all processes of the terminal, as it does in one."""
     command = [sys.executable, "-m", "quorate", "campaign", "--profile", "calm", "--replicas", "4", "--jobs", "2"]

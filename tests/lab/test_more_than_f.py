@@ -31,6 +31,7 @@ async def attacked(directory: Path, name: str, replicas: Sequence[int]) -> Verdi
         return await Unlimited(laboratory, find_attack(name), 3.0, seed=1).run(replicas)
 
 
+@pytest.mark.long
 def test_two_of_four_that_are_dead_serve_nobody(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(course, "SERVED_SECONDS", 15.0)
 
