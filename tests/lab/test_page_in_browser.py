@@ -39,6 +39,7 @@ def tab() -> Iterator[tuple[Page, list[str]]]:
 def page(tab: tuple[Page, list[str]]) -> Iterator[Page]:
     """The page. Its console has to stay empty."""
     page, complaints = tab
+    page.goto("about:blank")  # else the focus and what was chosen stay from whichever test came before
     page.set_viewport_size(WIDE)
     yield page
     said, complaints[:] = complaints[:], []
