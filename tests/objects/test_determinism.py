@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio, datetime, json, math, os, pathlib, platform, random, secrets, socket, sys, threading, time, uuid
 import datetime as dt
 from datetime import datetime as moment
-from time import monotonic
+from time import monotonic; import decimal; from decimal import getcontext
 import quorate
 from quorate import replicated
 
@@ -72,6 +72,10 @@ WRONG = {
     "CALLS.append(1)": "changes CALLS",
     "global SEEN; SEEN = {}": "changes SEEN",
     "Bad.counter = 1": "changes Bad",
+    "getcontext().prec = 6": "changes the context of decimal",
+    "decimal.getcontext().traps[decimal.Inexact] = True": "changes the context of decimal",
+    "context = getcontext(); context.prec += 2": "changes the context of decimal",
+    "decimal.setcontext(decimal.ExtendedContext)": "changes the context of decimal",
     "self.y = 1": "sets self.y, which is no field",
     "return math.sin(self.x)": "last digit differs",
 }
@@ -82,6 +86,8 @@ RIGHT = (
     "return {tag for tag in self.tags}, len(self.tags), 'x' in self.tags",
     "return math.sqrt(self.x), math.floor(self.x)",
     "return quorate.now(), quorate.random().random()",
+    "return getcontext().prec",
+    "with decimal.localcontext(): getcontext().prec = 6",
     "time = 5; id = time; return id",
     "return datetime.datetime(2030, 1, 1), json.dumps(self.names)",
 )

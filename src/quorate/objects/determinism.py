@@ -38,6 +38,10 @@ _DIGITS: Final = (
     "computes with a function whose last digit differs between machines",
     "round the result, or use integers",
 )
+_CONTEXT: Final = (
+    "changes the context of decimal, which is no part of the state and is lost at a restart",
+    "use `with localcontext()`, or set it at the top of the module",
+)
 _INEXACT: Final = (
     *("sin", "cos", "tan", "asin", "acos", "atan", "atan2", "sinh", "cosh", "tanh", "exp", "exp2", "expm1"),
     *("log", "log2", "log10", "log1p", "pow", "cbrt", "gamma", "lgamma", "erf", "erfc"),
@@ -120,9 +124,14 @@ class _Reader:
         for node in ast.walk(function):
             if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
                 self._locals.add(node.id)
+        self._contexts: set[str] = set()
+        """Its variables that hold the context of `decimal`."""
         for node in ast.walk(function):
-            if isinstance(node, ast.Assign) and self._is_set(node.value):
-                self._sets |= {target.id for target in node.targets if isinstance(target, ast.Name)}
+            if isinstance(node, ast.Assign):
+                names = {target.id for target in node.targets if isinstance(target, ast.Name)}
+                self._sets |= names if self._is_set(node.value) else set()
+                self._contexts |= names if self._calls(node.value, "decimal.getcontext") else set()
+        self._has_own_context = any(self._calls(node, "decimal.localcontext") for node in ast.walk(function))
         self.called: list[tuple[Outline, Function]] = []
         self._hidden: set[int] = set()
         """Comprehensions whose order does not show."""
@@ -163,6 +172,8 @@ class _Reader:
         match self._definition_of(node.func):
             case (home, ast.FunctionDef() | ast.AsyncFunctionDef() as called):
                 self.called.append((home, called))
+        if name == "decimal.setcontext" and not self._has_own_context:
+            yield _CONTEXT
         if name in _HIDE_ORDER:
             self._hidden |= {id(argument) for argument in node.args}
         shows = name in _SHOW_ORDER or (isinstance(node.func, ast.Attribute) and node.func.attr in ("join", "fromkeys"))
@@ -205,8 +216,13 @@ class _Reader:
         is_class = isinstance(node, ast.Name) and node.id == "cls" and not self._is_local(node)
         if is_class or (found is not None and not isinstance(found[1], Function)):
             yield self._outside(ast.unparse(node))
+        elif self._calls(node, "decimal.getcontext") or (isinstance(node, ast.Name) and node.id in self._contexts):
+            yield from () if self._has_own_context else (_CONTEXT,)
         elif isinstance(node, ast.Attribute | ast.Subscript):
             yield from self._of_change(node.value)
+
+    def _calls(self, node: ast.AST, name: str) -> bool:
+        return isinstance(node, ast.Call) and self._module.name_of(node.func) == name
 
     def _definition_of(self, node: ast.expr) -> tuple[Outline, ast.stmt] | None:
         return None if self._is_local(node) else self._module.definition_of(node)

@@ -22,6 +22,7 @@ from types import CodeType, ModuleType
 from typing import ClassVar, Final, Literal
 
 from quorate.service_import import import_service
+from quorate.services.arithmetic import Arithmetic
 from quorate.services.kept_files import KeptFiles, file_of
 
 _LOADERS: Final = (
@@ -104,11 +105,16 @@ class Modules:
         self._imported: dict[str, ModuleType] = {}
         self._shadowed: dict[str, ModuleType] = {}
         """The libraries whose names mean files of this version while it is in use."""
+        self._arithmetic = Arithmetic()
 
     def adopt(self) -> None:
         """Take what the program has imported itself for this version, unless another version of it is in use."""
-        own, other = self.files, (Modules.in_use or self).files
-        if other.paths[other.name] != own.paths[own.name] or (other.paths, other.sources) == (own.paths, own.sources):
+        in_use = Modules.in_use or self
+        own, other = self.files, in_use.files
+        is_the_same = (other.paths, other.sources) == (own.paths, own.sources)
+        if is_the_same:
+            self._arithmetic = in_use._arithmetic
+        if is_the_same or other.paths[other.name] != own.paths[own.name]:
             self._packages = {".".join(folder.relative_to(own.root).parts) for folder in own.folders}
             self._note_imported()
             self._imported = {name: one for name, one in self._imported.items() if not own.is_library(name)}
@@ -124,11 +130,13 @@ class Modules:
             return
         if other is not None:
             other._note_imported()
+            other._arithmetic.swap()
             if other in sys.meta_path:
                 sys.meta_path.remove(other)
             if (other.files.root, other.files.name) == (files.root, files.name):
                 _bind(dict.fromkeys(other._imported) | other._shadowed)
         Modules.in_use = self
+        self._arithmetic.swap()
         sys.meta_path.insert(0, self)
         if _Folder.hook not in sys.path_hooks:
             sys.path_hooks.insert(0, _Folder.hook)
@@ -141,6 +149,18 @@ class Modules:
     def load(self) -> ModuleType:
         """Use this version, and import its module."""
         self.use()
+        with self._arithmetic.importing(self._import_again):
+            return self._import()
+
+    def _import_again(self) -> None:
+        again = Modules(self.files)
+        try:
+            again.use()
+            again._import()
+        finally:
+            self.use()
+
+    def _import(self) -> ModuleType:
         for clear in getattr(typing, "_cleanups", ()):  # else `List["Item"]` keeps meaning another version's class
             clear()
         self._phase = "loading"
