@@ -13,7 +13,7 @@ from quorate.services.loading import source_of
 from quorate.services.objects import VERSION_KEY, ObjectsService
 from quorate.services.registry import BUILT_IN
 from quorate.services.sources import is_whole, root_of, split, whole_source
-from quorate.services.versions import IMPORTS, IMPORTS_END, folder_of, staged, version_of, with_imports
+from quorate.services.versions import IMPORTS, IMPORTS_END, completions, folder_of, staged, version_of, with_imports
 
 
 def has_versions(service: str) -> bool:
@@ -40,11 +40,8 @@ def sources_of(service: str) -> tuple[bytes, ...]:
         return ()
     try:
         kept = _read(module, "*.py") or [module.read_bytes()]  # the version that an older Quorate would name
-        imports = _read(module, f"*{IMPORTS}")
-        # No replica of this Quorate has completed these yet. Else the machine that restores would, with its own files.
-        known = set(map(_name_of, imports))
-        older = [own for own in kept if f"{version_of(own)}{IMPORTS}" not in known]
-        imports += [whole_source(module, own) + IMPORTS_END for own in older if not is_whole(own)]
+        # Older versions are completed here, because the machine that restores may have other files.
+        imports = [*_read(module, f"*{IMPORTS}"), *completions(module, kept).values()]
         return tuple(sorted({whole_source(module), *kept, *filter(is_whole, imports)}))
     except OSError as error:
         raise ConfigurationError(f"{error.filename} cannot be read: {error.strerror}") from error

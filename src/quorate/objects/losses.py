@@ -1,4 +1,4 @@
-"""What an upgrade would lose of what is stored. It is refused then."""
+"""Finds the objects, values and timers that an upgrade would lose. `quorate upgrade` refuses such a version."""
 
 from __future__ import annotations
 
@@ -23,13 +23,26 @@ _KEEP_IT: Final = "keep that method as it is until they have run, if only to cal
 
 def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str]:
     """What would be lost if the classes *after* were put into force."""
+    yield from _renamed_classes(rows, before, after)
+    if before.began_in_format_2:
+        yield from _reordered_tuples(before, after)
+    yield from _stranded_timers(rows, before, after)
+
+
+def _renamed_classes(rows: Rows, before: Served, after: Served) -> Iterator[str]:
     for name in (name for name in before.classes if name not in after.classes):
         if after.classes.keys() - before.classes.keys() and Names(rows, name).after(None, 1):
             yield f"{name} has objects, which do not move to a class of another name: keep it, or remove it by itself"
-    for stored in after.classes.values() if before.began_in_format_2 else ():
+
+
+def _reordered_tuples(before: Served, after: Served) -> Iterator[str]:
+    for stored in after.classes.values():
         for old, new in _changed_records(before.classes.get(stored.name), stored.kind.classes):
             if new.base is tuple and list(new.fields)[: len(old.fields)] != list(old.fields):
                 yield f"state format 2 stored a {new.name} by position: keep its fields in order, and add to the end"
+
+
+def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]:
     methods = {}
     for (name, method, *parameters), count in timers.awaited(rows).items():
         cls: Any = after.classes[name].kind.cls if name in after.classes else None

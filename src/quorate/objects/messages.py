@@ -24,7 +24,7 @@ _MAY_DIFFER: Final = re.compile(r"\{|<module '| \(/| from '/|renaming '/")
 
 
 def without_addresses(text: str) -> str:
-    """All that state formats 1 and 2 do. The rest may change a text that their replicas agreed on."""
+    """The text without memory addresses. State formats 1 and 2 do no more than this, since their results must stay."""
     return _ADDRESS.sub("...", text)
 
 

@@ -36,8 +36,7 @@ _BACK_OR_ON: Final = (
     "of version {version} unchanged. To go on, keep the migration in this version"
 )
 _NEAR_MISS: Final = (
-    "{title} looks like a migration, and is none: call its parameter `old`. If it is something else, rename it, or add "
-    "it in a version that leaves the fields alone"
+    "{title} looks like a migration, and is none: call its parameter `old`. If it is something else, rename it"
 )
 _ABANDONED: Final = (
     "{title} was rolled back, and some objects have had it. To run it for all objects, give it a new name with "
@@ -199,8 +198,10 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
 
 
 def _choose_version(migration: Migration, history: History, kind: Kind, version: str) -> None:
-    """Let this version run a migration that it contains, unless it is not corrected and was written for another class:
-    one with a field that it would now drop, or with entries that later migrations give another type."""
+    """Choose whose code runs a migration that this version contains too. Usually it is this version's.
+
+    The earlier version's stays if the code is unchanged and the class no longer fits it: the class has lost a field
+    that the migration had, or a later migration changes the types."""
     code = kind.code_of_migrations[migration.target]
     later = history.migrations[migration.level : history.level] if migration.version and not migration.target else []
     changes_types = any(one.before != one.after for one in later)

@@ -1,5 +1,8 @@
-"""Tells the errors of bringing old data up to date from those of a method. A corrected version mends the former, so a
-timer that meets one is tried again. The mark is a note, which the caller of a method sees too."""
+"""Marks the exceptions that come from reading or migrating data of an earlier version.
+
+A timer whose method raises is dropped. One that fails on such data is tried again, because a corrected version can read
+it. The mark is a note on the exception, so a caller sees it too.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """What a version of a service sets in the context of `decimal` when it is imported.
 
-`getcontext().prec = 6` changes the whole process. A replica imports several versions, in an order that depends on when it
-was started. So a version's settings hold only while it is in use, as its modules do (`services.modules`).
+`getcontext().prec = 6` changes the whole process. A replica imports several versions, in an order that depends on
+when it was started. So a version's settings hold only while it is in use, as its modules do (`services.modules`).
 """
 
 from __future__ import annotations

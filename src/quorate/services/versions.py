@@ -17,7 +17,7 @@ replicas.
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from hashlib import sha256
 from pathlib import Path
 from types import ModuleType
@@ -61,10 +61,16 @@ def stage(module: Path) -> str:
     if not is_whole(source) and not imports.exists():
         _keep(imports, join(source, {}) + _NO_IMPORTS)
     _keep(folder_of(module) / f"{version}.py", source)
-    for kept in folder_of(module).glob("*.py"):
-        if not kept.with_suffix(IMPORTS).exists() and not is_whole(own := kept.read_bytes()):
-            _keep(kept.with_suffix(IMPORTS), whole_source(module, own) + IMPORTS_END)
+    for name, completion in completions(module, map(Path.read_bytes, folder_of(module).glob("*.py"))).items():
+        _keep(folder_of(module) / name, completion)
     return version
+
+
+def completions(module: Path, versions: Iterable[bytes]) -> dict[str, bytes]:
+    """By their names the `IMPORTS` files that these versions still lack, made of the modules that are on disk now."""
+    older = {f"{version_of(own)}{IMPORTS}": own for own in versions if not is_whole(own)}
+    lacking = {name: own for name, own in older.items() if not (folder_of(module) / name).exists()}
+    return {name: whole_source(module, own) + IMPORTS_END for name, own in lacking.items()}
 
 
 def _keep(place: Path, source: bytes) -> None:
