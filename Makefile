@@ -6,12 +6,16 @@ VENV := .venv
 BIN := $(VENV)/bin
 ARGS ?=
 WORKERS = $$(($$(nproc) + 1)) # one of them runs clusters, which often wait for something
-TESTS_IN_PYTHON := tests/messages tests/auth tests/client tests/state tests/gateways tests/services tests/runtime
-LONG_IN_PYTHON := tests/runtime/test_changed_settings.py \
-  $(addprefix tests/services/redis/test_,texts_against_redis.py work.py large_values.py random_scripts.py)
+SHORT_IN_PYTHON := tests/messages tests/state tests/gateways tests/services tests/runtime
+TESTS_IN_PYTHON := $(SHORT_IN_PYTHON) tests/auth tests/client
+LONG_IN_PYTHON := $(patsubst %,tests/%.py,runtime/test_changed_settings services/test_conformance \
+  $(addprefix gateways/resp/test_,clients waiting) \
+  $(addprefix services/redis/test_,functions large_values places random_scripts refusals repeated_keys same_everywhere \
+    scripts texts_against_redis work))
 OTHER_PYTHONS := 3.13 3.15 # Debian 13's, and the newest
 TESTS_ON_OTHER_PYTHONS := tests/objects --ignore tests/objects/test_types.py \
-  --deselect tests/objects/test_imported_modules.py::test_a_backup_of_folders tests/messages/test_codec.py \
+  --deselect tests/objects/test_imported_modules.py::test_a_backup_of_folders \
+  --deselect tests/objects/like_python/test_generated_programs.py::test_a_fault_is_noticed tests/messages/test_codec.py \
   tests/paper/test_4_2_normal_case.py tests/core/test_guard.py tests/core/test_compiled_nesting.py \
   tests/client/test_sync.py tests/end_to_end/test_watch.py tests/test_api_reference.py
 WITHOUT_CLUSTERS := -m 'not processes and not long'
@@ -39,13 +43,20 @@ native-checked: $(VENV)/.installed  ## The same with overflow checks, as the tes
 wheels: $(VENV)/.installed native  ## Build the packages quorate and quorate-native in dist, for CPython 3.11 and later.
 	@tools/build_wheels.sh $(VENV)
 
-test: $(VENV)/.installed-for-development native-checked packages-for-test  ## Lint, types and tests, on all processors; ARGS goes to pytest.
+test: $(BIN)/python  ## Lint, types and tests, on all processors; ARGS goes to pytest.
+	@$(MAKE) --no-print-directory --jobs 2 $(VENV)/.installed-for-development beside-pip
+	@$(MAKE) --no-print-directory native-checked
 ifeq ($(ARGS),)
 	@$(MAKE) --no-print-directory --jobs 3 $(PASSES)
 else
-	@$(MAKE) --no-print-directory lint
+	@$(MAKE) --no-print-directory lint-python
 	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m 'not long' $(ARGS)
 endif
+
+# Two runs of apt would lock each other out, so all that may install a Debian package is one job.
+.PHONY: beside-pip
+beside-pip: packages-for-test
+	@$(MAKE) --no-print-directory lint-rust
 
 # A cluster often waits for something, so two of them and one busy process fill two processors. The last pass takes
 # all processors, and begins when one of the other three has ended.
@@ -59,9 +70,9 @@ tests-with-clusters-1 tests-with-clusters-2:
 	  printf '\n$@:\n%s\n' "$$report"; exit $$code
 
 other-checks:
-	@$(MAKE) --no-print-directory lint
+	@$(MAKE) --no-print-directory lint-python
 	@$(MAKE) --no-print-directory site
-	QUORATE_NATIVE=0 $(BIN)/pytest $(WITHOUT_CLUSTERS) --quiet $(TESTS_IN_PYTHON) $(addprefix --ignore ,$(LONG_IN_PYTHON))
+	QUORATE_NATIVE=0 $(BIN)/pytest $(WITHOUT_CLUSTERS) --quiet $(SHORT_IN_PYTHON) $(addprefix --ignore ,$(LONG_IN_PYTHON))
 	for version in $(OTHER_PYTHONS); do \
 	  $(LOCKED) tools/other_python.sh $(VENV) $$version -m 'not long' --quiet $(TESTS_ON_OTHER_PYTHONS) || exit; \
 	done
@@ -75,10 +86,15 @@ ifeq ($(ARGS),)
 	QUORATE_NATIVE=0 $(BIN)/pytest --numprocesses $$(nproc) -m 'not processes' --quiet $(TESTS_IN_PYTHON)
 endif
 
-lint: $(VENV)/.installed-for-development  ## Lint, format and types, of Python and of Rust.
+.PHONY: lint-python lint-rust
+lint: lint-python lint-rust  ## Lint, format and types, of Python and of Rust.
+
+lint-python: $(VENV)/.installed-for-development
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
+
+lint-rust: | $(BIN)/python
 	$(if $(filter 0,$(QUORATE_NATIVE)),,MAKEFLAGS= tools/lint_rust.sh $(VENV))
 
 site: $(VENV)/.installed-for-development  ## Build the manual as a searchable site in build/site; fails on a broken link or anchor.

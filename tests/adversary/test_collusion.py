@@ -76,7 +76,7 @@ class Listener:
         return decoded
 
 
-@pytest.mark.parametrize("replicas", long_except([4, 7, 10], [4, 7]))
+@pytest.mark.parametrize("replicas", long_except([4, 7, 10], [4]))
 @pytest.mark.parametrize("authentication", ["mac", "signature"])
 def test_f_traitors_that_back_each_other_break_nothing(replicas: int, authentication: str) -> None:
     """In every proposal of theirs a quorum with them is told one thing, the rest another."""

@@ -48,7 +48,7 @@ def with_honest_takeovers(seed: int) -> str:
     return World(taken_over(draw_plan(seed, "takeovers", 7), ())).run().fingerprint
 
 
-@pytest.mark.parametrize("strategy", long_except(RECOVERY_STRATEGIES, ["steal-sessions", "withhold-nulls"]))
+@pytest.mark.parametrize("strategy", long_except(RECOVERY_STRATEGIES, ["withhold-nulls"]))
 def test_who_lies_so_while_replicas_recover_breaks_nothing_and_is_no_honest_replica(strategy: str) -> None:
     for seed in range(12):
         lying = World(taken_over(draw_plan(seed, "takeovers", 7), (strategy,))).run()
@@ -58,7 +58,7 @@ def test_who_lies_so_while_replicas_recover_breaks_nothing_and_is_no_honest_repl
     pytest.fail(f"{strategy} did nothing in twelve worlds")
 
 
-@pytest.mark.parametrize("strategy", long_except(OTHER_STRATEGIES, OTHER_STRATEGIES[::2]))
+@pytest.mark.parametrize("strategy", long_except(OTHER_STRATEGIES, OTHER_STRATEGIES[::5]))
 def test_one_traitor_breaks_nothing_and_is_no_honest_replica(strategy: str) -> None:
     for seed in range(12):
         lying = World(lying_in(strategy, seed)).run()
@@ -68,7 +68,7 @@ def test_one_traitor_breaks_nothing_and_is_no_honest_replica(strategy: str) -> N
     pytest.fail(f"{strategy} did nothing in twelve worlds")
 
 
-@pytest.mark.parametrize("strategy", long_except(CLIENT_STRATEGIES, sorted(CLIENT_STRATEGIES)[::2]))
+@pytest.mark.parametrize("strategy", long_except(CLIENT_STRATEGIES, sorted(CLIENT_STRATEGIES)[::4]))
 @pytest.mark.parametrize("authentication", long_except(["mac", "signature"], ["mac"]))
 def test_a_lying_client_breaks_nothing(strategy: str, authentication: str) -> None:
     plan = draw_plan(3, "crashes")

@@ -21,6 +21,7 @@ from quorate.folder import ClusterFolder
 from quorate.messages.tree import Path as TreePath
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.operation import Pipeline, encode_operation
+from samples import short_and_long
 
 
 def check(path: Path, keys: Path | None = None, wanted: str | None = None) -> tuple[Summary, dict[TreePath, bytes]]:
@@ -48,8 +49,9 @@ def test_what_was_written_is_read(file: Path, cluster: ClusterFolder, made: Made
     assert summary.configuration.clients == ()
 
 
-def test_every_flipped_byte_is_found(file: Path, cluster: ClusterFolder, made: Made) -> None:
-    for at in range(len(made.data)):
+@pytest.mark.parametrize("step", short_and_long(7, 1))
+def test_every_flipped_byte_is_found(file: Path, cluster: ClusterFolder, made: Made, step: int) -> None:
+    for at in range(0, len(made.data), step):
         for mask in (0x01, 0x80):
             changed = bytearray(made.data)
             changed[at] ^= mask

@@ -43,7 +43,10 @@ def executed_by(world: World) -> list[int]:
     return [report.last_executed for node in world.replicas if (report := node.report()) is not None]
 
 
-@pytest.mark.parametrize(("replicas", "here"), [(4, [0, 1]), (4, [2, 3]), (7, [0, 1, 2, 3]), (7, [0, 1])])
+@pytest.mark.parametrize(
+    ("replicas", "here"),
+    [(4, [0, 1]), (4, [2, 3]), *(pytest.param(7, here, marks=pytest.mark.long) for here in ([0, 1, 2, 3], [0, 1]))],
+)
 def test_n2_a_partition_without_a_quorum(replicas: int, here: list[int]) -> None:
     """N2: while no side has a quorum nothing commits anywhere; healed, everything goes on without an operator. (A side
     of five of seven is a quorum, and goes on alone.)"""

@@ -31,6 +31,7 @@ def comparable(tally: Tally) -> dict[str, object]:
     return {**content, "cells": cells}
 
 
+@pytest.mark.long
 def test_parts_add_up_to_the_whole() -> None:
     together = Tally()
     for first, end in ((5, 8), (8, 9)):
@@ -81,6 +82,7 @@ def test_a_sample_says_where_execution_went_and_what_the_judge_saw() -> None:
     assert all(entry.total == entry.taken + len(entry.untaken) for entry in branches.values())
 
 
+@pytest.mark.long
 def test_what_coverage_opens_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     """coverage keeps its data in SQLite. From Python 3.13 on, a connection that is only forgotten raises a warning."""
     opened: list[sqlite3.Connection] = []

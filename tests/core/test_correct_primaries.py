@@ -130,6 +130,7 @@ def test_timer_5_what_is_lost_while_another_replica_is_down_is_not_the_primarys_
     assert all_reasons(group) == []
 
 
+@pytest.mark.long
 def test_timer_7_what_was_waited_for_long_ago_is_forgotten() -> None:
     """The link from the primary to replica 3 was bad for a few minutes, and nobody else's. Half a minute later
     one proposal is late to it, and one to another."""

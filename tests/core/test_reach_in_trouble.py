@@ -310,6 +310,7 @@ def test_a_link_that_takes_longer_than_the_way_round_costs_nobody_the_view(late:
     assert views(far.group) == [0, 0, 0, 0]
 
 
+@pytest.mark.long
 def test_the_shortest_period_of_session_keys_costs_nobody_the_view() -> None:
     """What is on its way when a replica says NEW-KEY is lost, the primary's PRE-PREPAREs too. All are correct."""
     period = 1000

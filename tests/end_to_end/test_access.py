@@ -52,6 +52,7 @@ def test_a_client_from_its_folder_to_its_end(shared_cluster: Any, helpers: Any, 
     assert folder.exists()
 
 
+@pytest.mark.long
 def test_with_tls_a_new_client_gets_a_certificate_and_an_encrypted_key(
     start_cluster: Any, helpers: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

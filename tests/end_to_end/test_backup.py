@@ -130,6 +130,7 @@ def test_a_liar_does_not_get_a_byte_into_it(start_cluster: Any, helpers: Any, qu
         quorate("verify", file, "--keys", cluster.directory)
 
 
+@pytest.mark.long
 def test_who_may_not_and_what_is_wrong(shared_cluster: Any, quorate: Any, tmp_path: Path) -> None:
     cluster, file = shared_cluster.directory, tmp_path / "file"
     reader = tmp_path / "reader"

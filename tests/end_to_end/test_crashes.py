@@ -24,7 +24,7 @@ def settled(cluster: Any) -> dict[str, Any] | None:
     return report if {replica["status"] for replica in report["replicas"]} <= {"normal", "unreachable"} else None
 
 
-@pytest.mark.parametrize("replica_id", long_except([0, 1, 2, 3], [0, 2]))
+@pytest.mark.parametrize("replica_id", long_except([0, 1, 2, 3], [0]))
 def test_one_of_four_is_killed_under_load(
     start_cluster: Any, helpers: Any, callers: list[Caller], replica_id: int
 ) -> None:

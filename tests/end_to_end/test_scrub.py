@@ -58,6 +58,7 @@ def are_equal(directory: Path) -> bool:
     return len(states) == 1
 
 
+@pytest.mark.long
 def test_memory_that_rots_is_fetched_anew(
     helpers: Any, directory: Path, replicas: dict[int, Any], tmp_path: Path
 ) -> None:

@@ -152,6 +152,7 @@ def test_no_traitors_no_violation() -> None:
     assert search_signed(4, 1, 0).found is None
 
 
+@pytest.mark.long
 def test_the_table_shows_both_bounds() -> None:
     cells = {(cell.n, cell.m): cell for cell in table(7, 2)}
 

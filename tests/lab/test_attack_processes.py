@@ -103,6 +103,7 @@ def test_the_lab_page_shows_what_a_running_cluster_does(running: Any, quorate: A
     assert ask_page(running, "/do", {"what": "end", "who": 3})[0] == 200
 
 
+@pytest.mark.long
 def test_a_running_laboratory_is_attacked_again_and_again(running: Any, quorate: Any) -> None:
     directory = str(running.directory)
 

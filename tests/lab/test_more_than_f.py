@@ -61,6 +61,7 @@ def test_with_reads_that_are_not_ordered_they_are_not_believed(tmp_path: Path) -
     assert (verdict.safe, verdict.linearizable) == (True, True)
 
 
+@pytest.mark.long
 def test_two_of_four_that_vouch_for_false_decisions_break_safety(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -103,7 +103,7 @@ def random_experiment(seed):
     return Experiment(seed, replicas, clients, end=330_000, deeds=tuple(deeds), variant=variant)
 
 
-@pytest.mark.parametrize("seed", long_except(range(200), (0, 1, 2)))
+@pytest.mark.parametrize("seed", long_except(range(200), (0,)))
 def test_a_random_experiment_is_shown_truly(page, link, seed):
     page.set_viewport_size(NARROW if seed % 3 == 0 else WIDE)
     play(page, link, random_experiment(seed))

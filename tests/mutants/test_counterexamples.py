@@ -193,6 +193,7 @@ def choices(view_changes: list[ViewChange]) -> set[bytes]:
     return chosen
 
 
+@pytest.mark.long
 def test_the_lowest_view_may_win_where_nothing_committed() -> None:
     """All worlds of four replicas, one number, two digests and three views in which X committed in one of them: two of
     the three correct replicas prepared X then or later, the third anything, the fourth lies. Whatever passes A1 and A2
@@ -218,6 +219,7 @@ def test_the_lowest_view_may_win_where_nothing_committed() -> None:
 
 
 @pytest.mark.parametrize("traitor", long_except([0, 1], [0]))
+@pytest.mark.long
 def test_a_commit_may_name_any_digest_where_one_prepares(traitor: int) -> None:
     """Every state of the small worlds of one request and one view: whatever COMMITs are counted, one digest commits."""
     with mutated(named("COMMITs counted whatever")):
@@ -257,6 +259,7 @@ def views_among_liars(seed: int, seconds: int) -> int:
 
 
 @pytest.mark.parametrize("seed", long_except([1, 2, 4, 6], [1]))
+@pytest.mark.long
 def test_macs_that_cost_a_view_would_cost_every_view(seed: int) -> None:
     """Each liar ends at most one view of each replica, however long it goes on. Without the rule views end as long as
     the liars wish. Honest clients are answered in between, mostly in time: the judge need not notice."""

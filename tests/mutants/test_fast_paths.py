@@ -652,6 +652,7 @@ def test_a_liar_that_was_fast_once_would_cost_every_view() -> None:
         assert views_after(2 * GAPS, lambda number: 50, shown) == {1}
 
 
+@pytest.mark.long
 def test_where_all_are_slow_views_would_change_for_ever() -> None:
     assert views_after(12 * GAPS, lambda number: 50) == {3}
     with mutated(named("primaries are left for ever")):

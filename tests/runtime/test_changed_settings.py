@@ -19,6 +19,7 @@ from quorate.runtime.durability import find, let_recover, owner_of, storage_of
 from quorate.runtime.lifetime import mark_started
 from quorate.storage.conditions import CONDITIONS_FILE
 from quorate.storage.votes import FileJournal
+from samples import long_except
 
 USUAL = Settings(checkpoint_interval=4, durability="sync")
 OTHER = {
@@ -106,7 +107,7 @@ def test_every_setting_has_a_class_and_every_fixed_one_a_check() -> None:
     assert {name for name, kind in SETTING_CLASSES.items() if kind == "fixed"} == set(DEPENDS_ON) & set(OTHER)
 
 
-@pytest.mark.parametrize("batches", [8, 11], ids=["at a checkpoint", "with a log"])
+@pytest.mark.parametrize("batches", long_except([8, 11], [11]), ids=["at a checkpoint", "with a log"])
 @pytest.mark.parametrize("is_back", [False, True], ids=["there", "back"])
 @pytest.mark.parametrize("name", OTHER)
 def test_disk_6_a_change_is_refused_or_loses_nothing(folder, name, is_back, batches) -> None:

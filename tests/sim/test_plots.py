@@ -12,6 +12,7 @@ from quorate.lab.sim.network import two_way_cut
 from quorate.lab.sim.plan import ClientPlan, Cut, Death, Fault, Loss, NetworkPlan, Plan, TraitorPlan
 from quorate.lab.sim.profiles import PROFILES, draw_plan
 from quorate.lab.sim.world import Outcome, World
+from samples import long_except, short_and_long
 
 SECOND = 1_000_000
 EVERY_LINK = two_way_cut([0, 1, 2, 3], [0, 1, 2, 3])
@@ -65,7 +66,8 @@ def test_what_a_command_asks_for_holds_in_plots_too(profile: str) -> None:
     assert {traitor.strategies for traitor in plan.traitors} <= {("mute",)}
 
 
-@pytest.mark.parametrize(("replicas", "worlds"), [(4, 5), (7, 1), pytest.param(7, 5, marks=pytest.mark.long)])
+@pytest.mark.parametrize("worlds", short_and_long(2, 5))
+@pytest.mark.parametrize("replicas", long_except([4, 7], [4]))
 @pytest.mark.parametrize("profile", PLOTS)
 def test_no_plot_halts_a_group_any_more(profile: str, replicas: int, worlds: int) -> None:
     for seed in range(worlds):

@@ -52,6 +52,7 @@ def test_a_lying_backup_breaks_nothing_in_two_views() -> None:
     assert report.states > 50_000
 
 
+@pytest.mark.long
 def test_a_lying_first_primary_breaks_nothing_to_a_depth() -> None:
     report = explored(Bounds(traitors=(0,)), Limits(depth=9))
 
@@ -69,6 +70,7 @@ def test_a_lying_first_primary_breaks_nothing_in_two_views() -> None:
     assert report.states > 300_000
 
 
+@pytest.mark.long
 def test_two_requests_hold_to_a_depth() -> None:
     for traitor in (0, 1, 2):
         report = explored(Bounds(requests=2, traitors=(traitor,)), Limits(depth=3))

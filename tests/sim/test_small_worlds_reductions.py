@@ -54,6 +54,7 @@ def conclusions(world: World) -> set[tuple[frozenset[Fact], ...]]:
         ),
     ],
 )
+@pytest.mark.long
 def test_brute_force_concludes_the_same(bounds: Bounds) -> None:
     """Each message delivered by itself, in any order, nothing forgotten: the same conclusions, no more and no fewer."""
     reduced = conclusions(World(bounds, use_symmetry=False))

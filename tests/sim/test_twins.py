@@ -178,6 +178,7 @@ def test_every_scenario_of_one_phase() -> None:
     assert [report.scenario.name for report in reports if report.verdict] == []
 
 
+@pytest.mark.long
 def test_a_fixed_sample_of_three_phases() -> None:
     totals = Totals()
     for report in run_scenarios(islice(all_scenarios(4, 3), 0, None, 211)):
@@ -189,6 +190,7 @@ def test_a_fixed_sample_of_three_phases() -> None:
 
 
 @pytest.mark.parametrize("replicas", [4, 7])
+@pytest.mark.long
 def test_a_sample_of_twelve_rounds(replicas: int) -> None:
     for seed in range(10 if replicas == 4 else 3):
         report = run_scenario(sample(replicas, 12, seed))
