@@ -15,6 +15,9 @@ SETTINGS = {
     "getcontext().prec = 4": "Decimal('0.6667')",
     "getcontext().rounding = ROUND_DOWN": "Decimal('0.6666666666666666666666666666')",
     "setcontext(Context(prec=3))": "Decimal('0.667')",
+    "DefaultContext.prec = 6": "Decimal('0.666667')",
+    "DefaultContext.prec = 7; setcontext(DefaultContext)": "Decimal('0.6666667')",
+    "Decimal(1) / 3; DefaultContext.prec = 6": USUAL,
     "import money": "Decimal('0.66667')",
 }
 
@@ -52,7 +55,7 @@ def test_a_setting_begins_and_ends_with_its_version(bank, line):
     bank.restart()
     bank.restart()
     assert two_thirds(bank) == SETTINGS[line]
-    bank.switch(BODY)
+    bank.switch(BODY, head("setcontext(Context())"))
     assert two_thirds(bank) == USUAL
 
 

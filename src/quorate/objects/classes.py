@@ -27,7 +27,7 @@ from typing import Annotated, Any, ClassVar, Final, TypeVar, dataclass_transform
 
 from quorate.objects import codec
 from quorate.objects.containers import Log, Map
-from quorate.objects.fingerprints import LABEL, digest_of_code, fingerprint, names_of_quorate
+from quorate.objects.fingerprints import LABEL, digest_with_helpers, fingerprint, names_of_quorate
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
 from quorate.objects.instances import OpenScope, classes_in, layout_of, maker_of, module_of
 from quorate.objects.methods import READS, Method
@@ -122,6 +122,8 @@ class Kind:
         """How calls name the class. Those that come with Quorate do not clash with the user's."""
         self.module: Final = "" if self.is_built_in else module_of(cls)
         self.full_name: Final = f"{self.module}:{self.name}"
+        self.sources: dict[str, bytes] = {}
+        """By their paths the files of its version, if it is part of one."""
         self.upgrades: Final = _upgrades_of(cls, self.fields)
         """Its migrations: under "" that of the object, and under a field's name that of its entries."""
         self._names: Final[dict[str, Any]] = getattr(sys.modules.get(cls.__module__), "__dict__", {})
@@ -177,8 +179,8 @@ class Kind:
 
     @cached_property
     def code_of_migrations(self) -> dict[str, str]:
-        """A digest of each of its `upgrades`."""
-        return {target: digest_of_code(function) for target, function in self.upgrades.items()}
+        """A digest of each of its `upgrades`, with the code that it uses."""
+        return {target: digest_with_helpers(function, self.sources) for target, function in self.upgrades.items()}
 
     @cached_property
     def used_by_migrations(self) -> set[str]:

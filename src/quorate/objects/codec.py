@@ -11,7 +11,7 @@ written once, and is one again when it is read.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from math import nan
 from typing import Any, Final
 
@@ -158,7 +158,7 @@ class _Writer:
         if kind is set or kind is frozenset:
             return [_TAGS[FORMS[kind].tag], *self._sorted(value, room - 1)], kind is set
         if (form := FORMS.get(kind)) is not None:
-            if isinstance(value, dict) and getattr(value, "__dict__", None):
+            if isinstance(value, dict) and getattr(value, "__dict__", {}).keys() - {"__orig_class__"}:
                 raise TypeError(f"a {kind.__name__} cannot travel with attributes; make a subclass, or a dataclass")
             return [_TAGS[form.tag], *self._all(list(form.parts(value)), room)], form.is_mutable
         parts = parts_of(value)
@@ -302,14 +302,34 @@ class _Reader:
             attributes = attributes and self._attributes(attributes, room)
             return self._instance(Parts(name, module, attributes, tuple(self._all(base, room))), is_mutable), is_mutable
         form = BY_TAG[tag]
-        if tag in _SETS and not ATOMS.issuperset(map(type, nodes)):  # each element was written by itself
-            mutables, values = self._mutables, []
-            for node in nodes:
-                self._mutables = []
-                values.append(self._value(node, room - 1))
-            self._mutables = mutables
-            return form.make(*values), form.is_mutable
-        return form.make(*self._all(nodes, room)), form.is_mutable
+        read = self._elements if tag in _SETS else self._all
+        parts = read(nodes, room)
+        made = form.make(*parts)
+        if form.keys is not None and len(made) < len(nodes[form.keys]):
+            parts[form.keys] = self._without_classes(read, nodes[form.keys], room)
+            made = form.make(*parts)
+        return made, form.is_mutable
+
+    def _elements(self, nodes: list[Any], room: int) -> list[Any]:
+        """Each was written by itself."""
+        if ATOMS.issuperset(map(type, nodes)):
+            return nodes
+        mutables, values = self._mutables, []
+        for node in nodes:
+            self._mutables = []
+            values.append(self._value(node, room - 1))
+        self._mutables = mutables
+        return values
+
+    def _without_classes(self, read: Callable[[Any, int], Any], keys: list[Any], room: int) -> Any:
+        """Stand-ins for keys that a change of their class has made equal. They keep all entries until a migration."""
+        if self._repeated_max is not None:
+            raise ValueError
+        scope, mutables = self._scope, self._mutables
+        self._scope, self._mutables = Scope(), list(mutables)
+        stand_ins = read(keys, room)
+        self._scope, self._mutables = scope, mutables
+        return stand_ins
 
     def _attributes(self, attributes: dict[str, Any], room: int) -> dict[str, Any]:
         if not {str}.issuperset(map(type, attributes)):

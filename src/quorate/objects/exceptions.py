@@ -13,6 +13,7 @@ from quorate.errors import MethodFailed
 from quorate.objects import codec
 from quorate.objects.instances import Parts, Scope, layout_of
 from quorate.objects.messages import equal_everywhere
+from quorate.objects.validation_errors import arguments_of, is_validation_error, validation_error
 
 
 def write_exception(error: Exception) -> bytes:
@@ -21,6 +22,8 @@ def write_exception(error: Exception) -> bytes:
     name, module, attributes, ((made_from, arguments),) = layout.take_apart(error)
     sendable = partial(_sendable, error=error)
     attributes = {name: sendable(value) for name, value in (attributes or {}).items()}
+    if is_validation_error(name, module):
+        arguments = arguments_of(error, sendable)
     base = tuple(map(sendable, made_from)), tuple(map(sendable, arguments))
     return codec.write((name, module, attributes, base, layout.base.__name__))
 
@@ -30,6 +33,8 @@ def _sendable(value: Any, error: Exception) -> Any:
         return equal_everywhere(value, error)
     if type(value) is list and all(type(one) is str for one in value):  # as `__notes__`
         return [equal_everywhere(one, error) for one in value]
+    if type(value) is list and all(type(one) is type for one in value):  # as the exceptions of `decimal` have
+        return [one.__name__ for one in value]
     try:
         codec.write([[[value]]])  # as deep as it will be
     except TypeError:
@@ -42,6 +47,8 @@ def read_exception(written: msgspec.Raw, scope: Scope, title: str) -> Exception:
     name, module, attributes, base, built_in = codec.read(written, scope)
     layout = scope.find(name, module)
     error = None if layout is None else layout.try_to_put_together(Parts(name, module, attributes, (base,)))
+    if is_validation_error(name, module):
+        error = validation_error(*base[1]) if type(base[1][-1]) is list else None
     if isinstance(error, Exception):
         return error
     return _failed_as(built_in)(f"{title} raised {name.rpartition('.')[2]}: {', '.join(map(str, base[1]))}")

@@ -5,10 +5,12 @@ from __future__ import annotations
 
 import ast
 import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from hashlib import sha256
 from typing import Any, Final
+
+from quorate.objects.outline import Function, Outline
 
 LABEL: Final = "__quorate_migration__"
 """The attribute in which `@quorate.migration` keeps a name."""
@@ -28,9 +30,38 @@ def digest_of_code(function: Callable[..., Any]) -> str:
     if definition is None:
         words = [code.co_code.hex(), *code.co_names, *(repr(one) for one in code.co_consts if type(one) in (int, str))]
     else:
-        body = definition.body[1:] if ast.get_docstring(definition) is not None else definition.body
-        words = [word for statement in body for word in _words(statement)]
+        words = _words_of_body(definition)
+    return _digest(words)
+
+
+def digest_with_helpers(function: Callable[..., Any], sources: Mapping[str, bytes]) -> str:
+    """The same together with the functions, methods and constants of these files that it uses."""
+    own, function = digest_of_code(function), inspect.unwrap(function)
+    home = _outlines(sources).get(function.__module__)
+    definition = None if home is None else _definition_in(home.tree, function)
+    if home is None or definition is None:
+        return own
+    classes = (node for node in ast.walk(home.tree) if isinstance(node, ast.ClassDef) and definition in node.body)
+    helpers = home.used_by(definition, next(classes, None))
+    words = (_words_of_body(one) if isinstance(one, Function) else _words(one) for one in helpers)
+    return _digest([own, *sorted(map(_digest, words))]) if helpers else own
+
+
+def _outlines(sources: Mapping[str, bytes]) -> dict[str, Outline]:
+    modules: dict[str, Outline] = {}
+    for file, source in sources.items():
+        with suppress(SyntaxError, ValueError):  # a file that is never imported
+            Outline(file, source, modules)
+    return modules
+
+
+def _digest(words: Iterable[str]) -> str:
     return sha256("\0".join(words).encode(errors="surrogatepass")).hexdigest()[:8]
+
+
+def _words_of_body(definition: Function) -> list[str]:
+    body = definition.body[1:] if ast.get_docstring(definition) is not None else definition.body
+    return [word for statement in body for word in _words(statement)]
 
 
 def names_of_quorate(function: Callable[..., Any]) -> set[str]:
@@ -44,11 +75,16 @@ def _definition_of(function: Any) -> ast.FunctionDef | None:
     """None: it was made without a file, as by `exec`."""
     with suppress(AttributeError, ImportError, KeyError, SyntaxError, TypeError):
         names = function.__globals__
-        for node in ast.walk(ast.parse(names["__loader__"].get_source(names["__name__"]))):
-            if isinstance(node, ast.FunctionDef) and node.name == function.__name__:
-                first_line = min([node.lineno, *(one.lineno for one in node.decorator_list)])
-                if first_line == function.__code__.co_firstlineno:
-                    return node
+        return _definition_in(ast.parse(names["__loader__"].get_source(names["__name__"])), function)
+    return None
+
+
+def _definition_in(tree: ast.Module, function: Any) -> ast.FunctionDef | None:
+    for node in ast.walk(tree):
+        if isinstance(node, ast.FunctionDef) and node.name == function.__name__:
+            first_line = min([node.lineno, *(one.lineno for one in node.decorator_list)])
+            if first_line == function.__code__.co_firstlineno:
+                return node
     return None
 
 

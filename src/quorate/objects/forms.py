@@ -37,6 +37,12 @@ class Form(NamedTuple):
     """Raises TypeError for a value that cannot be stored."""
     make: Callable[..., Any]
     is_mutable: bool = False
+    keys: slice | None = None
+    """Which of the parts have to be unequal."""
+
+
+EACH: Final = slice(None)
+EVERY_SECOND: Final = slice(0, None, 2)
 
 
 def pairs_in_a_row(mapping: Mapping[Any, Any]) -> Iterable[Any]:
@@ -99,10 +105,10 @@ def _long(value: int) -> tuple[bytes]:
 
 FORMS: Final[dict[type, Form]] = {
     tuple: Form(1, tuple, lambda *items: items),
-    set: Form(2, tuple, lambda *items: set(items), is_mutable=True),
-    frozenset: Form(3, tuple, lambda *items: frozenset(items)),
+    set: Form(2, tuple, lambda *items: set(items), is_mutable=True, keys=EACH),
+    frozenset: Form(3, tuple, lambda *items: frozenset(items), keys=EACH),
     # msgpack has these three, but not for all keys, not beyond 64 bits, and not for halves of surrogate pairs.
-    dict: Form(4, pairs_in_a_row, lambda *parts: paired(parts), is_mutable=True),
+    dict: Form(4, pairs_in_a_row, lambda *parts: paired(parts), is_mutable=True, keys=EVERY_SECOND),
     int: Form(5, _long, lambda data: int.from_bytes(data, signed=True)),
     str: Form(6, lambda text: (text.encode(errors="surrogatepass"),), lambda data: data.decode(errors="surrogatepass")),
     bytearray: Form(7, lambda data: (bytes(data),), lambda data: bytearray(memoryview(data)), is_mutable=True),
@@ -118,9 +124,17 @@ FORMS: Final[dict[type, Form]] = {
     timezone: Form(17, lambda zone: zone.__getinitargs__(), timezone),
     ZoneInfo: Form(18, lambda zone: (_key_of_zone(zone.key),), lambda key: ZoneInfo(_key_of_zone(key))),
     deque: Form(19, lambda items: (items.maxlen, *items), lambda most, *items: deque(items, most), is_mutable=True),
-    OrderedDict: Form(20, pairs_in_a_row, lambda *parts: OrderedDict(paired(parts)), is_mutable=True),
-    Counter: Form(21, pairs_in_a_row, lambda *parts: Counter(paired(parts)), is_mutable=True),
-    defaultdict: Form(22, _defaultdict, lambda name, *all: defaultdict(_FACTORIES[name], paired(all)), is_mutable=True),
+    OrderedDict: Form(
+        20, pairs_in_a_row, lambda *parts: OrderedDict(paired(parts)), is_mutable=True, keys=EVERY_SECOND
+    ),
+    Counter: Form(21, pairs_in_a_row, lambda *parts: Counter(paired(parts)), is_mutable=True, keys=EVERY_SECOND),
+    defaultdict: Form(
+        22,
+        _defaultdict,
+        lambda name, *all: defaultdict(_FACTORIES[name], paired(all)),
+        is_mutable=True,
+        keys=slice(1, None, 2),
+    ),
     range: Form(23, lambda span: (_short(span).start, span.stop, span.step), lambda *parts: _short(range(*parts))),
     slice: Form(24, lambda span: (span.start, span.stop, span.step), slice),
     msgspec.UnsetType: Form(25, lambda _: (), lambda: msgspec.UNSET),

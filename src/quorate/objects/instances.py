@@ -23,6 +23,7 @@ from typing import Any, Final, NamedTuple, NoReturn
 import msgspec
 
 from quorate.objects.messages import equal_everywhere
+from quorate.objects.outdated import mark_outdated
 
 _IMMUTABLE_BASES: Final = (str, bytes, int, float, tuple, frozenset, Decimal)
 _FILLED_BY: Final[dict[Any, Callable[[Any, Any], None]]] = {list: list.extend, dict: dict.update, set: set.update}
@@ -360,7 +361,12 @@ class StandIn:
     def __getattr__(self, name: str) -> NoReturn:
         if name.startswith("__") or name in ("parts", "is_mutable"):
             raise AttributeError(name)
-        raise AttributeError(f"the class {self.parts.name} is not known here: import it at the top of the module")
+        error = AttributeError(
+            f"the class {self.parts.name} is not known here, or no longer fits what is stored: import it at the top of "
+            "the module, and give its new fields defaults"
+        )
+        mark_outdated(error)
+        raise error
 
 
 class UnknownRecord(StandIn, dict[str, Any]):

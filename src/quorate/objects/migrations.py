@@ -28,7 +28,7 @@ CATALOGUE: Final = b"\0classes"
 ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers: do that in an ordinary method"
 _FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call"})
 _UNCLEAR: Final = (
-    "{title} has changed, and the fields have not. If it is a correction, for objects that are not migrated yet, write "
+    "{change}. If it is a correction, for objects that are not migrated yet, write "
     '`@quorate.migration("{name}")` above it. If it is a new migration, for all objects, give it any other name there'
 )
 _BACK_OR_ON: Final = (
@@ -172,12 +172,14 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
     for target, name in kind.migrations.items():
         earlier = [one for one in migrations if one.target == target]
         found = next((one for one in earlier if one.name == name), None)
-        is_unclear = earlier and shapes[target] == earlier[-1].after and not hasattr(kind.upgrades[target], LABEL)
-        if found is None and is_unclear:
+        title, has_label = _title_of(kind, target), hasattr(kind.upgrades[target], LABEL)
+        if found is None and earlier and shapes[target] == earlier[-1].after and not has_label:
             found = earlier[-1]
-            objections.append(_UNCLEAR.format(title=_title_of(kind, target), name=found.name))
+            objections.append(_UNCLEAR.format(change=f"{title} has changed, and the fields have not", name=found.name))
         elif found is not None and found.is_abandoned:
-            objections.append(_ABANDONED.format(title=_title_of(kind, target)))
+            objections.append(_ABANDONED.format(title=title))
+        elif found is not None and found.code != kind.code_of_migrations[target] and not has_label:
+            objections.append(_UNCLEAR.format(change=f"code that {title} uses has changed", name=found.name))
         if found is None:
             migrations.append(found := Migration(target, name, history.shapes.get(target, 0), shapes[target]))
             found.replaced = history.declared

@@ -13,7 +13,7 @@ class Outline:
     """What one file says on its top level. It enters itself into *modules*, which has the service's files by name."""
 
     def __init__(self, file: str, source: str | bytes, modules: dict[str, Outline]) -> None:
-        tree = ast.parse(source)
+        self.tree: Final = (tree := ast.parse(source))
         self.file: Final = file
         """Its path below the folder from which it is imported."""
         self._name = file.removesuffix("/__init__.py").removesuffix(".py").replace("/", ".")
@@ -59,6 +59,25 @@ class Outline:
                     case (home, ast.ClassDef() as node) if (home, node) not in found:
                         found.append((home, node))
         return found
+
+    def used_by(self, function: Function, cls: ast.ClassDef | None) -> list[ast.stmt]:
+        """The service's functions and variables that a method of *cls* names, and those that they name in turn. A
+        method of a class that is named counts if any attribute has its name."""
+        found: list[tuple[Outline, ast.stmt]] = [(self, function)]
+        classes, attributes = [] if cls is None else self.lineage(cls), set()
+        for home, definition in found:
+            named = []
+            for node in ast.walk(definition):
+                attributes |= {node.attr} if isinstance(node, ast.Attribute) else set()
+                match home.definition_of(node):
+                    case (other, ast.ClassDef() as known):
+                        classes += [one for one in other.lineage(known) if one not in classes]
+                    case (other, known):
+                        named.append((other, known))
+            methods = ((other, one) for other, known in classes for one in known.body if isinstance(one, Function))
+            named += [(other, one) for other, one in methods if one.name in attributes]
+            found += [one for one in dict.fromkeys(named) if one not in found]
+        return [definition for _, definition in found[1:]]
 
     def _meaning(self, name: str, seen: set[str]) -> str | None:
         """What a name that this file imports stands for."""

@@ -7,7 +7,7 @@ A container has None for its value. A field that the class has lost stays in the
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Iterable, Mapping, MappingView
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
@@ -230,12 +230,28 @@ class StoredClass:
                 continue
             try:
                 if value is not None or name not in kind.containers:
-                    value = value if shape == declared.shape else declared.adapt(value)
+                    value = value if shape == declared.shape else self._adapted(name, value)
                     declared.check(value)
                 fields.values[name] = value
             except Misfit as misfit:
                 fields.misfits[name] = misfit
         return fields
+
+    def _adapted(self, name: str, value: Any) -> Any:
+        """What a field holds once its annotation has changed. Only the default knows the factory of a `defaultdict`
+        and the length of a `deque`. Raises Misfit."""
+        declared = self.kind.types[name]
+        adapted, cls = declared.adapt(value), getattr(declared, "cls", None)
+        if cls not in (defaultdict, deque) or isinstance(value, cls) or not declared.fits(adapted):
+            return adapted
+        default = self.kind.defaults[name]()
+        if type(default) is defaultdict:
+            return defaultdict(default.default_factory, adapted)
+        if type(default) is deque and default.maxlen is not None:
+            if len(adapted) > default.maxlen:
+                raise Misfit(f"Expected at most {default.maxlen} items, got {len(adapted)}")
+            return deque(adapted, default.maxlen)
+        return adapted
 
     def read_plain(self, rows: Rows, key: bytes, row: bytes, mutables: list[Any]) -> dict[str, Any]:
         """The fields of a row without their classes, as `upgrade` gets them in `old`."""

@@ -8,17 +8,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from decimal import getcontext, localcontext, setcontext
+from contextvars import Context, copy_context
+from decimal import DefaultContext, getcontext, setcontext
 from typing import Any, Final
 
 _NAMES: Final = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp")
+_Settings = dict[tuple[bool, str], Any]
+"""By whether they are those of `DefaultContext`, and by name."""
 
 
 class Arithmetic:
     """The settings of one version. Most have none."""
 
     def __init__(self) -> None:
-        self._other: dict[str, Any] = {}
+        self._other: _Settings = {}
         """The settings; while they are in force, those that they have replaced."""
 
     def swap(self) -> None:
@@ -34,7 +37,8 @@ class Arithmetic:
 
         What a library sets has to stay in the process, since no later version will import it again. A second import
         tells the two apart: it runs only the version's own modules."""
-        context, before = getcontext(), _settings()
+        # Python makes the context at its first use, from `DefaultContext`. These two lines must not be that use.
+        before, context = copy_context().run(_settings), copy_context().run(getcontext)
         try:
             yield
         finally:
@@ -42,18 +46,27 @@ class Arithmetic:
             setcontext(context)
             _change(before)
         if after != before:
-            with localcontext(), suppress(Exception, SystemExit):  # an older Quorate imported a version only once
-                import_again()
-                self._other = {name: before[name] for name, value in _settings().items() if value != before[name]}
+            with suppress(Exception, SystemExit):  # an older Quorate imported a version only once
+                own = Context().run(_set_in_a_new_program, import_again)
+                self._other, after = {name: before[name] for name in own}, after | own
             _change(after)
 
 
-def _settings() -> dict[str, Any]:
-    context = getcontext()
-    return {"traps": dict(context.traps), **{name: getattr(context, name) for name in _NAMES}}
+def _set_in_a_new_program(import_again: Callable[[], object]) -> _Settings:
+    before = Context().run(_settings)
+    import_again()
+    return {name: value for name, value in _settings().items() if value != before[name]}
 
 
-def _change(settings: dict[str, Any]) -> None:
+def _settings() -> _Settings:
+    found: _Settings = {}
+    for is_default, context in ((False, getcontext()), (True, DefaultContext)):
+        found |= {(is_default, name): getattr(context, name) for name in _NAMES}
+        found[is_default, "traps"] = dict(context.traps)
+    return found
+
+
+def _change(settings: _Settings) -> None:
     """The context is changed in place: another one would be forgotten when this callback of the event loop ends."""
-    for name, value in settings.items():
-        setattr(getcontext(), name, value)
+    for (is_default, name), value in settings.items():
+        setattr(DefaultContext if is_default else getcontext(), name, value)

@@ -131,7 +131,7 @@ class Versions:
         self._taken = taken_names(root_of(path))  # once, so that it does not depend on the versions that came before
         modules = Modules(KeptFiles(name, path, source, self._taken, is_sealed=is_whole(source)))
         modules.adopt()
-        self._known = {self.present: (modules, kinds_of(modules.load()))}
+        self._known = {self.present: (modules, self._kinds_in(modules))}
 
     def kinds(self, version: str) -> dict[str, Kind]:
         """The classes of a version, whose modules are used from now on. Raises NotReady if this machine does not have
@@ -148,6 +148,13 @@ class Versions:
         self._known[self.present][0].disown()
         self._known[self.present] = self._load(self.present)
 
+    def _kinds_in(self, modules: Modules) -> dict[str, Kind]:
+        kinds, files = self._kinds_of(modules.load()), modules.files
+        sources = {path.relative_to(files.root).as_posix(): text for path, text in files.sources.items()}
+        for kind in (kind for kind in kinds.values() if not kind.is_built_in):
+            kind.sources = sources
+        return kinds
+
     def _load(self, version: str) -> tuple[Modules, dict[str, Kind]]:
         files = [path for path in (folder_of(self._path) / f"{version}.py", self._path) if path.is_file()]
         sources = [*map(Path.read_bytes, files), *([whole_source(self._path)] if self._path in files else [])]
@@ -163,7 +170,7 @@ class Versions:
         whole = with_imports(self._path, source)
         modules = Modules(KeptFiles(self._name, self._path, whole, self._taken, is_sealed=is_whole(source)))
         try:
-            kinds = self._kinds_of(modules.load())
+            kinds = self._kinds_in(modules)
             for kind in kinds.values():
                 kind.check()
         except (Exception, SystemExit) as error:  # an import may end so at this machine alone: that is no result

@@ -1,0 +1,146 @@
+"""An edit that would change what is stored is carried out rightly, or refused. Nothing happens silently."""
+
+import pytest
+
+import quorate
+from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
+from quorate.core.ports import Context
+
+
+@pytest.fixture
+def bank(bank_of):  # noqa: F811
+    return bank_of("n: int = 0")
+
+
+SLOT = "@dataclass(frozen=True)\nclass Key:\n    a: int\n    {}: int = 0\n"
+KEYS = {
+    "a renamed field": (SLOT.format("b"), SLOT.format("c"), "Key(1, 1), Key(1, 2)"),
+    "an alias": ("Key = Enum('Key', dict(A=1, B=2))\n", "Key = Enum('Key', dict(A=1, B=1))\n", "Key.A, Key.B"),
+}
+HOLDERS = {
+    "dict[Key, int] = {}": "dict.fromkeys(keys, 1)",
+    "dict[tuple[Key, int], int] = {}": "{(key, 0): 1 for key in keys}",
+    "defaultdict[Key, int] = defaultdict(int)": "defaultdict(int, dict.fromkeys(keys, 1))",
+    "Counter[Key] = Counter()": "Counter(keys)",
+    "OrderedDict[Key, int] = OrderedDict()": "OrderedDict.fromkeys(keys, 1)",
+    "set[Key] = set()": "set(keys)",
+    "frozenset[Key] = frozenset()": "frozenset(keys)",
+    "dict = {}": "dict.fromkeys(keys, 1)",
+}
+
+
+def head(definitions):
+    first, _, rest = HEAD.partition("@quorate.replicated")
+    return f"{first}from collections import OrderedDict\n{definitions}\n@quorate.replicated{rest}"
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+@pytest.mark.parametrize("change", KEYS)
+def test_keys_that_would_become_one_are_kept(bank, change, holder):
+    before, after, keys = KEYS[change]
+    body = f"n: int = 0\nx: {holder}"
+    bank.switch(body, head(before))
+    bank["a"].do(f"keys = {keys}; self.x = {HOLDERS[holder]}")
+    bank.switch(body, head(after))
+    if "Key" in holder:
+        with pytest.raises(TypeError, match="give the class a method `def upgrade"):
+            bank["a"].do("self.n += 1")
+    else:
+        bank["a"].do("self.n += 1")
+    bank.switch(body, head(before))
+    assert bank["a"].show(f"len(self.x), self.x == (lambda keys: {HOLDERS[holder]})(({keys}))") == "(2, True)"
+
+
+def test_a_migration_tells_such_keys_apart(bank):
+    body = "x: dict[Key, int] = {}"
+    bank.switch(body, head(SLOT.format("b")))
+    bank["a"].do("self.x = {Key(1, 1): 10, Key(1, 2): 20}")
+    body += "\ndef upgrade(self, old): self.x = {Key(key['a'], key['b']): n for key, n in old['x'].items()}"
+    bank.switch(body, head(SLOT.format("c")))
+    assert bank["a"].show("self.x") == "{Key(a=1, c=1): 10, Key(a=1, c=2): 20}"
+
+
+@pytest.mark.parametrize(
+    ("definitions", "more", "use"),
+    [
+        ("def scaled(n): return {} * n", "", "scaled(old['n'])"),
+        ("def scaled(n): return factor() * n\ndef factor(): return {}", "", "scaled(old['n'])"),
+        ("FACTOR = {}", "", "FACTOR * old['n']"),
+        ("class Money:\n    @classmethod\n    def scaled(cls, n): return {} * n", "", "Money.scaled(old['n'])"),
+        ("", "def _scaled(self, n): return {} * n", "self._scaled(old['n'])"),
+        ("import factors", "", "factors.FACTOR * old['n']"),
+        ("from factors import FACTOR", "", "FACTOR * old['n']"),
+    ],
+)
+def test_a_migration_whose_helper_has_changed_has_to_say_what_it_is(bank, definitions, more, use):
+    def switch(factor, label="", fields=""):
+        bank.path.with_name("factors.py").write_text(f"FACTOR = {factor}\nUNUSED = {len(fields)}\n")
+        body = f"n: int = 0\n{fields}\n{more.format(factor)}\n{label}\ndef upgrade(self, old): self.n = {use}"
+        bank.switch(body, head(definitions.format(factor)))
+
+    bank["a"].do("self.n = 5")
+    switch(100)
+    switch(100, fields="other: int = 0\ndef unrelated(self): pass")
+    with pytest.raises(ValueError, match=r"uses has changed.*@quorate\.migration"):
+        switch(10)
+    switch(10, "@quorate.migration('mills')")
+    assert bank["a"].show("self.n") == "5000"
+
+
+def test_a_plain_container_becomes_one_like_the_default(bank):
+    bank.switch("d: dict[str, int] = {}\nq: list[int] = []")
+    bank["a"].do("self.d, self.q = {'a': 1}, [1, 2, 3]")
+    bank["long"].do("self.q = [1, 2, 3, 4]")
+    bank.switch("d: defaultdict[str, int] = defaultdict(int)\nq: deque[int] = deque(maxlen=3)")
+    bank["a"].do("self.d['b'] += 1; self.q.append(4)")
+    assert bank["a"].show("dict(self.d), self.q") == "({'a': 1, 'b': 1}, deque([2, 3, 4], maxlen=3))"
+    with pytest.raises(TypeError, match=r"at most 3 items.*upgrade"):
+        bank["long"].show("self.q")
+
+
+def test_a_timer_waits_for_a_class_that_can_read_an_undeclared_record(bank):
+    body = "n: int = 0\nx: dict = {}\ndef ring(self): self.n += self.x['a'].a"
+    bank.switch(body, head(SLOT.format("b")))
+    bank["a"].do("self.x['a'] = Key(7); quorate.call_later(1, self.ring)")
+    for definitions in (SLOT.format("z: int\n    b"), SLOT.format("b")):
+        bank.switch(body, head(definitions))
+        bank.time += 600_000_000
+        bank.service.tick(Context(b"", bank.time, b"", 1))
+    assert bank["a"].show("self.n") == "7"
+
+
+def test_a_container_that_was_made_with_its_type_arguments_travels(bank):
+    bank.switch("x: Counter[str] = Counter[str]()")
+    bank["a"].do("self.x = Counter[str]('aab')")
+    assert bank["a"].show("self.x") == "Counter({'a': 2, 'b': 1})"
+
+
+def test_the_error_of_a_pydantic_model_arrives_as_it_was_raised(quorate_cluster):
+    pydantic = pytest.importorskip("pydantic")
+
+    class Item(pydantic.BaseModel):
+        name: str
+        count: int = pydantic.Field(gt=0)
+        sizes: set[int] = pydantic.Field(default_factory=set)
+
+        @pydantic.field_validator("name")
+        @classmethod
+        def _is_known(cls, name):
+            if name != "tea":
+                raise ValueError("there is only tea")
+            return name
+
+    @quorate.replicated
+    class Shop:
+        def add(self, fields: dict) -> None:
+            Item(**fields)
+
+    def raised(shop, **fields):
+        with pytest.raises(pydantic.ValidationError) as error:
+            shop.add(fields)
+        return error.value
+
+    shop = quorate_cluster.open(Shop, "shop")
+    assert str(raised(shop, name="coffee", count=0)) == str(raised(Shop(), name="coffee", count=0))
+    unordered = raised(shop, name="tea", count=1, sizes=set("cab")).errors()
+    assert [(one["loc"], one["input"]) for one in unordered] == [(("sizes", "*"), size) for size in "abc"]
