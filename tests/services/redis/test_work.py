@@ -140,6 +140,53 @@ def test_no_command_takes_much_longer_than_it_is_charged(large):
     assert slow == {}
 
 
+@pytest.fixture(scope="module")
+def lopsided():
+    """Streams whose bulk is not in their entries."""
+    subject, count = Subject(), 3000
+    for key in ("pending", "groups", "consumers"):
+        subject.ask("XGROUP", "CREATE", key, "g", 0, "MKSTREAM")
+    subject.run(b"".join(command("XADD", "pending", "*", "f", number) for number in range(3 * count)))
+    subject.ask("XREADGROUP", "GROUP", "g", "c", "STREAMS", "pending", ">")
+    subject.ask("XTRIM", "pending", "MAXLEN", 0)
+    subject.run(b"".join(command("XGROUP", "CREATE", "groups", number, 0) for number in range(count)))
+    subject.run(b"".join(command("XGROUP", "CREATECONSUMER", "consumers", "g", number) for number in range(count)))
+    for key in ("pending", "groups", "consumers"):
+        subject.ask("XADD", key, "*", "f", 1)
+    subject.checkpoint(1)
+    return with_budget(subject)
+
+
+OF_A_STREAM = """
+    DUMP KEY | COPY KEY new REPLACE | COPY KEY new REPLACE; XADD new ** f 1 | RENAME KEY new; RENAME new KEY
+    MEMORY USAGE KEY | XINFO STREAM KEY | XINFO STREAM KEY FULL COUNT 1 | XINFO STREAM KEY FULL COUNT 0
+    XINFO GROUPS KEY | XINFO CONSUMERS KEY g | XPENDING KEY g | XPENDING KEY g IDLE 99999999 - + 1 | XADD KEY ** f 1
+    XAUTOCLAIM KEY g d 0 0 COUNT 1 | XGROUP CREATE KEY h 0; XGROUP DESTROY KEY h | XGROUP DELCONSUMER KEY g none
+    XGROUP SETID KEY g 0; XREADGROUP GROUP g c COUNT 1 STREAMS KEY > | XREADGROUP GROUP g c COUNT 1 STREAMS KEY 0
+    XGROUP SETID KEY g 0; XREADGROUP GROUP g c COUNT 1 STREAMS KEY KEY KEY KEY > 0 0 0 | XTRIM KEY MAXLEN 5
+"""
+
+
+@pytest.mark.parametrize("key", ["pending", "groups", "consumers"])
+def test_each_part_of_a_stream_is_charged(lopsided, key):
+    slow = {}
+    for line in filter(str.strip, OF_A_STREAM.replace("KEY", key).replace("\n", "|").split("|")):
+        commands = b"".join(command(*words_of(one)) for one in line.split(";"))
+        if slower := too_slow(lopsided, commands * 100):
+            slow[line] = slower
+    assert slow == {}
+
+
+@pytest.mark.parametrize("line", ["XREADGROUP GROUP h NAME STREAMS stream >", "XAUTOCLAIM stream g NAME 0 0", "XCLAIM"])
+def test_a_consumers_name_is_charged_for_each_entry_that_will_hold_it(large, line):
+    large.ask("XGROUP", "CREATE", "stream", "h", "$")
+    ids = [large.ask("XADD", "stream", "*", "f", 1).split()[1] for _ in range(100)]
+    words = [*line.split(), *(["stream", "g", "NAME", 0, *ids, "FORCE"] if line == "XCLAIM" else [])]
+    reply = large.ask(*(bytes(50_000) if word == "NAME" else word for word in words))
+    large.service.revert()
+    assert reply.startswith(b"-ERR the command needs more work")
+
+
 def test_the_table_of_costs_names_only_commands_and_the_default_pays_for_everything(large):
     names = {*COMMANDS, *(row.name for each in COMMANDS.values() for row in (each.subcommands or {}).values())}
     assert set(COSTS) <= names

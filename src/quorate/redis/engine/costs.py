@@ -28,6 +28,10 @@ from quorate.redis.engine.stream import Group, Stream
 from quorate.redis.engine.values import MemberSet
 from quorate.redis.engine.work import A_NEW_BYTE, AN_ADDITION
 
+_A_GROUP: Final = 50
+_A_PENDING: Final = 4
+"""A group and a pending entry count as so many elements."""
+
 Amounts = Callable[[Call, list[bytes]], Iterable[int]]
 """Gives the parts of a cost. Each is charged before the next is computed, so computing a cost is paid for too."""
 
@@ -55,6 +59,12 @@ def _count(value: Any) -> int:
     return 0 if isinstance(value, Text) else len(value)
 
 
+def _parts(value: Any) -> int:
+    """All that a copy has to go through. A stream may have any number of groups, also without an entry."""
+    groups = value.groups.values() if isinstance(value, Stream) else ()
+    return _count(value) + sum(_A_GROUP + len(group.consumers) + _A_PENDING * len(group.pending) for group in groups)
+
+
 def _length(value: Any) -> int:
     return len(value) if isinstance(value, Text) else 0
 
@@ -70,8 +80,14 @@ def _bytes_in(value: Any) -> int:
         case SortedSet():
             return sum(map(len, value.scores))
         case Stream():
-            return sum(map(len, chain.from_iterable(value.entries.values())))
+            names = sum(map(len, value.groups)) + sum(map(_names_in, value.groups.values()))
+            return names + sum(map(len, chain.from_iterable(value.entries.values())))
     return sum(map(len, value))
+
+
+def _names_in(group: Group) -> int:
+    """Each pending entry is stored with the name of its consumer."""
+    return sum(map(len, group.consumers)) + sum(len(name) * count for name, count in group.pending_counts().items())
 
 
 def _number(arguments: list[bytes], place: int) -> int:
@@ -82,7 +98,7 @@ def _everything(an_element: int) -> Amounts:
     def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
         a_byte = A_NEW_BYTE if Kind.WRITE in command_for(arguments).kind else 1
         for value in _values(call, arguments):
-            yield an_element * _count(value)
+            yield an_element * _parts(value)
             yield a_byte * _bytes_in(value)
 
     return amounts
@@ -214,7 +230,7 @@ def _looked_up(members: Any, arguments: list[bytes]) -> Iterator[int]:
 
 def _groups(call: Call, key: bytes) -> dict[bytes, Any]:
     value = _value(call, key)
-    return value.groups if type(value) is Stream else {}
+    return value.groups if isinstance(value, Stream) else {}
 
 
 def _pending(call: Call, key: bytes, name: bytes) -> int:
@@ -238,6 +254,10 @@ def _read_group(call: Call, arguments: list[bytes]) -> Iterator[int]:
             yield sum(50 + _sorting(group) for group in _groups(call, key).values())
 
 
+def _claimed_names(_: Call, arguments: list[bytes]) -> Iterator[int]:
+    yield A_NEW_BYTE * len(arguments[3]) * (len(arguments) - 5)
+
+
 def _change_group(call: Call, arguments: list[bytes]) -> Iterator[int]:
     yield 20_000
     if len(arguments) > 4 and arguments[1].lower() == b"delconsumer":
@@ -249,7 +269,7 @@ def _change_group(call: Call, arguments: list[bytes]) -> Iterator[int]:
 def _describe_stream(call: Call, arguments: list[bytes]) -> Iterator[int]:
     is_detailed = len(arguments) > 3
     for group in _groups(call, arguments[2]).values() if len(arguments) > 2 else ():
-        if type(group) is LargeGroup and arguments[1].lower() == b"consumers":
+        if type(group) is LargeGroup:
             yield 500
         else:
             yield 500 + is_detailed * len(group.pending) * (400 + 40 * len(group.consumers))
@@ -285,7 +305,7 @@ def _all_databases(call: Call, arguments: list[bytes]) -> Iterator[int]:
 def _first_key(an_element: int, a_byte: int) -> Amounts:
     def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
         value = _value(call, arguments[1])
-        yield 30_000 + an_element * _count(value) + a_byte * _bytes_in(value)
+        yield 30_000 + an_element * _parts(value) + a_byte * _bytes_in(value)
 
     return amounts
 
@@ -344,7 +364,8 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("xrange xrevrange", Cost(_flat(5000), 2 * _LINE)),
     "xread": Cost(_both(_flat(5000, 1000), _looks), 2 * _LINE),
     "xreadgroup": Cost(_read_group, 3 * _LINE),
-    **_rows("xack xclaim", Cost(_flat(5000, 2000), 2 * _LINE)),
+    "xack": Cost(_flat(5000, 2000)),
+    "xclaim": Cost(_both(_flat(5000, 2000), _claimed_names), 2 * _LINE),
     **_rows("xautoclaim xpending", Cost(lambda call, arguments: (_pending(call, *arguments[1:3]),), 3 * _LINE)),
     "xgroup": Cost(_change_group),
     "xinfo": Cost(_describe_stream, 3 * _LINE),

@@ -26,6 +26,7 @@ from quorate.redis.engine.streams import (
     start_argument,
     streams_reply,
 )
+from quorate.redis.engine.work import A_NEW_BYTE
 
 _CLAIMED_AT_ONCE: Final = 100
 _LOOKED_AT_FOR_ONE: Final = 10
@@ -34,6 +35,11 @@ _MOST_CLAIMED: Final = (2**63 - 1) // 16
 _A_LOOK: Final = 500
 _A_DELIVERY: Final = 4000
 """The work of looking at a pending entry, and of giving one to a consumer."""
+
+
+def _delivery_to(consumer: bytes) -> int:
+    """Each pending entry is stored with the name of its consumer."""
+    return _A_DELIVERY + A_NEW_BYTE * len(consumer)
 
 
 def xreadgroup(call: Call, arguments: list[bytes]) -> bytes:
@@ -109,7 +115,7 @@ class _Plan:
 
     def carry_out(self) -> None:
         """Note what was delivered."""
-        self._call.work.spend(_A_DELIVERY * sum(len(each.ids) for each in self._deliveries))
+        self._call.work.spend(_delivery_to(self._consumer) * sum(len(each.ids) for each in self._deliveries))
         now = now_of(self._call)
         for key, ids, are_new in self._deliveries:
             stream = change_stream(self._call, key)
@@ -292,7 +298,7 @@ def xautoclaim(call: Call, arguments: list[bytes]) -> bytes:
     entries = bulks(list(map(text_of, claimed))) if only_ids else entries_reply(stream, claimed)
     reply = array((bulk(text_of(next_id)), entries, bulks(list(map(text_of, gone)))))
     call.check_room(reply)
-    call.work.spend(_A_DELIVERY * (len(claimed) + len(gone)))
+    call.work.spend(_delivery_to(consumer) * (len(claimed) + len(gone)))
     group = change_stream(call, key).groups[name]
     for identity in gone:
         del group.pending[identity]

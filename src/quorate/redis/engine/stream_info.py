@@ -117,7 +117,7 @@ def _stream(call: Call, stream: Stream, options: list[bytes]) -> bytes:
 def _full_group(call: Call, stream: Stream, name: bytes, shown: int | None) -> dict[str, bytes]:
     group = stream.groups[name]
     known = _group(call, stream, name)
-    pending = []
+    pending, counts = [], group.pending_counts()
     for identity in islice(group.pending_from(), shown):
         entry = group.pending[identity]
         numbers = (integer(entry.delivered), counter(call, entry.deliveries))
@@ -126,20 +126,22 @@ def _full_group(call: Call, stream: Stream, name: bytes, shown: int | None) -> d
         **{name: known[name] for name in ("name", "last-delivered-id", "entries-read", "lag")},
         "pel-count": known["pending"],
         "pending": array(pending),
-        "consumers": array(_map(call, _full_consumer(call, group, each, shown)) for each in sorted(group.consumers)),
+        "consumers": array(
+            _map(call, _full_consumer(call, group, each, counts.get(each, 0), shown))
+            for each in sorted(group.consumers)
+        ),
     }
 
 
-def _full_consumer(call: Call, group: Group, consumer: bytes, shown: int | None) -> dict[str, bytes]:
-    ids = list(group.pending_from(ZERO, consumer))
+def _full_consumer(call: Call, group: Group, consumer: bytes, count: int, shown: int | None) -> dict[str, bytes]:
     pending = []
-    for identity in ids[:shown]:
+    for identity in islice(group.pending_from(ZERO, consumer), shown):
         entry = group.pending[identity]
         pending.append(array((bulk(text_of(identity)), integer(entry.delivered), counter(call, entry.deliveries))))
     return {
         "name": bulk(consumer),
         "seen-time": integer(group.consumers[consumer]),
-        "pel-count": integer(len(ids)),
+        "pel-count": integer(count),
         "pending": array(pending),
     }
 
