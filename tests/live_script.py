@@ -30,13 +30,17 @@ class Script:
     def wait(self, seconds=1):
         for _ in range(seconds):
             self.now += SECOND
-            for at, place in enumerate(self.live._places):
-                if silence := self.states[at].get("silence"):
-                    self.live._note_silence(place, silence)
-                    continue
-                told = {"lies": (), "has_lied": False, "view": 0, "seen": tuple(self.seen[at])} | self.states[at]
-                self.live._take(place, Told(at, pid=1, failure="", seen_until=9, **told))
-                self.seen[at] = []
+            for at in range(4):
+                self.ask(at)
+
+    def ask(self, at):
+        place = self.live._places[at]
+        if silence := self.states[at].get("silence"):
+            self.live._note_silence(place, silence)
+            return
+        told = {"lies": (), "has_lied": False, "view": 0, "seen": tuple(self.seen[at])} | self.states[at]
+        self.live._take(place, Told(at, pid=1, failure="", seen_until=9, **told))
+        self.seen[at] = []
 
     def request(self, voters=range(4), late=()):
         self.number += 1

@@ -38,7 +38,7 @@ def test_the_live_page_is_true_and_usable(running):
     link = re.search(r"(http\S+)/live", "".join(running.lines))[1]
     with browsing() as (page, complaints):
         open_at(page, link, "/live")
-        expect(page.locator("#caption")).to_contain_text("The cluster is idle")
+        expect(page.locator("#caption")).to_contain_text("There is no new request to show")
         expect(page.locator(".node .break")).to_have_count(4)
         first = re.search(r"result of A(\d+)", send_until(page, "Tentative execution needs 2f + 1"))[1]
         send_until(page, f"proposes “A{int(first) + 1}”")

@@ -19,8 +19,13 @@ def look(live):
     return [json.loads(line) for line in b"".join(live.routes()["/live"](b"0")[1]).splitlines()]
 
 
+def present_of(live):
+    wait_for(lambda: look(live)[0]["present"])
+    return look(live)[0]["present"]
+
+
 def troubles_of(live):
-    return {(trouble["who"], trouble["what"]) for trouble in look(live)[0]["present"]["troubles"]}
+    return {(trouble["who"], trouble["what"]) for trouble in present_of(live)["troubles"]}
 
 
 def hear(live, replica, *lines, **more):
@@ -96,7 +101,7 @@ def test_the_page_follows_a_cluster_that_is_started_again(running):
     do(b'{"what": "cut", "who": 0}')
     wait_for(lambda: troubles_of(live) == {(0, "lie"), (0, "cut")})
     send(b"")
-    wait_for(lambda: look(live)[0]["present"]["view"] > 0)
+    wait_for(lambda: present_of(live)["view"] > 0)
     running.end()
     wait_for(lambda: {(replica, "kill") for replica in range(4)} <= troubles_of(live))
     with pytest.raises(QuorateError, match="no replica of this cluster runs"):
@@ -105,7 +110,7 @@ def test_the_page_follows_a_cluster_that_is_started_again(running):
     again = type(running)(running.directory)
     try:
         head, *rest = look(live)
-        assert (head["present"]["view"], head["number"], head["lied"]) == (0, 0, [])
+        assert (present_of(live)["view"], head["number"], head["lied"]) == (0, 0, [])
         assert [line for line in rest if line["k"] in ("msg", "step")] == []
         wait_for(lambda: not troubles_of(live))
         wait_for(lambda: send(b"") and any(line.get("m") == "COMMIT" for line in look(live)))

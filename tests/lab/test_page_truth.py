@@ -373,6 +373,42 @@ def test_a_replica_that_left_its_view_earlier_still_waits_and_replies_after_the_
     assert page.evaluate("[lab.run.flights.at(-1).from, lab.figure.headings.at(-1).text]") == [3, "Reply"]
 
 
+def test_the_present_has_no_backup_in_a_view_before_its_primary(script):
+    def views():
+        present = script.episode()[0]["present"]
+        return present["view"], [change["view"] for change in present["views"]]
+
+    assert views() == (0, [0, 0, 0, 0])
+    for by in (1, 2, 3, 0):
+        script.note(by, "step", e="entered-view", view=1)
+        script.states[by] = {"view": 1}
+    script.ask(2)
+    assert views() == (0, [0, 0, 0, 0])
+    script.wait()
+    assert views() == (1, [1, 1, 1, 1])
+    script.now += 60 * SECOND
+    assert script.episode()[0]["present"] is None, "nobody has looked meanwhile"
+
+
+@pytest.mark.parametrize(
+    ("faults", "waits", "caption"),
+    [
+        (["kill"], False, "There is no new request to show."),
+        (["cut"], True, "Your request waits"),
+        *((["kill", what], True, "Without replicas 0 and 1 there is no quorum") for what in ("kill", "cut", "pause")),
+        (["kill"] * 4, False, "No replica of this cluster runs."),
+    ],
+)
+def test_a_picture_without_messages_says_why(page, script, faults, waits, caption):
+    script.states[: len(faults)] = [FAULTS[what] for what in faults]
+    script.wait(2)
+    header = script.episode()[0]
+    lines = [{**header, "waits": waits}, *header["present"]["troubles"], {"k": "end", "t": 0}]
+    describe = """async (lines) =>
+      (await import("./live.js")).describeIdle(new (await import("./run.js")).Run(lines))"""
+    assert page.evaluate(describe, lines).startswith(caption)
+
+
 def test_a_long_view_change_keeps_its_order_and_its_times(page, script):
     leave_replica_3_behind(script)
     for _ in range(18):

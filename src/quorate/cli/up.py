@@ -85,7 +85,8 @@ class Wanted(NamedTuple):
 @click.option(
     "--durability",
     type=click.Choice(["sync", "async", "memory"]),
-    help=f"Where votes and state are kept, when the folder is made.  [default: {DEFAULT_DURABILITY}]",
+    help="Where votes and state are kept, when the folder is made.  "
+    f"[default: {DEFAULT_DURABILITY}; with --lab: memory]",
 )
 @click.option("--tls", is_flag=True, help="TLS between all processes, when the folder is made.")
 @passphrase_option

@@ -96,6 +96,7 @@ class LiveCluster:
         self._visitor = Visitor(laboratory)
         self._views: deque[tuple[int, int]] = deque(maxlen=VIEWS_MAX)
         """Views that honest replicas were in, and since when at the latest."""
+        self._settled_views: Line | None = None
 
     def _notice_new_start(self) -> None:
         """Begin anew if the folder holds another incarnation, as after `quorate up` has started the cluster empty."""
@@ -253,12 +254,6 @@ class LiveCluster:
         until = events[-1]["t"] if events else after
         # A new primary proposes before the backups have entered its view, and that is the next episode.
         seen = next((event["t"] for event in events if event.get("e") == "entered-view"), until)
-        holding = [{**change, "t": 0} for change in holding_at(changes, math.inf).values()]
-        present = {
-            "view": self._view_at(now()),
-            "troubles": [change for change in holding if change["k"] == "do"],
-            "views": [change for change in holding if change["k"] == "view"],
-        }
         shown = [{**line} for line in with_changes(events, changes, start, {})] if events else []
         for event in shown:
             event["t"] -= start
@@ -266,7 +261,22 @@ class LiveCluster:
                 event["at"] = [arrival - start for arrival in event["at"]]
         lied = [place.replica for place in self._places if place.told is not None and place.told.has_lied]
         end = {"k": "end", "t": shown[-1]["t"] if shown else 0}
-        return [{**head, "until": seen, "present": present, "lied": lied}, *shown, end]
+        return [{**head, "until": seen, "present": self._present(changes), "lied": lied}, *shown, end]
+
+    def _present(self, changes: list[Line]) -> Line | None:
+        """The faults and views of the replicas, and whether a visitor's request waits. None: it is not known yet.
+
+        Replicas answer at different times. Their views are taken only when all have answered since the last change,
+        or a backup might be shown in a view that its primary has not begun."""
+        holding = holding_at(changes, math.inf).values()
+        views = [change for change in holding if change["k"] == "view"]
+        heard = min((place.heard_at for place in self._places if not place.has(*SILENT)), default=now())
+        if heard < now() - PATIENCE:
+            self._settled_views = None
+        elif all(change["t"] <= heard for change in views):
+            self._settled_views = {"view": self._view_at(now()), "views": [{**change, "t": 0} for change in views]}
+        troubles = [{**change, "t": 0} for change in holding if change["k"] == "do"]
+        return self._settled_views and {**self._settled_views, "troubles": troubles, "waits": self._visitor.waits}
 
     def newest(self, after: int) -> tuple[Line, list[Line], list[Line]]:
         """The header, the changes of faults and views, and the newest episode after a moment."""

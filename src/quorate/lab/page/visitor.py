@@ -22,6 +22,7 @@ class Visitor:
         self._laboratory = laboratory
         self._client: AsyncClient | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._waiting = 0
 
     async def ask(self) -> None:
         """Have one request executed. Raises QuorateError if the service has no such request, or nobody answers."""
@@ -30,7 +31,16 @@ class Visitor:
         if self._client is None:
             self._client = AsyncClient(self._laboratory.callers[1], configuration)
             self._loop = asyncio.get_running_loop()
-        await self._client.invoke(operation, PATIENCE_SECONDS)
+        self._waiting += 1
+        try:
+            await self._client.invoke(operation, PATIENCE_SECONDS)
+        finally:
+            self._waiting -= 1
+
+    @property
+    def waits(self) -> bool:
+        """Whether a request has no answer yet."""
+        return self._waiting > 0
 
     def leave(self) -> None:
         """Close the connections. Any thread may call this."""

@@ -11,6 +11,7 @@ import { Numbering } from "./numbering.js";
 import { inPhases } from "./phases.js";
 import { isCalm } from "./player.js";
 import { parseLines, Run } from "./run.js";
+import { replicas } from "./words.js";
 
 // In milliseconds: how often the cluster is asked, and how long the end of an episode stays before the next one.
 const WAIT = 600,
@@ -59,15 +60,16 @@ export class Live {
   async look(turn) {
     const { isFree } = this;
     const lines = parseLines(await (await ask("/live", isFree ? this.after : Number.MAX_SAFE_INTEGER)).text());
-    if (turn !== this.turn) return;
     const [{ number, rate, until, present, incarnation }] = lines;
+    if (turn !== this.turn || !present) return;
     // After the cluster was started empty, the picture is of one that is gone.
     if (incarnation !== this.incarnation)
       Object.assign(this, { incarnation, numbering: new Numbering(), shown: null, isWanted: true });
     title(
       `A running cluster, in slow motion. It has reached sequence number ${number.toLocaleString("en")}, and does ${rate.toLocaleString("en")} ${rate === 1 ? "operation" : "operations"} a second. ${SKIPPED}`,
     );
-    const idle = [{ ...lines[0], view: present.view }, ...present.troubles, ...present.views, { k: "end", t: 0 }];
+    const header = { ...lines[0], view: present.view, waits: present.waits };
+    const idle = [header, ...present.troubles, ...present.views, { k: "end", t: 0 }];
     this.present = new Run(idle);
     if (!isFree) return;
     this.after = until;
@@ -119,8 +121,14 @@ export class Live {
   }
 }
 
-function describeIdle(run) {
-  if (run.deeds.filter(({ what }) => what === "kill").length === run.n)
+// The caption of a picture without messages. It never calls the cluster idle: other clients' requests may wait unseen.
+export function describeIdle(run) {
+  const all = [...Array(run.n).keys()];
+  if (all.every((replica) => run.deedAt(replica, "kill", 0)))
     return "No replica of this cluster runs. Start it with “quorate up --lab”.";
-  return "The cluster is idle. Send a request, and see what the replicas do with it.";
+  const away = all.filter((replica) => ["kill", "cut", "pause"].some((what) => run.deedAt(replica, what, 0)));
+  if (run.n - away.length < run.quorum)
+    return `Without ${replicas(away)} there is no quorum of ${run.quorum}. No request is ordered until there is one again.`;
+  if (run.header.waits) return "Your request waits for its answer.";
+  return "There is no new request to show. Send one, and see what the replicas do with it.";
 }

@@ -2,7 +2,7 @@
 
 import { ask } from "./api.js";
 import { chooseDeed, randomLie } from "./breaking.js";
-import { title } from "./display.js";
+import { say, title } from "./display.js";
 import { $, button, element, refill } from "./dom.js";
 import { findEvidence } from "./evidence.js";
 import { decode, encode, FIRST } from "./experiment.js";
@@ -93,6 +93,7 @@ export class Workbench {
   async begin(experiments, time, { isNew = true } = {}) {
     const turn = ++this.turn;
     let found;
+    say("The cluster is being simulated …");
     for (const experiment of experiments) {
       found = await this.runUntilNoticed(experiment, time ?? 0, experiments.length > 1 ? 2 : 3);
       if (turn !== this.turn) return;
