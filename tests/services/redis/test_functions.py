@@ -185,3 +185,11 @@ def test_a_client_with_prefixes_calls_functions_and_changes_none(subject: Subjec
     assert run("FCALL", "f", 1, "stock").startswith(b"-NOPERM")
     for words in (["FLUSH"], ["DELETE", "lib"], ["LOAD", "x"]):
         assert run("FUNCTION", *words).startswith(b"-NOPERM")
+
+
+@pytest.mark.parametrize("head", ["#!lua name=a\r", "#!lua\tname=a", '#!lua name="a"', "#!lua name='a'  "])
+def test_the_first_line_of_a_library_is_read_as_in_redis(oracle, subject, head):
+    code = f"{head}\nredis.register_function('f', function() return 1 end)"
+    oracle.ask("FUNCTION", "FLUSH")
+    for words in (("FUNCTION", "LOAD", code), ("FCALL", "f", 0), ("FUNCTION", "FLUSH")):
+        assert subject.ask(*words) == oracle.ask(*words)

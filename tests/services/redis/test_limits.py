@@ -8,10 +8,11 @@ import pytest
 
 from quorate.config import Settings
 from quorate.core.ports import Context
-from quorate.redis.engine import Pipeline, RedisService, encode_operation
+from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation
 from quorate.redis.engine.errors import string_too_long
 from quorate.redis.engine.limits import LARGEST_REPLY, LONGEST_STRING, MOST_RANDOM_ELEMENTS, Limits, limits_for
 from quorate.redis.engine.operation import encode_command
+from services.redis.conftest import Subject, command
 
 _TOO_LONG = string_too_long(LONGEST_STRING).reply
 _TOO_MUCH = b"-ERR the replies of one operation exceed the limit of this service, ask for less at once\r\n"
@@ -115,13 +116,45 @@ def test_the_replies_of_an_operation_are_never_more_than_the_cluster_carries(rep
     assert len(run(get)) > len(value)
 
 
-def test_a_script_whose_reply_is_too_large_has_run(subject: Any) -> None:
+def test_in_format_2_a_script_whose_reply_is_too_large_has_run() -> None:
+    subject = Subject(state_format=2)
     subject.service = RedisService(Limits(largest_reply=100))
     subject.ask("SET", "key", "x" * 90)
     script = "redis.call('incr', 'n') local value = redis.call('getdel', 'key') return {value, value}"
 
     assert subject.ask("EVAL", script, 0) == _NO_ROOM
     assert subject.ask("EXISTS", "n", "key") == b":1\r\n"
+
+
+POP = ("EVAL", "return redis.call('lpop', 'jobs')", 0)
+
+
+@pytest.mark.parametrize(
+    ("commands", "is_transaction", "delivered"),
+    [
+        ([("EVAL", "return redis.call('lpop', 'jobs', 3)", 0)], False, 0),
+        ([POP] * 4, False, 2),
+        ([("FCALL", "pop", 0)] * 4, False, 2),
+        ([("EVAL", "redis.call('lpop', 'jobs') redis.call('mget', unpack(ARGV))", 0, *["long"] * 9)], False, 0),
+        ([("EVAL", "redis.call('lpop', 'jobs') redis.pcall('mget', unpack(ARGV))", 0, *["long"] * 9)], False, 0),
+        ([POP] * 4, True, 0),
+        ([("LPOP", "jobs")] * 4, True, 0),
+        ([("LPOP", "jobs"), ("LRANGE", "jobs", 0, -1), ("LPOP", "jobs")], True, 0),
+    ],
+)
+def test_what_the_limit_of_replies_ends_is_undone(commands: Any, is_transaction: bool, delivered: int) -> None:
+    subject, job = Subject(), b"x" * 400
+    subject.service = RedisService(Limits(largest_reply=1000))
+    subject.ask("FUNCTION", "LOAD", f"#!lua name=jobs\nredis.register_function('pop', function() {POP[1]} end)")
+    subject.ask("RPUSH", "jobs", *[job] * 4)
+    subject.ask("SETRANGE", "long", LONGEST_STRING - 1, "x")
+    written = b"".join(command(*words) for words in commands)
+    operation = Transaction(0, 2, written, []) if is_transaction else Pipeline(0, 2, written)
+
+    reply = subject.service.execute(encode_operation(operation), subject.context())
+
+    assert reply.startswith(b"-EXECABORT") if is_transaction else reply.endswith(_TOO_MUCH)
+    assert (reply.count(job), subject.ask("LLEN", "jobs")) == (delivered, b":%d\r\n" % (4 - delivered))
 
 
 @pytest.mark.parametrize(

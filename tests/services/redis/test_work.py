@@ -187,6 +187,26 @@ def test_a_consumers_name_is_charged_for_each_entry_that_will_hold_it(large, lin
     assert reply.startswith(b"-ERR the command needs more work")
 
 
+LIBRARY = "#!lua name=a" + " " * 500_000 + "\nredis.register_function('f', function() end)"
+
+
+@pytest.mark.parametrize(
+    ("before", "words"),
+    [
+        (("FUNCTION", "LOAD", LIBRARY), ("FCALL", "f", 0)),
+        (("ZADD", "z", *(word for n in range(200) for word in (n, f"{n:50000}"))), ("ZSCAN", "z", 0, "MATCH", "x")),
+        (("SET", "n", "1e4000"), ("INCRBYFLOAT", "n", 1)),
+        (("HSET", "h", "n", "1e4000"), ("HINCRBYFLOAT", "h", "n", 1)),
+    ],
+    ids=["a library", "members", "a number", "a field"],
+)
+def test_what_is_stored_is_charged_where_a_command_reads_all_of_it(before, words):
+    subject = Subject()
+    assert not subject.ask(*before).startswith(b"-")
+    subject.checkpoint(1)
+    assert too_slow(with_budget(subject), command(*words) * 200) is None
+
+
 def test_the_table_of_costs_names_only_commands_and_the_default_pays_for_everything(large):
     names = {*COMMANDS, *(row.name for each in COMMANDS.values() for row in (each.subcommands or {}).values())}
     assert set(COSTS) <= names

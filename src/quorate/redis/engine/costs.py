@@ -161,8 +161,11 @@ def _common_text(call: Call, arguments: list[bytes]) -> Iterator[int]:
 
 def _long_double(call: Call, arguments: list[bytes]) -> Iterator[int]:
     """Numbers with thousands of digits are possible, by their exponent too."""
-    text = arguments[-1]
-    yield 50_000 + (1_000_000 if len(text) > 40 or b"e" in text.lower() else 0)
+    stored = _value(call, arguments[1])
+    if len(arguments) > 3:
+        stored = stored.get(arguments[2], b"") if isinstance(stored, dict | LargeHash) else b""
+    texts = (arguments[-1], stored if type(stored) is bytes else b"")
+    yield 50_000 + (1_000_000 if any(len(text) > 40 or b"e" in text.lower() for text in texts) else 0)
 
 
 def _walk(call: Call, arguments: list[bytes]) -> Iterator[int]:
@@ -351,7 +354,7 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("zcount zlexcount zrank zrevrank zrange zrangebylex zrangebyscore", Cost(_flat(5000), _LINE)),
     **_rows("zrevrange zrevrangebylex zrevrangebyscore", Cost(_flat(5000), _LINE)),
     "zrangestore": Cost(_flat(5000), owed=_first_key(1000, A_NEW_BYTE)),
-    "zscan": Cost(_elements(100), _LINE),
+    "zscan": Cost(_everything(150), _LINE),
     "geoadd": Cost(_both(_flat(0, 2000), _shift)),
     **_rows("geodist geohash geopos", Cost(_flat(0, 20_000))),
     **_rows("georadius georadius_ro georadiusbymember georadiusbymember_ro", Cost(_flat(50_000), _LINE)),

@@ -60,7 +60,9 @@ def _fcall(is_reading: bool) -> Handler:
         if may_write and is_reading:
             raise CommandError("ERR Can not execute a script with write flag using *_ro command.")
         check_memory(call, found.function.flags)
-        script = _as_script(call, _split_head(found.library.code)[1], found.function.name)
+        code = found.library.code
+        call.work.spend(body_at := code.index(b"\n"))
+        script = _as_script(call, code[body_at:], found.function.name)
         return run_script(call, script, (keys, rest), may_write)
 
     return fcall
@@ -71,21 +73,24 @@ def _as_script(call: Call, body: bytes, function: bytes) -> Script:
     return Script(body, b"library " + sha1(body).digest(), function)
 
 
-def _split_head(code: bytes) -> tuple[bytes, bytes]:
+def _split_head(call: Call, code: bytes) -> tuple[bytes, bytes]:
     """The name of a library, which its first line gives, and its code without what is in that line."""
     if not code.startswith(b"#!"):
         raise CommandError("ERR Missing library metadata")
     head, line_end, body = code.partition(b"\n")
     if not line_end:
         raise CommandError("ERR Invalid library metadata")
-    engine, *options = head.removeprefix(b"#!").split(b" ")
+    words = head.split() if call.is_counted else head.split(b" ")  # older formats knew no other space, and no quotes
+    engine, options = words[0].removeprefix(b"#!"), words[1:]
     if engine.lower() != b"lua":
         raise CommandError(b"ERR Engine '%b' not found" % engine)
     names = []
     for option in filter(None, options):
         if option[:5].lower() != b"name=":
             raise CommandError(b"ERR Invalid metadata value given: " + option)
-        names.append(option[5:])
+        name = option[5:]
+        is_quoted = call.is_counted and len(name) > 1 and name[0] == name[-1] and name[0] in b"\"'"
+        names.append(name[1:-1] if is_quoted else name)
     if not names:
         raise CommandError("ERR Library name was not given")
     if len(names) > 1:
@@ -100,7 +105,7 @@ def _split_head(code: bytes) -> tuple[bytes, bytes]:
 
 def _read_library(call: Call, code: bytes) -> Library:
     """The library in a piece of code. Raises CommandError if there is none."""
-    name, body = _split_head(code)
+    name, body = _split_head(call, code)
     reply = run_script(call, _as_script(call, body, b""), None, may_write=False)
     reader = hiredis.Reader()
     reader.feed(reply)
@@ -118,7 +123,7 @@ def _load(call: Call, arguments: list[bytes]) -> bytes:
     for option in options:
         if option.upper() != b"REPLACE":
             raise CommandError(b"ERR Unknown option given: " + option)
-    name = _split_head(code)[0]
+    name = _split_head(call, code)[0]
     if not options and call.keyspace.libraries.get(name) is not None:
         raise already_exists(name)
     call.keyspace.libraries.put([_read_library(call, code)], b"REPLACE")

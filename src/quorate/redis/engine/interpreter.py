@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 _TOO_LARGE: Final = REPLY_TOO_LARGE.encode()
 _POSTPONED: Final = CommandError(POSTPONED).reply
+_WITHOUT_ROOM: Final = CommandError(REPLY_TOO_LARGE).reply
 _AGGREGATES: Final = b"*%~"
 _A_REFUSED_REPLY: Final = 200_000_000
 """The work of building a reply until it turns out too large."""
@@ -54,14 +55,23 @@ def run_pipeline(call: Call, commands: list[list[bytes]], may_be_large: bool, do
 
 
 def run_transaction(call: Call, commands: list[list[bytes]], may_be_large: bool) -> bytes:
-    """The replies to the commands of a transaction. If the budget does not cover them all, it raises CommandError and
-    has changed nothing."""
+    """The replies to the commands of a transaction. If the budget or the room for replies does not cover them all, it
+    raises CommandError and has changed nothing."""
     replies = _replies(call, commands, may_be_large)
     try:
-        return call.keyspace.atomically(b"".join, replies) if call.is_counted else b"".join(replies)
+        return call.keyspace.atomically(_all_or_none, replies) if call.is_counted else b"".join(replies)
     except OutOfWork:
         reason = too_much_work("transaction", call.limits.work)
         raise CommandError(f"EXECABORT Transaction discarded because {reason}") from None
+
+
+def _all_or_none(replies: Iterator[bytes]) -> bytes:
+    found = list(replies)
+    if _WITHOUT_ROOM in found:
+        raise CommandError(
+            "EXECABORT Transaction discarded because its replies exceed the limit of this service: ask for less"
+        )
+    return b"".join(found)
 
 
 def _replies(call: Call, commands: list[list[bytes]], may_be_large: bool) -> Iterator[bytes]:
@@ -69,7 +79,7 @@ def _replies(call: Call, commands: list[list[bytes]], may_be_large: bool) -> Ite
 
     Once the replies are too large, the remaining commands are refused and not run. A command that changes something is
     refused too if its reply has no room (`Call.check_room`). Numbers and ids are so short that they always have room.
-    Only if a script was run, or a command that only reads, an error takes the place of a reply that is too large.
+    An error takes the place of a reply that is too large only if the command only reads, or is a script of format 2.
 
     *may_be_large* says whether an argument may be too large, and has to be checked.
     """

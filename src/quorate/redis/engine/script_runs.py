@@ -10,8 +10,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.redis.engine.command import Call, Command, Kind
-from quorate.redis.engine.errors import CommandError
-from quorate.redis.engine.limits import SCRIPT_MEMORY, SCRIPT_STEPS_A_START, SCRIPT_STEPS_AN_OPERATION
+from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError
+from quorate.redis.engine.limits import LONGEST_NUMBER, SCRIPT_MEMORY, SCRIPT_STEPS_A_START, SCRIPT_STEPS_AN_OPERATION
 from quorate.redis.engine.reply import RESP2, RESP3
 from quorate.redis.engine.streams import reading_of
 from quorate.redis.engine.work import OutOfMemory
@@ -67,12 +67,17 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
         return problem
     call.scripts += 1
     left = work.left
-    for is_alone in (False, True):
+
+    def run(is_alone: bool) -> bytes:
         inside = _Inside(call.for_script(call.scripts), may_write)
+        reply = sandbox.run(inside, (digest, bytecode, function), given, protocol, is_alone)
+        if given is not None and len(reply) > LONGEST_NUMBER:
+            call.check_room(reply)  # else what it has taken would reach nobody
+        return reply
+
+    for is_alone in (False, True):
         try:
-            return call.keyspace.atomically(
-                sandbox.run, inside, (digest, bytecode, function), given, protocol, is_alone
-            )
+            return call.keyspace.atomically(run, is_alone)
         except OutOfMemory:
             work.left = left  # how far the first attempt gets differs between replicas
     work.left = 0
@@ -115,6 +120,8 @@ class _Inside:
                 raise CommandError("ERR Write commands are not allowed from read-only scripts.")
             return call.interpreter.run(call, command, words)
         except CommandError as error:
+            if call.is_counted and error.text == REPLY_TOO_LARGE.encode():
+                raise  # the limit is Quorate's, so the script is ended and undone
             return error.reply
 
     def is_allowed(self, words: list[bytes]) -> bool | None:
