@@ -298,7 +298,7 @@ class Judge:
 
     def check_plate(self, replica, role, fault, view, now):
         assert (fault == "is dead") == self.is_down(replica, now), f"at {now} replica {replica} {fault or 'runs'}"
-        if fault == "is dead" or self.recovers(replica, now) or not self.is_honest(replica, now):
+        if fault in ("is dead", "has lied") or self.recovers(replica, now) or not self.is_honest(replica, now):
             return
         own, is_entered = self.view_of(replica, now)
         usual = f"still in view {own}" if own != view else "primary" if view % self.n == replica else "backup"

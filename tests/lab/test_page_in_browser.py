@@ -203,6 +203,19 @@ def test_a_run_grows_while_one_steps_through_it(page: Page, link: str) -> None:
     assert page.evaluate("lab.player.now") > end
 
 
+@pytest.mark.parametrize("fault", ["kill,0,82855", "pause,0,63000,,233000", "lie,0,60000,equivocate"])
+def test_each_step_forward_gets_on(page: Page, link: str, fault: str) -> None:
+    open_at(page, link, f"/break/4-1-2/{fault}")
+    stuck = """() => {
+      const { player } = lab;
+      player.whenNearEnd = () => {};
+      player.show = () => {};
+      for (let before = -1; player.place > before; player.forward()) before = player.place;
+      return player.end - player.place;
+    }"""
+    assert page.evaluate(stuck) == 0
+
+
 def test_what_users_wrote_stays_text(page: Page, link: str) -> None:
     open_at(page, link, "/watch")
     page.keyboard.press("ArrowRight")

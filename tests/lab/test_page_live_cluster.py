@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import os
+import signal
 import time
 from itertools import permutations
 
@@ -10,7 +13,7 @@ import pytest
 
 from quorate.errors import QuorateError
 from quorate.folder import renew_incarnation
-from quorate.lab.attack.control import Told
+from quorate.lab.attack.control import Told, tell
 from quorate.lab.page.live import LiveCluster
 from quorate.lab.page.live_recorder import LiveRecorder
 
@@ -97,6 +100,14 @@ def test_the_page_follows_a_cluster_that_is_started_again(running):
     send, do = live.routes()["/request"], live.routes()["/do"]
     look(live)
     send(b"")
+    pid = asyncio.run(tell(live._places[2].folder)).pid
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        wait_for(lambda: troubles_of(live))
+        assert troubles_of(live) == {(2, "pause")}, "whoever has stopped it"
+    finally:
+        os.kill(pid, signal.SIGCONT)
+    wait_for(lambda: not troubles_of(live))
     do(b'{"what": "lie", "who": 0, "how": "wrong-replies"}')
     do(b'{"what": "cut", "who": 0}')
     wait_for(lambda: troubles_of(live) == {(0, "lie"), (0, "cut")})

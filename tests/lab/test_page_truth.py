@@ -373,6 +373,27 @@ def test_a_replica_that_left_its_view_earlier_still_waits_and_replies_after_the_
     assert page.evaluate("[lab.run.flights.at(-1).from, lab.figure.headings.at(-1).text]") == [3, "Reply"]
 
 
+def test_an_old_view_change_is_shown_with_what_held_then(page, script):
+    script.request()
+    script.states[0] = {"lies": ("mute",), "has_lied": True}
+    script.wait()
+    for by in (1, 2, 3):
+        script.leave_view(by, range(4))
+    script.send(1, range(4), "NEW-VIEW", v=1, chosen=[], checkpoints=[])
+    for by in range(4):
+        script.note(by, "step", e="entered-view", view=1)
+        script.states[by] |= {"view": 1}
+    script.wait()
+    script.states[0] = {"has_lied": True, "view": 1}
+    script.states[2] |= {"has_lied": True, "executed": 38}
+    script.wait()
+    lines = script.episode()
+    assert (lines[0]["lied"], lines[0]["present"]["lied"]) == ([0], [0, 2])
+    assert play_live(page, lines)["plates"][0] == ["backup", "has lied"]
+    assert text_of(page, "#position").endswith("sequence number 1")
+    assert "Replica 0 stops lying." in page.evaluate("lab.player.told.map(({ text }) => text).join(' ')")
+
+
 def test_the_present_has_no_backup_in_a_view_before_its_primary(script):
     def views():
         present = script.episode()[0]["present"]

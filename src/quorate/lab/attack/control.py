@@ -125,6 +125,10 @@ class NotRunning(QuorateError):
     """No replica of a laboratory answers in this folder."""
 
 
+class NoAnswer(NotRunning):
+    """Its process is there, and says nothing, as after SIGSTOP."""
+
+
 _encode: Final = msgspec.msgpack.encode
 _decode_command: Final = msgspec.msgpack.Decoder(Command)
 _decode_told: Final = msgspec.msgpack.Decoder(Told)
@@ -192,7 +196,8 @@ async def ask(folder: Path, command: Command, seconds: float = _SECONDS) -> Told
             answer = await _exchange(folder, _encode(command))
     except (OSError, TimeoutError) as error:
         why = "no answer" if isinstance(error, TimeoutError) else str(error.strerror)
-        raise NotRunning(f"{folder}: no replica of a laboratory runs here ({why})") from None
+        kind = NotRunning if isinstance(error, ConnectionError | FileNotFoundError) else NoAnswer
+        raise kind(f"{folder}: no replica of a laboratory runs here ({why})") from None
     if answer[:1] != b"T":
         raise QuorateError(f"{folder}: {_decode_refused.decode(answer[1:]).reason if answer else 'it closed'}")
     return _decode_told.decode(answer[1:])

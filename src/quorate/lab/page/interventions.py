@@ -42,8 +42,6 @@ class Interventions:
     have more."""
 
     def __init__(self, folder: Callable[[int], Path], quorums: Quorums) -> None:
-        self.paused: set[int] = set()
-        """The replicas that stand still."""
         self._quorums = quorums
         self._hands = Hands(folder, quorums.replica_count, LabCutter(folder, quorums.replica_count))
         self._folder = folder
@@ -68,7 +66,6 @@ class Interventions:
         await self._hands.begin(attack, [deed.who], secrets.randbelow(2**31))
         self._begun[deed.who] = [*(each for each in self._begun.get(deed.who, ()) if each != attack), attack]
         if deed.what == "pause":
-            self.paused.add(deed.who)
             task = asyncio.create_task(self._resume_later(deed.who))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
@@ -76,13 +73,11 @@ class Interventions:
     async def _resume_later(self, replica: int) -> None:
         await asyncio.sleep(PAUSE_SECONDS)
         await self._hands.resume(replica)
-        self.paused.discard(replica)
 
     async def _end(self, replica: int) -> None:
         """End all that was done to a replica. A lie is ended whoever began it."""
         for attack in reversed(self._begun.pop(replica, [])):
             await self._hands.end(attack, [replica])
-        self.paused.discard(replica)
         try:
             await ask(self._folder(replica), Behave())
         except NotRunning:

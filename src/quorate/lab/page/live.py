@@ -21,7 +21,7 @@ import msgspec
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.lab.attack.callers import now
-from quorate.lab.attack.control import Told, Watch, ask, tell
+from quorate.lab.attack.control import NoAnswer, Told, Watch, ask, tell
 from quorate.lab.attack.members import Laboratory, load_laboratory
 from quorate.lab.page.interventions import Interventions, decode_deed
 from quorate.lab.page.live_history import History, holding_at, with_changes
@@ -57,6 +57,8 @@ class Place:
         self.heard_at = 0
         """When it has answered last."""
         self.told: Told | None = None
+        self.lied_since: int | None = None
+        """Its process has first lied after this time."""
         self.history = History(replica)
 
     def has(self, *troubles: str) -> bool:
@@ -89,6 +91,8 @@ class LiveCluster:
         self._clients: dict[str, int] = {}
         self._stride = 1
         self._highest = 0
+        self._reached: deque[tuple[int, int]] = deque(maxlen=EVENTS_MAX)
+        """When `_highest` has grown, and to what."""
         self._measured = (0.0, 0, 0)
         """When the speed was measured last, and the highest number and the operations at that time."""
         self._rate = 0
@@ -167,9 +171,9 @@ class LiveCluster:
             asked_at = now()
             try:
                 told = await ask(place.folder, Watch(place.after, self._stride, self._has_values), ANSWER_SECONDS)
-            except QuorateError:
+            except QuorateError as error:
                 with self._lock:
-                    self._note_silence(place, "pause" if place.replica in self._interventions.paused else "kill")
+                    self._note_silence(place, "pause" if isinstance(error, NoAnswer) else "kill")
                 await asyncio.sleep(PULL_SECONDS)
                 continue
             with self._lock:
@@ -189,6 +193,8 @@ class LiveCluster:
             return
         place.told, place.after = told, told.seen_until
         before, place.heard_at = place.heard_at, now()
+        if not told.has_lied or place.lied_since is None:
+            place.lied_since = before if told.has_lied else None
         events: list[Line] = [{"by": place.replica, **msgspec.json.decode(data)} for data in told.seen]
         has = {"lie": bool(told.lies), "cut": len(told.deaf_to) >= len(self._places) - 1}
         found = {what: told.lies if what == "lie" else () for what in has if has[what]}
@@ -204,8 +210,17 @@ class LiveCluster:
         if (view := told.wanted_view if told.view is None else told.view) is not None:  # it may have moved unwatched
             place.history.note_view(place.heard_at, view, told.view is not None)
         del self._events[:-EVENTS_MAX]
-        if not told.lies:
-            self._highest = max(self._highest, told.executed)
+        if not told.lies and told.executed > self._highest:
+            self._highest = told.executed
+            self._reached.append((place.heard_at, told.executed))
+
+    def _number_at(self, moment: int) -> int:
+        """The highest number that is known to have been executed by then."""
+        steps = ((event["t"], event["sequence_number"]) for event in self._events if event.get("e") == "executed")
+        return max((number for t, number in (*self._reached, *steps) if t <= moment), default=0)
+
+    def _lied_by(self, moment: float) -> list[int]:
+        return [place.replica for place in self._places if place.lied_since is not None and place.lied_since <= moment]
 
     def _note_view(self, place: Place, since: int, view: int | None) -> None:
         is_honest = place.told is not None and not place.told.lies
@@ -259,9 +274,8 @@ class LiveCluster:
             event["t"] -= start
             if event.get("at"):
                 event["at"] = [arrival - start for arrival in event["at"]]
-        lied = [place.replica for place in self._places if place.told is not None and place.told.has_lied]
         end = {"k": "end", "t": shown[-1]["t"] if shown else 0}
-        return [{**head, "until": seen, "present": self._present(changes), "lied": lied}, *shown, end]
+        return [{**head, "until": seen, "present": self._present(changes), "lied": self._lied_by(start)}, *shown, end]
 
     def _present(self, changes: list[Line]) -> Line | None:
         """The faults and views of the replicas, and whether a visitor's request waits. None: it is not known yet.
@@ -276,7 +290,8 @@ class LiveCluster:
         elif all(change["t"] <= heard for change in views):
             self._settled_views = {"view": self._view_at(now()), "views": [{**change, "t": 0} for change in views]}
         troubles = [{**change, "t": 0} for change in holding if change["k"] == "do"]
-        return self._settled_views and {**self._settled_views, "troubles": troubles, "waits": self._visitor.waits}
+        others = {"troubles": troubles, "lied": self._lied_by(math.inf), "waits": self._visitor.waits}
+        return self._settled_views and self._settled_views | others
 
     def newest(self, after: int) -> tuple[Line, list[Line], list[Line]]:
         """The header, the changes of faults and views, and the newest episode after a moment."""
@@ -294,7 +309,7 @@ class LiveCluster:
         sizes = ("live", len(self._places), self._interval, self._has_values)
         more: dict[str, Any] = {"answers": self._answers, "rate": self._rate, "number": self._highest}
         begin = next((event["t"] for event in events if event.get("m") != "REQUEST"), now())  # a request may be older
-        more["view"] = self._view_at(begin - 1)
+        more["view"], more["before"] = self._view_at(begin - 1), self._number_at(begin - 1)
         more["incarnation"] = self._laboratory.configuration.incarnation
         changes = [change for place in self._places for change in place.history.changes()]
         return header(*sizes, **more), sorted(changes, key=lambda change: change["t"]), events

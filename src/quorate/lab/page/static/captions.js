@@ -12,6 +12,7 @@ const DEEDS = {
 };
 const ENDS = {
   kill: "starts again, with what it has on its disk",
+  lie: "stops lying",
   cut: "is no longer cut off",
   pause: "goes on, and reads what has arrived meanwhile",
   recover: "has recovered, and may vote again",
@@ -94,6 +95,7 @@ function* endsOfDeeds(run) {
       victim = run.victimOf(deed);
     const isStillAway = [what, "kill", "pause"].some((each) => run.deedAt(victim, each, t));
     if (what === "recover" && !run.isHonest(victim, t)) continue;
+    if (what === "lie" && run.header.source !== "live") continue; // a recovery ends it, which has its own sentence
     if (what in ENDS && victim < run.n && t > deed.t && t <= run.end && !isStillAway)
       yield { t, text: `Replica ${victim} ${ENDS[what]}.`, mark: what };
   }

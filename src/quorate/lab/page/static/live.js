@@ -68,13 +68,14 @@ export class Live {
     title(
       `A running cluster, in slow motion. It has reached sequence number ${number.toLocaleString("en")}, and does ${rate.toLocaleString("en")} ${rate === 1 ? "operation" : "operations"} a second. ${SKIPPED}`,
     );
-    const header = { ...lines[0], view: present.view, waits: present.waits };
+    const header = { ...lines[0], before: number, lied: present.lied, view: present.view, waits: present.waits };
     const idle = [header, ...present.troubles, ...present.views, { k: "end", t: 0 }];
     this.present = new Run(idle);
     if (!isFree) return;
     this.after = until;
-    const state = JSON.stringify([present, lines[0].lied]);
-    if (lines.some(({ k }) => k === "msg")) this.take(lines, state);
+    const state = JSON.stringify(present);
+    // Without a quorum nothing will follow the episode, so the present has to.
+    if (lines.some(({ k }) => k === "msg")) this.take(lines, lacksQuorum(this.present) ? null : state);
     else if (state !== this.shown) this.take(idle, state);
   }
 
@@ -121,14 +122,21 @@ export class Live {
   }
 }
 
+function awayIn(run) {
+  const isAway = (replica) => ["kill", "cut", "pause"].some((what) => run.deedAt(replica, what, 0));
+  return [...Array(run.n).keys()].filter(isAway);
+}
+
+function lacksQuorum(run) {
+  return run.n - awayIn(run).length < run.quorum;
+}
+
 // The caption of a picture without messages. It never calls the cluster idle: other clients' requests may wait unseen.
 export function describeIdle(run) {
-  const all = [...Array(run.n).keys()];
-  if (all.every((replica) => run.deedAt(replica, "kill", 0)))
+  if ([...Array(run.n).keys()].every((replica) => run.deedAt(replica, "kill", 0)))
     return "No replica of this cluster runs. Start it with “quorate up --lab”.";
-  const away = all.filter((replica) => ["kill", "cut", "pause"].some((what) => run.deedAt(replica, what, 0)));
-  if (run.n - away.length < run.quorum)
-    return `Without ${replicas(away)} there is no quorum of ${run.quorum}. No request is ordered until there is one again.`;
+  if (lacksQuorum(run))
+    return `Without ${replicas(awayIn(run))} there is no quorum of ${run.quorum}. No request is ordered until there is one again.`;
   if (run.header.waits) return "Your request waits for its answer.";
   return "There is no new request to show. Send one, and see what the replicas do with it.";
 }

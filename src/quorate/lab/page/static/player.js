@@ -92,7 +92,8 @@ export class Player {
   forward() {
     const later = this.told.filter((entry) => this.pace.place(entry.t) > this.place + 0.02);
     const end = Math.min(this.end, later[1] ? this.pace.place(later[1].t) - 0.03 : this.pace.length);
-    if (!later.length || CALM.matches) this.seek(Math.max(this.place, end));
+    if (!later.length) this.seek(Math.max(this.place, end));
+    else if (CALM.matches) this.seek(Math.max(this.pace.place(later[0].t), end));
     else {
       this.place = Math.min(this.end, this.pace.place(later[0].t));
       this.play(Math.max(end, this.place));

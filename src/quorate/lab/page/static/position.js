@@ -28,7 +28,7 @@ export function showPosition(run, now) {
 function numberBefore(run, now) {
   const executed = [...run.decided].filter(([, { t }]) => t <= now).map(([number]) => number);
   if (executed.length) return Math.max(...executed);
-  return run.rounds.length ? run.rounds[0].number - 1 : (run.header.number ?? 0);
+  return run.rounds.length ? run.rounds[0].number - 1 : (run.header.before ?? run.header.number ?? 0);
 }
 
 // Liars can break safety when they are more than f. Who is merely away can only make the others wait.
