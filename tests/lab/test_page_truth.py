@@ -373,6 +373,37 @@ def test_a_replica_that_left_its_view_earlier_still_waits_and_replies_after_the_
     assert page.evaluate("[lab.run.flights.at(-1).from, lab.figure.headings.at(-1).text]") == [3, "Reply"]
 
 
+def test_late_copies_do_not_put_the_proposal_behind_its_votes(page, script):
+    script.request(range(3))
+    script.now -= SECOND
+    for by in (1, 2, 1, 2):
+        script.send(by, [3], "PRE-PREPARE", r=["ab.7.1"], v=0, n=1, d="a1")
+    script.wait()
+    play_live(page, script.episode())
+    first = page.evaluate("[...new Set(lab.run.flights.map(({ m }) => m))]")
+    assert first == ["PRE-PREPARE", "PREPARE", "REPLY", "COMMIT"]
+
+
+def test_a_vote_that_a_running_replica_has_not_heard_is_lost(script):
+    script.request()
+    script.send(3, [1, 2], "CHECKPOINT", n=1, d="cc")
+    script.wait()
+    assert [line["to"] for line in script.episode() if line.get("at") == []] == [0]
+
+
+def test_a_view_begins_when_an_honest_replica_enters_it(script):
+    script.states[1] = {"lies": ("too-few-senders",)}
+    script.wait()
+    script.send(1, range(4), "NEW-VIEW", v=1, d="aa", chosen=[], checkpoints=[])
+    script.note(1, "step", e="entered-view", view=1)
+    script.wait()
+    assert [line for line in script.episode() if line["k"] == "msg"] == []
+    script.send(1, range(4), "NEW-VIEW", v=1, d="bb", chosen=[], checkpoints=[])
+    script.note(2, "step", e="entered-view", view=1)
+    script.wait()
+    assert {line["d"] for line in script.episode() if line["k"] == "msg"} == {"aa", "bb"}
+
+
 def test_an_old_view_change_is_shown_with_what_held_then(page, script):
     script.request()
     script.states[0] = {"lies": ("mute",), "has_lied": True}

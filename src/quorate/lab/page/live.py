@@ -268,7 +268,7 @@ class LiveCluster:
         start = events[0]["t"] if events else now()
         until = events[-1]["t"] if events else after
         # A new primary proposes before the backups have entered its view, and that is the next episode.
-        seen = next((event["t"] for event in events if event.get("e") == "entered-view"), until)
+        seen = next((event["t"] for event in events if self._is_honest_entry(event)), until)
         shown = [{**line} for line in with_changes(events, changes, start, {})] if events else []
         for event in shown:
             event["t"] -= start
@@ -345,15 +345,19 @@ class LiveCluster:
         """The newest view change that nobody has shown yet. None: there is none. Empty: it is not complete yet.
 
         The numbers that follow it are episodes of their own."""
-        entered = [event for event in self._events if event.get("e") == "entered-view"]
+        entered = [event for event in self._events if self._is_honest_entry(event)]
         view = max((event["view"] for event in entered), default=0)
         times = [event["t"] for event in entered if event["view"] == view]
         if not times or min(times) <= after:
             return None
-        asked = [event["t"] for event in self._events if event.get("e") == "view-change" and event["view"] == view]
-        start, until = min(asked + times) - MARGIN, min(times) + MARGIN
+        steps = (event for event in self._events if event.get("e") in ("view-change", "entered-view"))
+        start, until = min(step["t"] for step in steps if step["view"] == view) - MARGIN, min(times) + MARGIN
         events = [event for event in self._events if start <= event["t"] <= until and _is_of_view_change(event)]
         return self._join(events[:EPISODE_LINES_MAX]) if until < self._settled() else []
+
+    def _is_honest_entry(self, event: Line) -> bool:
+        """A liar enters the view of its own NEW-VIEW, also if all others refuse that."""
+        return event.get("e") == "entered-view" and not self._places[event["by"]].history.has_at("lie", event["t"])
 
     def _join(self, events: Sequence[Line]) -> list[Line]:
         """Give each message its arrival, as its receiver told it, and one line for each receiver."""
@@ -364,6 +368,8 @@ class LiveCluster:
                 arrivals[_key(event, event["by"])].append(event["t"])
             for receiver in self._receivers(event) if event["k"] == "msg" else ():
                 sendings[event["by"], _key(event, receiver)].append(event["t"])
+        heard = {_key(event, event["by"]) for event in self._events if event["k"] == "got"}  # also after the episode
+        tellers = {event["by"] for event in events}
         found: list[Line] = []
         for event in events:
             if event["k"] == "got":
@@ -382,8 +388,15 @@ class LiveCluster:
             for receiver in self._receivers(event):
                 key = _key(event, receiver)
                 at = self._arrival(event, receiver, arrivals[key], sendings[sender, key])
+                if at is None and key not in heard and receiver in tellers and self._has_told(receiver, event["t"]):
+                    at = []  # it was lost, or refused as not authentic
                 found.append(self._with_clients({**plain, "from": sender, "to": receiver, "at": at}))
         return found
+
+    def _has_told(self, replica: int, moment: int) -> bool:
+        """Whether a replica has run since this moment, and has told all that it has heard of what was sent then."""
+        place = self._places[replica]
+        return place.heard_at > moment + SETTLED and not place.history.had(SILENT, moment)
 
     def _receivers(self, message: Line) -> list[int]:
         to = message.get("to")
@@ -392,7 +405,7 @@ class LiveCluster:
     def _arrival(self, message: Line, receiver: int, arrivals: list[int], sendings: list[int]) -> list[int] | None:
         """When a message arrived, given when all its copies were sent and arrived.
 
-        One that its receiver has not told of is lost if one of the two was cut off or dead. Else it is merely late."""
+        One that its receiver has not told of is lost if one of the two was cut off or dead. None: that is open."""
         t = message["t"]
         if any(self._places[node].history.had(("cut", "kill"), t) for node in (message["by"], receiver)):
             again = min((sent for sent in sendings if sent > t), default=math.inf)

@@ -88,6 +88,11 @@ class History:
         known = (*self._past, *self.troubles.values())
         return any(each.what in troubles and (each.until is None or each.until > since) for each in known)
 
+    def has_at(self, what: str, moment: int) -> bool:
+        """Whether it had this fault at that moment."""
+        known = (each for each in (*self._past, *self.troubles.values()) if each.what == what)
+        return any(each.since <= moment and (each.until is None or moment < each.until) for each in known)
+
     def changes(self) -> Iterator[Line]:
         """All that is known."""
         for trouble in (*self._past, *self.troubles.values()):

@@ -13,6 +13,8 @@ const STEPS = {
   "entered-view": "NEW-VIEW",
 };
 
+const OF_ONE_SENDER = ["REQUEST", "PRE-PREPARE"];
+
 const REST = 4000;
 const APART = 200000; // what is so far apart, in microseconds, belongs to different episodes
 
@@ -50,8 +52,7 @@ function arrange(events) {
     const key = keyOf(event.m, event.m === "REPLY" ? Boolean(event.tentative) : event.v);
     groups.set(key, [...(groups.get(key) ?? []), event]);
   }
-  const median = (group) => group.map((event) => event.t).sort((a, b) => a - b)[group.length >> 1];
-  const columns = [...groups].map(([key, group]) => ({ key, group, t: median(group) })).sort((a, b) => a.t - b.t);
+  const columns = [...groups].map(([key, group]) => ({ key, group, t: timeOf(group) })).sort((a, b) => a.t - b.t);
   const moved = new Map();
   columns.forEach(({ key, group }, place) => {
     const begin = place * WIDTH;
@@ -86,6 +87,14 @@ function arrange(events) {
     return { ...event, t: begin === undefined ? after(event.t) : begin + FLIGHT + SPREAD + 50 };
   });
   return { moved: shown.sort((a, b) => a.t - b.t), length: columns.length * WIDTH };
+}
+
+// When a phase takes place. Copies that are sent again or passed on come late, and do not count.
+function timeOf(group) {
+  const sorted = [...group].sort((a, b) => a.t - b.t);
+  if (OF_ONE_SENDER.includes(sorted[0].m)) return sorted[0].t;
+  const firsts = sorted.filter((event) => event === sorted.find(({ from }) => from === event.from));
+  return firsts[firsts.length >> 1].t;
 }
 
 function isFault({ k }) {
