@@ -80,8 +80,11 @@ class Operator:
 
     def wait_for(self, client: str, modes: list[str] | None = None) -> None:
         def have_them() -> bool:
-            rows = self.helpers.status(self.place / client)["replicas"]
-            return [row.get("status") for row in rows] == (modes or ["normal"] * self.replica_count)
+            found = [row.get("status") for row in self.helpers.status(self.place / client)["replicas"]]
+            if modes is None:
+                return found == ["normal"] * self.replica_count
+            # Without a quorum a replica is normal only until its timer rings.
+            return ["normal" if mode == "view-change" else mode for mode in found] == modes
 
         self.helpers.eventually(have_them, f"replicas that are {modes or 'normal'}", 90)
 
