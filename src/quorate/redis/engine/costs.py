@@ -252,7 +252,7 @@ def _read_group(call: Call, arguments: list[bytes]) -> Iterator[int]:
     for key, after in zip(keys, arguments[len(arguments) - len(keys) :], strict=True):
         yield call.database.cost_of_look(key)
         if len(keys) > len(set(keys)):
-            yield sum(1 + 400 * len(group.pending) for group in _groups(call, key).values())
+            yield sum(50 + 400 * len(group.pending) for group in _groups(call, key).values())
         elif after != b">":
             yield sum(50 + _sorting(group) for group in _groups(call, key).values())
 
