@@ -1,10 +1,13 @@
 """An edit that would change what is stored is carried out rightly, or refused. Nothing happens silently."""
 
+from collections.abc import Mapping, Set
+
 import pytest
 
 import quorate
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
 from quorate.core.ports import Context
+from quorate.objects.forms import FORMS
 
 
 @pytest.fixture
@@ -26,7 +29,12 @@ HOLDERS = {
     "set[Key] = set()": "set(keys)",
     "frozenset[Key] = frozenset()": "frozenset(keys)",
     "dict = {}": "dict.fromkeys(keys, 1)",
+    "object = None": "quorate.Map(dict.fromkeys(keys, 1))",
 }
+
+
+def test_every_kind_of_value_with_keys_says_where_they_are():
+    assert [cls for cls, form in FORMS.items() if issubclass(cls, Mapping | Set) and form.keys is None] == []
 
 
 def head(definitions):

@@ -26,7 +26,7 @@ import msgspec
 
 from quorate.objects import calls, codec
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
-from quorate.objects.forms import Form, add_form, paired, pairs_in_a_row
+from quorate.objects.forms import EVERY_SECOND, Form, add_form, paired, pairs_in_a_row
 from quorate.objects.hints import VARIABLE, Misfit
 from quorate.objects.instances import StandIn, member_name, parts_of
 from quorate.objects.keys import OWN_PLACE, classes_in_key, place_of
@@ -366,4 +366,4 @@ class _Items(_View, ItemsView[Any, Any]):
         return f"dict_items({list(self)})"
 
 
-add_form(Map, Form(28, pairs_in_a_row, lambda *parts: Map(paired(parts)), is_mutable=True))
+add_form(Map, Form(28, pairs_in_a_row, lambda *parts: Map(paired(parts)), is_mutable=True, keys=EVERY_SECOND))
