@@ -27,7 +27,7 @@ from typing import Annotated, Any, ClassVar, Final, TypeVar, dataclass_transform
 
 from quorate.objects import codec
 from quorate.objects.containers import Log, Map
-from quorate.objects.fingerprints import LABEL, digest_with_helpers, fingerprint, names_of_quorate
+from quorate.objects.fingerprints import LABEL, digests_with_helpers, fingerprint, names_of_quorate
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
 from quorate.objects.instances import OpenScope, classes_in, layout_of, maker_of, module_of
 from quorate.objects.methods import READS, Method
@@ -180,7 +180,7 @@ class Kind:
     @cached_property
     def code_of_migrations(self) -> dict[str, str]:
         """A digest of each of its `upgrades`, with the code that it uses."""
-        return {target: digest_with_helpers(function, self.sources) for target, function in self.upgrades.items()}
+        return digests_with_helpers(self.upgrades, self.sources)
 
     @cached_property
     def used_by_migrations(self) -> set[str]:

@@ -311,7 +311,7 @@ class _Reader:
         return made, form.is_mutable
 
     def _elements(self, nodes: list[Any], room: int) -> list[Any]:
-        """Each was written by itself."""
+        """The elements of a set. They share no mutable value, because each was written alone, to sort them."""
         if ATOMS.issuperset(map(type, nodes)):
             return nodes
         mutables, values = self._mutables, []

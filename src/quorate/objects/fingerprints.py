@@ -34,10 +34,18 @@ def digest_of_code(function: Callable[..., Any]) -> str:
     return _digest(words)
 
 
-def digest_with_helpers(function: Callable[..., Any], sources: Mapping[str, bytes]) -> str:
-    """The same together with the functions, methods and constants of these files that it uses."""
+def digests_with_helpers(migrations: Mapping[str, Callable[..., Any]], sources: Mapping[str, bytes]) -> dict[str, str]:
+    """For each migration a digest of its code, and of all code and constants in *sources* that it uses."""
+    modules: dict[str, Outline] = {}
+    for file, source in sources.items() if migrations else ():
+        with suppress(SyntaxError, ValueError):  # a file that is never imported
+            Outline(file, source, modules)
+    return {target: _digest_with_helpers(function, modules) for target, function in migrations.items()}
+
+
+def _digest_with_helpers(function: Callable[..., Any], modules: Mapping[str, Outline]) -> str:
     own, function = digest_of_code(function), inspect.unwrap(function)
-    home = _outlines(sources).get(function.__module__)
+    home = modules.get(function.__module__)
     definition = None if home is None else _definition_in(home.tree, function)
     if home is None or definition is None:
         return own
@@ -45,14 +53,6 @@ def digest_with_helpers(function: Callable[..., Any], sources: Mapping[str, byte
     helpers = home.used_by(definition, next(classes, None))
     words = (_words_of_body(one) if isinstance(one, Function) else _words(one) for one in helpers)
     return _digest([own, *sorted(map(_digest, words))]) if helpers else own
-
-
-def _outlines(sources: Mapping[str, bytes]) -> dict[str, Outline]:
-    modules: dict[str, Outline] = {}
-    for file, source in sources.items():
-        with suppress(SyntaxError, ValueError):  # a file that is never imported
-            Outline(file, source, modules)
-    return modules
 
 
 def _digest(words: Iterable[str]) -> str:

@@ -61,8 +61,9 @@ class Outline:
         return found
 
     def used_by(self, function: Function, cls: ast.ClassDef | None) -> list[ast.stmt]:
-        """The service's functions and variables that a method of *cls* names, and those that they name in turn. A
-        method of a class that is named counts if any attribute has its name."""
+        """The service's functions, methods and variables that *function*, a method of *cls*, uses, also indirectly.
+
+        Types are not known here. So `x.scale` counts as a use of `scale` in every class that this code mentions."""
         found: list[tuple[Outline, ast.stmt]] = [(self, function)]
         classes, attributes = [] if cls is None else self.lineage(cls), set()
         for home, definition in found:

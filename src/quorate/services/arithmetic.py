@@ -22,7 +22,7 @@ class Arithmetic:
 
     def __init__(self) -> None:
         self._other: _Settings = {}
-        """The settings; while they are in force, those that they have replaced."""
+        """What the next `swap` puts in force: the version's own settings, or those that they have replaced."""
 
     def swap(self) -> None:
         """Put the settings into force, or take them back."""
