@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from quorate.redis.engine.choice import Choices
 from quorate.redis.engine.errors import (
-    REPLY_TOO_LARGE,
     STRING_TOO_LONG,
     CommandError,
+    ReplyTooLarge,
     string_too_long,
     unknown_subcommand,
     wrong_arity,
@@ -123,7 +123,7 @@ class Call:
         than a number or an id, calls this before it changes anything."""
         if len(reply) > self.room and self.keyspace.clock.state_format >= 2:
             self.room = 0  # what follows was meant for a client that has this reply
-            raise CommandError(REPLY_TOO_LARGE)
+            raise ReplyTooLarge
 
 
 Handler = Callable[[Call, list[bytes]], bytes]

@@ -16,6 +16,13 @@ class CommandError(Exception):
         return b"-" + self.text.replace(b"\r", b" ").replace(b"\n", b" ") + b"\r\n"
 
 
+class ReplyTooLarge(CommandError):
+    """The reply to a command has no room. Unlike other errors it ends a script or a transaction, which is undone."""
+
+    def __init__(self) -> None:
+        super().__init__(REPLY_TOO_LARGE)
+
+
 class NeedsOrder(Exception):
     """A query has found that its answer depends on the time, so the command has to be ordered."""
 

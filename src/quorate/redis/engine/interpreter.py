@@ -12,9 +12,9 @@ from quorate.redis.engine.costs import BY_DEFAULT, COSTS
 from quorate.redis.engine.errors import (
     ARGUMENT_TOO_LARGE,
     REPLY_HAS_NO_ROOM,
-    REPLY_TOO_LARGE,
     CommandError,
     NeedsOrder,
+    ReplyTooLarge,
     string_too_long,
     unknown_command,
 )
@@ -25,9 +25,8 @@ from quorate.redis.engine.work import A_COMMAND, AN_ARGUMENT, POSTPONED, OutOfWo
 if TYPE_CHECKING:
     from quorate.redis.engine.lua_script import Sandbox
 
-_TOO_LARGE: Final = REPLY_TOO_LARGE.encode()
 _POSTPONED: Final = CommandError(POSTPONED).reply
-_WITHOUT_ROOM: Final = CommandError(REPLY_TOO_LARGE).reply
+_WITHOUT_ROOM: Final = ReplyTooLarge().reply
 _AGGREGATES: Final = b"*%~"
 _A_REFUSED_REPLY: Final = 200_000_000
 """The work of building a reply until it turns out too large."""
@@ -87,7 +86,7 @@ def _replies(call: Call, commands: list[list[bytes]], may_be_large: bool) -> Ite
     for arguments in commands:
         try:
             if call.room <= 0:
-                raise CommandError(REPLY_TOO_LARGE)
+                raise ReplyTooLarge
             if may_be_large and max(map(len, arguments)) > call.longest_string:
                 is_old = call.keyspace.clock.state_format < 2
                 raise CommandError(ARGUMENT_TOO_LARGE) if is_old else string_too_long(call.longest_string)
@@ -95,9 +94,9 @@ def _replies(call: Call, commands: list[list[bytes]], may_be_large: bool) -> Ite
             call.room -= len(reply)
             if call.room < 0 and len(reply) > always:
                 is_harmless = call.keyspace.clock.state_format >= 2 and is_query(arguments)
-                raise CommandError(REPLY_TOO_LARGE if is_harmless else REPLY_HAS_NO_ROOM)
+                raise ReplyTooLarge if is_harmless else CommandError(REPLY_HAS_NO_ROOM)
         except CommandError as error:
-            if error.text == _TOO_LARGE and call.keyspace.clock.state_format >= 2:
+            if isinstance(error, ReplyTooLarge) and call.keyspace.clock.state_format >= 2:
                 call.room = 0  # so a gateway can send this command and all after it once more (`pieces.Generous`)
             reply = error.reply
         yield reply
@@ -120,8 +119,8 @@ def _run_one(call: Call, command: Command, arguments: list[bytes]) -> bytes:
             work.spend(amount)
     try:
         reply = command.handler(call, arguments) if watcher is None else watcher.run(call, command, arguments)
-    except CommandError as error:
-        work.owe(_A_REFUSED_REPLY if error.text == _TOO_LARGE else 0)
+    except ReplyTooLarge:
+        work.owe(_A_REFUSED_REPLY)
         raise
     finally:
         work.left -= len(reply)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from quorate.redis.engine.command import NO_KEYS, ONE_KEY, Call, Command, Handler, Kind
-from quorate.redis.engine.errors import NO_PERMISSION_FOR_CHANNEL, REPLY_TOO_LARGE, CommandError
+from quorate.redis.engine.errors import NO_PERMISSION_FOR_CHANNEL, CommandError, ReplyTooLarge
 from quorate.redis.engine.reply import ZERO
 
 _OVERHEAD: Final = 64
@@ -19,7 +19,7 @@ def _publish(is_sharded: bool) -> Handler:
         if call.prefixes and not channel.startswith(call.prefixes):
             raise CommandError(NO_PERMISSION_FOR_CHANNEL)
         if len(channel) + len(text) + _OVERHEAD > call.limits.largest_reply:
-            raise CommandError(REPLY_TOO_LARGE)
+            raise ReplyTooLarge
         call.keyspace.publications.add(is_sharded, channel, text)
         return ZERO
 

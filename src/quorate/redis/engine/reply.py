@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from math import isinf
 
-from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError
+from quorate.redis.engine.errors import ReplyTooLarge
 from quorate.redis.engine.limits import LARGEST_REPLY
 
 OK = b"+OK\r\n"
@@ -45,7 +45,7 @@ def room_for(size: int) -> Iterator[None]:
 def check_room(values: int, their_bytes: int = 0) -> None:
     """Raise CommandError if a reply of so many bulk strings would be too large, before it is built."""
     if their_bytes + _BYTES_AROUND_A_BULK * values > _Room.largest:
-        raise CommandError(REPLY_TOO_LARGE)
+        raise ReplyTooLarge
 
 
 def concatenated_bulks(values: Sequence[bytes]) -> bytes:
@@ -66,7 +66,7 @@ def array(replies: Iterable[bytes]) -> bytes:
     for reply in replies:
         room -= len(reply)
         if room < 0:
-            raise CommandError(REPLY_TOO_LARGE)
+            raise ReplyTooLarge
         items.append(reply)
     return b"*%d\r\n" % len(items) + b"".join(items)
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.redis.engine.command import Call, Command, Kind
-from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError
+from quorate.redis.engine.errors import CommandError, ReplyTooLarge
 from quorate.redis.engine.limits import LONGEST_NUMBER, SCRIPT_MEMORY, SCRIPT_STEPS_A_START, SCRIPT_STEPS_AN_OPERATION
 from quorate.redis.engine.reply import RESP2, RESP3
 from quorate.redis.engine.streams import reading_of
@@ -120,7 +120,7 @@ class _Inside:
                 raise CommandError("ERR Write commands are not allowed from read-only scripts.")
             return call.interpreter.run(call, command, words)
         except CommandError as error:
-            if call.is_counted and error.text == REPLY_TOO_LARGE.encode():
+            if call.is_counted and isinstance(error, ReplyTooLarge):
                 raise  # the limit is Quorate's, so the script is ended and undone
             return error.reply
 

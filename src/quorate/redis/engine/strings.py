@@ -10,10 +10,10 @@ from quorate.redis.engine.errors import (
     NAN_OR_INFINITY,
     NOT_A_FLOAT,
     OVERFLOW,
-    REPLY_TOO_LARGE,
     SYNTAX,
     WRONG_TYPE,
     CommandError,
+    ReplyTooLarge,
     wrong_arity,
 )
 from quorate.redis.engine.expiration import (
@@ -43,7 +43,7 @@ def get(call: Call, arguments: list[bytes]) -> bytes:
     if type(value) is not bytes and type(value) is not LargeString:
         raise CommandError(WRONG_TYPE)
     if len(value) > call.room and call.keyspace.clock.state_format >= 2:
-        raise CommandError(REPLY_TOO_LARGE)  # as it would be in the end, but without a copy of a large value
+        raise ReplyTooLarge  # as it would be in the end, but without a copy of a large value
     return bulk(value[:])
 
 
