@@ -52,6 +52,11 @@ def test_a_batch_that_arrives_after_its_number_became_history_is_counted_right()
     assert run_seed(880000439, Campaign(rules="compiled", defaults=False)).verdict is None
 
 
+def test_a_proposal_behind_one_that_only_python_can_read_is_accepted_whole() -> None:
+    """The compiled rules left the turn to Python half way, and the primary's pace and clock were not looked at."""
+    assert run_seed(962001029, Campaign(rules="compared")).verdict is None
+
+
 @pytest.mark.parametrize(("rules", "compiled"), [("python", 0), ("mixed", 2), ("compiled", 4), ("compared", 4)])
 def test_the_option_says_how_many_replicas_are_compiled(rules: RulesName, compiled: int) -> None:
     world = World(Selection("calm", (4,), rules=rules).world_of(CALM).plan(CALM))

@@ -85,18 +85,23 @@ impl Replica {
                 return self.leave(py);
             }
         }
+        Ok(self.accept_parked(py, number, &batch, is_vouched)?)
+    }
+
+    /// The end of `reconsider`. It cannot leave the turn to Python, which would find nothing parked and omit the rest.
+    fn accept_parked(&mut self, py: Python<'_>, number: u64, batch: &Arc<Batch>, is_vouched: bool) -> PyResult<()> {
         let parked = self.known_slot(number).parked.take().expect("the proposal is parked");
         self.state.parked.remove(&number);
-        self.accept(py, number, &batch, parked.frame)?;
-        self.watch_accepted(py, number, &batch, parked.since, is_vouched)?;
+        self.accept(py, number, batch, parked.frame)?;
+        self.watch_accepted(py, number, batch, parked.since, is_vouched)?;
         if !is_vouched && number > self.state.last_executed {
-            self.wait_for_execution(py, &batch)?;
+            self.wait_for_execution(py, batch)?;
         }
         Ok(())
     }
 
     /// `normal_case.accept` of a backup: the slot is pre-prepared, and PREPARE is sent (PP-5).
-    fn accept(&mut self, py: Python<'_>, number: u64, batch: &Arc<Batch>, frame: Bytes) -> Turn<()> {
+    fn accept(&mut self, py: Python<'_>, number: u64, batch: &Arc<Batch>, frame: Bytes) -> PyResult<()> {
         self.record_pre_prepare(py, number, batch, frame)?;
         for request in &batch.requests {
             self.state.waiting.mark_ordered(request);
@@ -111,7 +116,13 @@ impl Replica {
     }
 
     /// `normal_case.record_pre_prepare`.
-    pub fn record_pre_prepare(&mut self, py: Python<'_>, number: u64, batch: &Arc<Batch>, frame: Bytes) -> Turn<()> {
+    pub fn record_pre_prepare(
+        &mut self,
+        py: Python<'_>,
+        number: u64,
+        batch: &Arc<Batch>,
+        frame: Bytes,
+    ) -> PyResult<()> {
         let (digest, view) = (batch.digest, self.state.view);
         let slot = self.known_slot(number);
         slot.digest = Some(digest);

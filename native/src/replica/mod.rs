@@ -64,6 +64,8 @@ impl<E: Into<PyErr>> From<E> for Stop {
     }
 }
 
+/// The result of a step that may leave the turn to Python. Python begins the rule anew, so a rule may take such a step
+/// only before it has changed anything, or as its last.
 type Turn<T> = Result<T, Stop>;
 
 /// What a client may do, as far as it concerns the normal case.

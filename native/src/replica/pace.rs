@@ -3,10 +3,12 @@
 use std::collections::VecDeque;
 
 use pyo3::prelude::*;
+use pyo3::types::PyBytes;
 
 use super::batch::{Batch, Request};
 use super::state::{Pace, Sample};
-use super::{Replica, Turn};
+use super::Replica;
+use crate::python::{field, get};
 use crate::wire::Digest;
 
 /// See `core.state` and `slow_primary`.
@@ -91,7 +93,7 @@ impl Replica {
         batch: &Batch,
         excused: i64,
         heard: i64,
-    ) -> Turn<()> {
+    ) -> PyResult<()> {
         let pace = &mut self.state.pace;
         if !pace.samples.is_empty() {
             for request in &batch.requests {
@@ -113,20 +115,16 @@ impl Replica {
         self.end_gaps(py, accepted, heard)
     }
 
-    fn end_gaps(&mut self, py: Python<'_>, accepted: i64, heard: i64) -> Turn<()> {
+    fn end_gaps(&mut self, py: Python<'_>, accepted: i64, heard: i64) -> PyResult<()> {
         let done = self.state.last_executed + u64::from(self.state.tentative.is_some());
         let ordered = self.state.pace.ordered.clone();
         let mut open_gaps = Vec::new();
         for (number, client, since) in ordered {
             let (mut is_complete, mut has_requests) = (true, false);
             for before in done + 1..number {
-                let digest = if self.find_slot(py, before)? { self.known_slot(before).digest } else { None };
-                match digest {
+                match self.proposed_digest(py, before)? {
                     None => is_complete = false,
-                    Some(digest) => {
-                        let batch = self.batch(py, &digest)?;
-                        has_requests |= batch.is_some_and(|batch| !batch.requests.is_empty());
-                    }
+                    Some(digest) => has_requests |= self.holds_requests(py, &digest)?,
                 }
             }
             let pace = &mut self.state.pace;
@@ -142,6 +140,24 @@ impl Replica {
         self.state.pace.ordered = open_gaps;
         self.state.pace.is_changed = true;
         Ok(())
+    }
+
+    /// `Slot.digest`, also of a slot that only Python can read.
+    fn proposed_digest(&self, py: Python<'_>, number: u64) -> PyResult<Option<Digest>> {
+        if let Some(slot) = self.state.log.slots.get(&number) {
+            return Ok(slot.digest);
+        }
+        let slot = self.state.log.contents().slots.bind(py).get_item(number)?;
+        slot.map_or(Ok(None), |slot| get!(slot, digest).extract())
+    }
+
+    /// Whether a batch is held and has requests, also one that only Python can read.
+    fn holds_requests(&self, py: Python<'_>, digest: &Digest) -> PyResult<bool> {
+        if let Some((batch, _)) = self.state.log.batches.get(digest) {
+            return Ok(!batch.requests.is_empty());
+        }
+        let held = self.state.log.contents().batches.bind(py).get_item(PyBytes::new(py, digest))?;
+        held.map_or(Ok(false), |held| get!(field(&held, 0)?, requests).is_truthy())
     }
 
     /// `slow_primary.executed`.

@@ -173,7 +173,7 @@ impl Replica {
     }
 
     /// `normal_case.wait_for_execution`: the requests of an accepted batch start the view-change timer too.
-    pub fn wait_for_execution(&mut self, py: Python<'_>, batch: &Batch) -> Turn<()> {
+    pub fn wait_for_execution(&mut self, py: Python<'_>, batch: &Batch) -> PyResult<()> {
         for request in &batch.requests {
             if self.may_wait(py, request)? {
                 self.state.waiting_is_changed |= self.state.waiting.add(request, true, &self.python.settings.waiting);

@@ -24,7 +24,7 @@ impl Replica {
         batch: &Batch,
         since: i64,
         is_vouched: bool,
-    ) -> Turn<()> {
+    ) -> PyResult<()> {
         let excused = (self.state.now - since).min(self.patience());
         let heard = self.proposal_accepted(py, number, excused)?;
         self.samples_proposed(py, number, batch, excused, heard)?;
