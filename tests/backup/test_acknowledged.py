@@ -14,7 +14,7 @@ from core.group import Group, total_of
 from quorate.auth.keyfile import render_key
 from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.offline import back_up_folders
-from quorate.backup.replay import State
+from quorate.backup.replay import State, _Skipping
 from quorate.backup.restore import Choices, Restorer
 from quorate.backup.tail import witnesses_needed
 from quorate.backup.verification import Summary, anchor_of, open_backup
@@ -307,6 +307,55 @@ def test_other_results_than_were_told_are_refused(tmp_path: Path, monkeypatch: p
     with pytest.raises(ConfigurationError, match="batches 2, 3 of the backup have other results"):
         restored_from(folders)
     assert total_in(restored_from(folders, Choices(adopts=True))[1]) == 10
+
+
+def folders_with_odd_replicas(place: Path, odd: set[int], fault: str) -> list[Path]:
+    """1 and 2 were added in the batches 2 and 3. The *odd* replicas ran "other code", or "executed" the batch 2 that
+    the others skipped, or "skipped" it although the others executed it."""
+    group = Group(4, SETTINGS)
+    rings = [bytearray(ring_bytes(SETTINGS.window)) for _ in group.replicas]
+    skippers = {"executed": {0, 1, 2, 3} - odd, "skipped": odd}.get(fault, set())
+    for number, ring in enumerate(rings):
+        group.core(number).replay = Replay(memoryview(ring))
+        group.core(number).guard.attempts = _Skipping({2} if number in skippers else ())
+    for service in (group.services[number] for number in odd if fault == "other code"):
+        service.execute = lambda what, when, execute=service.execute: execute(what + b"0", when)
+    session = group.open_session()
+    for amount in (1, 2):
+        add(group, session, amount, amount)
+    folders, incarnation = write_folders(group, place), group.configuration.incarnation
+    for number, folder in enumerate(folders):
+        (storage_of(load_replica(folder)) / RESULTS_FILE).write_bytes(rings[number])
+        if number in skippers:
+            write_skipped(folder, incarnation, frozenset({Batch(2, group.core(0).log.slots[2].decided)}))
+        executing = Executing(folder, incarnation)
+        executing.begin(3, bytes(32))
+        executing.end(True)
+    return folders
+
+
+@pytest.mark.parametrize(("fault", "total"), [("other code", 3), ("executed", 2), ("skipped", 3)])
+def test_one_faulty_replica_is_outvoted_by_two_folders_and_noticed_by_one(
+    tmp_path: Path, fault: str, total: int
+) -> None:
+    folders = folders_with_odd_replicas(tmp_path, {3}, fault)
+    assert total_in(restored_from(folders)[1]) == total_in(restored_from(folders[1:])[1]) == total
+    with pytest.raises(ConfigurationError, match=r"the folders disagree on the results of batch 2.*more folders"):
+        restored_from(folders[2:])
+
+
+@pytest.mark.parametrize("fault", ["other code", "skipped"])
+def test_two_folders_do_not_outvote_two(tmp_path: Path, fault: str) -> None:
+    with pytest.raises(ConfigurationError, match="the folders disagree"):
+        restored_from(folders_with_odd_replicas(tmp_path, {2, 3}, fault))
+
+
+def test_a_skip_that_one_of_two_folders_has_is_named_and_kept(tmp_path: Path) -> None:
+    folders = folders_with_odd_replicas(tmp_path, {3}, "executed")[2:]
+    with (tmp_path / "file").open("w+b") as out:
+        (remark,) = back_up_folders(folders, out, lambda step: None, str).remarks
+    assert remark.startswith("batch 2 was skipped by replica 2 and executed by replica 3: the backup skips it")
+    assert total_in(restored_from(folders, Choices(adopts=True))[1]) == 2
 
 
 def test_folders_that_contradict_each_other_are_refused(tmp_path: Path) -> None:

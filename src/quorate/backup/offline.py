@@ -26,6 +26,7 @@ from quorate.errors import BackupRefused, ConfigurationError, StorageDamaged
 from quorate.folder import REPLICA_FILE, ReplicaFolder, load_replica
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, Record, RecoveryRecord, StableRecord
+from quorate.runtime.agreement import name_replicas
 from quorate.runtime.attempts import DEATHS_MAX, read_notes
 from quorate.runtime.durability import check_settings, owner_of, storage_of
 from quorate.runtime.history import first_version_of
@@ -219,8 +220,8 @@ def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> R
     except BackupRefused as error:
         raise _UnusableState(str(error)) from None
     writer.end()
-    remarks = _lost_ends(base.target.sequence_number, tail, kept)
-    return Result(base.target, signers, [], writer.written, tuple(remarks), owner.replica.path)
+    remarks = (*_lost_ends(base.target.sequence_number, tail, kept), *_disputed(base.target.sequence_number, kept))
+    return Result(base.target, signers, [], writer.written, remarks, owner.replica.path)
 
 
 def _first_version(kept: _Kept) -> str | None:
@@ -260,7 +261,7 @@ def _signatures_under(base: _Base, kept: Sequence[_Kept], voucher: Voucher) -> d
 
 def _tail_of(checkpoint: int, kept: Sequence[_Kept]) -> Tail:
     records = [record for one in kept for record in one.records]
-    skipped = _skipped(kept)
+    skipped = {skip.batch for skip in _skips(kept) if skip.holds}
     batches = tuple(
         Ordered(batch.data, Batch(number, batch.digest) in skipped)
         for number, batch in enumerate(batches_above(checkpoint, records), checkpoint + 1)
@@ -279,16 +280,40 @@ def _lost_ends(checkpoint: int, tail: Tail, kept: Sequence[_Kept]) -> Iterator[s
             yield f"{one.replica.path}: this replica executed batch {one.executed}, which is not in its log: {why}"
 
 
-def _skipped(kept: Sequence[_Kept]) -> set[Batch]:
-    """The batches that an operator had skipped, unless another replica executed them: it may have answered."""
-    places = [(one.replica.path, one.replica.configuration.incarnation) for one in kept]
-    lists = [(read_skipped(*place), read_notes(*place).done) for place in places]
-    return {
-        batch
-        for skipped, _ in lists
-        for batch in skipped
-        if all(batch in others or done < batch.sequence_number for others, done in lists)
-    }
+class _Skip(NamedTuple):
+    """A batch that an operator had skipped, and what the replicas did that came to it."""
+
+    batch: Batch
+    skipped_by: list[int]
+    executed_by: list[int]
+
+    @property
+    def holds(self) -> bool:
+        """A replica may survive a batch that ends the others, or be alone in skipping it. Clients were told what the
+        most did. If that is wrong for these folders, the checksums of the results show it at the restore."""
+        return len(self.skipped_by) >= len(self.executed_by)
+
+
+def _skips(kept: Sequence[_Kept]) -> Iterator[_Skip]:
+    places = {one.replica.replica_id: (one.replica.path, one.replica.configuration.incarnation) for one in kept}
+    lists = {replica: read_skipped(*place) for replica, place in places.items()}
+    done = {replica: read_notes(*place).done for replica, place in places.items()}
+    for batch in sorted({batch for batches in lists.values() for batch in batches}):
+        came = [replica for replica in sorted(places) if done[replica] >= batch.sequence_number]
+        yield _Skip(
+            batch, [one for one in came if batch in lists[one]], [one for one in came if batch not in lists[one]]
+        )
+
+
+def _disputed(checkpoint: int, kept: Sequence[_Kept]) -> Iterator[str]:
+    """Remarks on the batches of the backup that some replicas skipped and others executed."""
+    for skip in _skips(kept):
+        if skip.skipped_by and skip.executed_by and skip.batch.sequence_number > checkpoint:
+            yield (
+                f"batch {skip.batch.sequence_number} was skipped by {name_replicas(skip.skipped_by)} and executed by "
+                f"{name_replicas(skip.executed_by)}: the backup {'skips' if skip.holds else 'executes'} it; to have "
+                "the opposite, leave out the folders that did so"
+            )
 
 
 def _deadly_batches(kept: Sequence[_Kept]) -> list[str]:

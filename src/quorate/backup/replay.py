@@ -7,7 +7,8 @@ cluster gets the result as a checkpoint, so it may have any other settings.
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable, Collection
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple, cast
 
 from quorate.auth.authenticator import ReplicaAuthenticator
@@ -23,6 +24,7 @@ from quorate.core.guard import NoAttempts, OwnTrouble
 from quorate.core.log import open_batch
 from quorate.core.ports import Service
 from quorate.core.replay import Replay, ring_bytes, stored_by
+from quorate.core.state import Execution
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import NodeKind, Path
@@ -53,9 +55,26 @@ def first_tables(configuration: ClusterConfiguration) -> TablesSnapshot:
     return ReplicatedTables(access, sessions, state_format=configuration.state_format).snapshot()
 
 
-def _replay_of(ring: bytes, window: int, stored: array[int] | None) -> Replay:
-    """The notes that are whole in a ring, which may have been damaged to any size."""
-    return Replay(memoryview(bytearray(ring) + bytes(-len(ring) % ring_bytes(window))), stored=stored)
+class Difference(NamedTuple):
+    """A batch whose results are not the ones that replicas noted."""
+
+    sequence_number: int
+    is_disputed: bool
+    """Whether others noted just these results."""
+
+
+class _Notes(Replay):
+    """The notes that are whole in a folder's ring, which may have been damaged to any size."""
+
+    def __init__(self, ring: bytes, window: int, stored: array[int] | None) -> None:
+        super().__init__(memoryview(bytearray(ring) + bytes(-len(ring) % ring_bytes(window))), stored=stored)
+
+    def agrees(self, sequence_number: int, seed: bytes, executions: Iterable[Execution]) -> bool | None:
+        """Whether the replica noted these results; None: it noted none for this batch."""
+        earlier = self._earlier.get(sequence_number)
+        if earlier is None or not seed.startswith(earlier[0]):
+            return None
+        return self.note(sequence_number, seed, executions) is None
 
 
 class Executor:
@@ -76,12 +95,13 @@ class Executor:
         """The agreed time."""
         return self._core.tables.time
 
-    def execute(self, tail: Tail, skipped: Collection[int], tell: Callable[[int], None]) -> list[int]:
+    def execute(self, tail: Tail, skipped: Collection[int], tell: Callable[[int], None]) -> list[Difference]:
         """Execute the batches, but for the numbers *skipped*. *tell* is given each number before its turn.
 
-        Returns the numbers of those whose results are not the ones that the replicas noted."""
-        notes = [_replay_of(ring, self._core.settings.window, self._core.replay.stored) for ring in tail.notes if ring]
-        different: list[int] = []
+        Returns those whose results may not be the ones that clients were told. Up to f replicas may have noted others
+        if f + 1 noted these: one of them is correct."""
+        notes = [_Notes(ring, self._core.settings.window, self._core.replay.stored) for ring in tail.notes if ring]
+        different: list[Difference] = []
         numbered = list(enumerate(tail.batches, self._number + 1))
         self._core.guard.attempts = _Skipping({*skipped, *(number for number, one in numbered if one.is_skipped)})
         for number, one in numbered:
@@ -96,8 +116,9 @@ class Executor:
                 raise ConfigurationError(
                     f"batch {number} of the backup cannot be executed here: {error}; {remedy}"
                 ) from error
-            if any(noted.note(number, self._core.tables.seed, executions) for noted in notes):
-                different.append(number)
+            votes = Counter(noted.agrees(number, self._core.tables.seed, executions) for noted in notes)
+            if votes[False] and not votes[False] <= self._core.quorums.faults < votes[True]:
+                different.append(Difference(number, votes[True] > 0))
             self._core.outbox.clear()
             self._number = number
         return different

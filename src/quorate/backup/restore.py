@@ -23,7 +23,7 @@ from quorate.auth.files import is_free, new_folder, replace_file
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes, trust
 from quorate.backup.file import BackupReader, canonical_tables
-from quorate.backup.replay import Executor, State
+from quorate.backup.replay import Difference, Executor, State
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration, Settings
 from quorate.core.replica import Replica
@@ -102,7 +102,7 @@ class Restored(NamedTuple):
     skipped: tuple[int, ...] = ()
     """The batches that were left out at the operator's wish."""
     different: tuple[int, ...] = ()
-    """The batches that have other results than their clients were told."""
+    """The batches that have other results than replicas had."""
 
 
 class Restorer:
@@ -196,8 +196,9 @@ class Restorer:
         if isinstance(service, ObjectsService):
             classes.begin_with(service, configuration.service, summary.version, self._choices.adopts)
         if summary.tail is not None and supplement.tail is not None:
-            self._different = tuple(executor.execute(supplement.tail, self._choices.skipped, self.on_batch))
-            _refuse_other_results(self._different, self._choices)
+            differences = executor.execute(supplement.tail, self._choices.skipped, self.on_batch)
+            _refuse_other_results(differences, self._choices)
+            self._different = tuple(one.sequence_number for one in differences)
         if isinstance(service, ObjectsService):
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
@@ -245,16 +246,22 @@ def other_results(numbers: Sequence[int]) -> str:
     named = ", ".join(map(str, numbers[:_NAMED_MAX]))
     more = f" and {len(numbers) - _NAMED_MAX:,} more" if len(numbers) > _NAMED_MAX else ""
     which = f"batch {named} of the backup has" if len(numbers) == 1 else f"batches {named}{more} of the backup have"
-    return f"{which} other results than clients were told"
+    return f"{which} other results than replicas had"
 
 
-def _refuse_other_results(different: Sequence[int], choices: Choices) -> None:
-    if different and not choices.adopts:
-        follows_a_skip = any(number <= different[0] for number in choices.skipped)
-        how = "without --skip" if follows_a_skip else "with the code of the service that the replicas ran"
+def _refuse_other_results(differences: Sequence[Difference], choices: Choices) -> None:
+    if not differences or choices.adopts:
+        return
+    first = differences[0]
+    if first.is_disputed:
         raise ConfigurationError(
-            f"{other_results(different)}: restore it {how}, or give --adopt to accept the new results"
+            f"the folders disagree on the results of batch {first.sequence_number}, so a replica was faulty: make the "
+            "backup from more folders, or give --adopt to accept the results that it has here"
         )
+    follows_a_skip = any(number <= first.sequence_number for number in choices.skipped)
+    how = "without --skip" if follows_a_skip else "with the code of the service that the replicas ran"
+    changed = other_results([one.sequence_number for one in differences])
+    raise ConfigurationError(f"{changed}: restore it {how}, or give --adopt to accept the new results")
 
 
 def _chosen_part(summary: Summary, choices: Choices, name: str) -> Summary:
