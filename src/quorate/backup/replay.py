@@ -7,8 +7,7 @@ cluster gets the result as a checkpoint, so it may have any other settings.
 from __future__ import annotations
 
 from array import array
-from collections import Counter
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 from typing import NamedTuple, cast
 
 from quorate.auth.authenticator import ReplicaAuthenticator
@@ -24,7 +23,6 @@ from quorate.core.guard import NoAttempts, OwnTrouble
 from quorate.core.log import open_batch
 from quorate.core.ports import Service
 from quorate.core.replay import Replay, ring_bytes, stored_by
-from quorate.core.state import Execution
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import NodeKind, Path
@@ -69,12 +67,9 @@ class _Notes(Replay):
     def __init__(self, ring: bytes, window: int, stored: array[int] | None) -> None:
         super().__init__(memoryview(bytearray(ring) + bytes(-len(ring) % ring_bytes(window))), stored=stored)
 
-    def agrees(self, sequence_number: int, seed: bytes, executions: Iterable[Execution]) -> bool | None:
-        """Whether the replica noted these results; None: it noted none for this batch."""
-        earlier = self._earlier.get(sequence_number)
-        if earlier is None or not seed.startswith(earlier[0]):
-            return None
-        return self.note(sequence_number, seed, executions) is None
+    def has_note(self, sequence_number: int, seed: bytes) -> bool:
+        """Whether the replica noted any results for this batch."""
+        return sequence_number in self._earlier and seed.startswith(self._earlier[sequence_number][0])
 
 
 class Executor:
@@ -116,9 +111,10 @@ class Executor:
                 raise ConfigurationError(
                     f"batch {number} of the backup cannot be executed here: {error}; {remedy}"
                 ) from error
-            votes = Counter(noted.agrees(number, self._core.tables.seed, executions) for noted in notes)
-            if votes[False] and not votes[False] <= self._core.quorums.faults < votes[True]:
-                different.append(Difference(number, votes[True] > 0))
+            seed = self._core.tables.seed
+            agrees = [noted.note(number, seed, executions) is None for noted in notes if noted.has_note(number, seed)]
+            if not all(agrees) and not agrees.count(False) <= self._core.quorums.faults < agrees.count(True):
+                different.append(Difference(number, any(agrees)))
             self._core.outbox.clear()
             self._number = number
         return different
