@@ -64,7 +64,20 @@ class Script:
     def leave_view(self, by, hearers):
         self.note(by, "step", e="view-change", view=1, reason=WAITED)
         self.send(by, hearers, "VIEW-CHANGE", v=1, prepared=[], checkpoints=[])
-        self.states[by] |= {"view": None}
+        self.states[by] |= {"view": None, "wanted_view": 1}
 
-    def episode(self):
-        return [json.loads(line) for line in b"".join(self.live.routes()["/live"](b"0")[1]).splitlines()]
+    def begin_view(self):
+        self.send(1, range(4), "NEW-VIEW", v=1, chosen=[], checkpoints=[])
+        for by in (1, 2, 3, 0):
+            self.note(by, "step", e="entered-view", view=1)
+            self.states[by] |= {"view": 1}
+        self.wait()
+
+    def change_view(self):
+        for by in (1, 2, 3):
+            self.leave_view(by, range(4))
+        self.begin_view()
+
+    def episode(self, after=0):
+        answer = self.live.routes()["/live"](json.dumps(after).encode())
+        return [json.loads(line) for line in b"".join(answer.parts).splitlines()]

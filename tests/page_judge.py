@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from functools import cached_property
-from itertools import combinations
+from itertools import chain, combinations
 
 LOOK = """(count) => {
   const { player } = lab;
@@ -55,25 +55,30 @@ LOOK = """(count) => {
 """Runs in the page: all captions of its run, and what it draws at about three times *count* moments."""
 
 STEPS = {"prepare": "prepared", "commit": "committed", "checkpoint": "stable", "view-change": "entered-view"}
+MOVES = ("view-change", "entered-view")
 PROGRESS = r"(?<!not )(are|is) enough|are a quorum|Nobody wait|catches up|next replica its turn"
 """Promises that need a quorum of working replicas."""
 GREY = "story-9"
 LABEL = "“([^”]*)”"
+CLAIMS = []
 
 
 class Judge:
+    claims = (CLAIMS,)
+
     def __init__(self, lines):
         self.header, *events = lines
         self.n, self.f, self.quorum = self.header["n"], self.header["f"], self.header["quorum"]
         self.deeds = [line for line in events if line["k"] == "do"]
         self.reported = [line for line in events if line["k"] == "view"]
+        self.moves = [line for line in events if line["k"] == "view" or line.get("e") in MOVES]
         for end in (line for line in events if line["k"] == "over"):
             same = (deed for deed in self.deeds if (deed["what"], deed["who"]) == (end["what"], end["who"]))
             next(deed for deed in same if "until" not in deed)["until"] = end["t"]
         self.recoveries = []
         for deed in (deed for deed in self.deeds if deed["what"] == "recover"):
             ends = (line["t"] for line in events if line.get("e") == "recovered" and line["by"] == deed["who"])
-            deed["until"] = min((t for t in ends if t >= deed["t"]), default=1e18)
+            deed.setdefault("until", min((t for t in ends if t >= deed["t"]), default=1e18))
             self.recoveries.append(deed)
         self.verdicts = [line for line in events if line["k"] == "verdict"]
         self.says = [line for line in events if line["k"] == "say"]
@@ -154,10 +159,19 @@ class Judge:
 
     def view_of(self, replica, now):
         """The view that a replica has entered or asked for last, and whether it has entered it."""
-        moves = [step for event in ("view-change", "entered-view") for step in self.did(event, now, by=replica)]
+        if self.header["source"] == "live":  # it may have lied or started again, so the last word counts
+            own = (line for line in self.moves if line.get("by", line.get("who")) == replica and line["t"] <= now)
+            said = [(line["view"], line.get("entered", line.get("e") == "entered-view")) for line in own]
+            return [(self.header.get("view", 0), True), *said][-1]
+        moves = [step for event in MOVES for step in self.did(event, now, by=replica)]
         since = max([0, *(deed["t"] for deed in self.recoveries if deed["who"] == replica and deed["t"] <= now)])
-        known = [(0, True), *((line["view"], line["entered"]) for line in self.reports_of(replica, now))]
-        return max([*known, *((step["view"], step["e"] == "entered-view") for step in moves if step["t"] >= since)])
+        return max([(0, True), *((step["view"], step["e"] == "entered-view") for step in moves if step["t"] >= since)])
+
+    def view_at(self, now):
+        """The newest view that an honest replica has entered. One that has lied may report a view of its own."""
+        liars = {*self.header.get("lied", ()), *(d["who"] for d in self.deeds if d["what"] == "lie" and d["t"] <= now)}
+        reports = [line for line in self.reported if line["entered"] and line["t"] <= now and line["who"] not in liars]
+        return max([self.header.get("view", 0), *(line["view"] for line in reports + self.did("entered-view", now))])
 
     def has_reason(self, now, by, view, reason):
         """Whether a replica asked for a view for this reason, and had seen what the reason says."""
@@ -227,7 +241,7 @@ class Judge:
         who = int(match[1])
         assert not self.is_honest(who, now), text
         since = min(deed["t"] for deed in self.deeds if deed["what"] == "lie" and deed["who"] == who)
-        led = max([0, *(step["view"] for step in self.did("entered-view", since))]) % self.n == who
+        led = self.view_at(since) % self.n == who
         assert not (led and "only while the liar is the primary" in text), f"it was the primary: {text}"
         assert not ("gave up waiting" in text and "Nobody wait" in text), text
         assert self.is_safe or "At most one" not in text, text
@@ -267,7 +281,7 @@ class Judge:
 
     def check_sight(self, sight):
         now = sight["now"]
-        view = max([self.header.get("view", 0), *(step["view"] for step in self.did("entered-view", now))])
+        view = self.view_at(now)
         assert sight["stars"] == [view % self.n], f"the star is not on the primary of view {view}"
         assert re.match(rf"view {view}primary replica {view % self.n}sequence number \d", sight["position"])
         for ballot in sight["ballots"]:
@@ -298,10 +312,11 @@ class Judge:
 
     def check_plate(self, replica, role, fault, view, now):
         assert (fault == "is dead") == self.is_down(replica, now), f"at {now} replica {replica} {fault or 'runs'}"
-        if fault in ("is dead", "has lied") or self.recovers(replica, now) or not self.is_honest(replica, now):
+        if fault == "is dead" or self.recovers(replica, now) or not self.is_honest(replica, now):
             return
         own, is_entered = self.view_of(replica, now)
-        usual = f"still in view {own}" if own != view else "primary" if view % self.n == replica else "backup"
+        apart = f"{'still' if own < view else 'alone'} in view {own}"
+        usual = apart if own != view else "primary" if view % self.n == replica else "backup"
         assert role == (usual if is_entered else f"wants view {own}"), f"at {now} replica {replica} is not: {role}"
 
     def check_cross(self, message, now):
@@ -371,7 +386,7 @@ class Judge:
         """Every sentence has to be one of those below, and true. So a new kind of caption needs a check."""
         rest = text
         while rest:
-            for pattern, check in CLAIMS:
+            for pattern, check in chain(*self.claims):
                 if match := pattern.match(rest):
                     words = [int(word) if word and word.isdecimal() else word for word in match.groups()]
                     assert check(self, now, *words), f"at {now} this is false: {match[0]} (in: {text})"
@@ -397,11 +412,8 @@ class Judge:
         return self.is_safe and all(step["digest"] == digest for step in steps)
 
 
-CLAIMS = []
-
-
-def claim(pattern):
-    return lambda check: CLAIMS.append((re.compile(pattern), check))
+def claim(pattern, claims=CLAIMS):
+    return lambda check: claims.append((re.compile(pattern), check))
 
 
 @claim(r"Request: (.*?) (?:is|are) sent\. A request needs a sequence number from the primary\.")
@@ -519,12 +531,12 @@ def _(judge, now, by, view, reason):
 
 @claim(r"View (\d+) has begun without it\.")
 def _(judge, now, view):
-    return view == judge.leaver[1] and judge.did("entered-view", now, view=view)
+    return view == judge.leaver[1] == judge.view_at(now)
 
 
 @claim(r"Others have gone on to view (\d+)\.")
 def _(judge, now, view):
-    return view > judge.leaver[1] and judge.did("entered-view", now, view=view)
+    return judge.view_at(now) == view > judge.leaver[1]
 
 
 @claim(r"That takes (\d+) VIEW-CHANGEs, and only ([^.]*) sent one\.")
@@ -541,7 +553,7 @@ def _(judge, now, primary):
 def _(judge, now):
     by, view = judge.leaver
     later = [m for m in judge.sent["PREPARE"] if m["from"] == by and m["t"] > now and judge.is_honest(by, m["t"])]
-    return all(m["v"] >= view and judge.did("entered-view", m["t"], by=by, view=m["v"]) for m in later)
+    return all(m["v"] >= view and judge.view_of(by, m["t"]) >= (m["v"], True) for m in later)
 
 
 @claim(r"Replica (\d+) has a quorum of VIEW-CHANGEs, and sends NEW-VIEW\. View (\d+) begins, and it is the primary\.")

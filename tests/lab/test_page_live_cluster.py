@@ -11,10 +11,12 @@ from itertools import permutations
 
 import pytest
 
+from live_script import SECOND, Script
 from quorate.errors import QuorateError
 from quorate.folder import renew_incarnation
 from quorate.lab.attack.control import Told, tell
 from quorate.lab.page.live import LiveCluster
+from quorate.lab.page.live_history import Highest
 from quorate.lab.page.live_recorder import LiveRecorder
 
 
@@ -33,7 +35,7 @@ def troubles_of(live):
 
 def hear(live, replica, *lines, **more):
     seen = tuple(json.dumps(line).encode() for line in lines)
-    told = {"pid": 1, "lies": (), "has_lied": False, "failure": "", "seen": seen, "seen_until": 99} | more
+    told = {"pid": 1, "lies": (), "has_lied": False, "failure": "", "seen": seen, "seen_until": 99, "view": 0} | more
     live._take(live._places[replica], Told(replica, **told))
 
 
@@ -47,6 +49,8 @@ def execute(live, number, request, t):
 @pytest.mark.parametrize("pair", list(permutations(("lie", "cut", "pause", "kill"), 2)), ids="-".join)
 def test_no_trouble_hides_another(cluster, pair):
     live = LiveCluster(cluster.path, has_values=False)
+    for replica in range(4):  # views are shown when all have answered since the last one was reported
+        hear(live, replica)
     execute(live, 1, "ab.7.1", 1)
     for done in (pair[:1], pair):
         lies, deaf_to = ("mute",) * ("lie" in done), frozenset(range(3) if "cut" in done else ())
@@ -83,6 +87,62 @@ def test_a_recording_holds_one_incarnation(cluster, tmp_path):
     recorder.look()
     recorder.end()
     assert (tmp_path / "run.jsonl").read_text().count('"executed"') == 4
+
+
+@pytest.fixture
+def script(cluster, monkeypatch):
+    script = Script(cluster.path)
+    monkeypatch.setattr("quorate.lab.page.live.now", lambda: script.now)
+    script.wait(2)
+    return script
+
+
+def test_a_page_that_is_opened_begins_with_the_present(script):
+    script.request()
+    script.change_view()
+    head, *rest = script.episode(None)
+    assert (head["present"]["view"], len(rest), len(script.episode(head["until"]))) == (1, 1, 2)
+
+
+def test_the_page_is_told_that_the_episode_of_an_answer_is_still_to_come(script):
+    script.live._visitor.answered_at = script.now
+    assert script.episode()[0]["coming"]
+    script.wait()
+    assert not script.episode()[0]["coming"]
+
+
+def test_a_number_is_left_out_if_a_replica_has_stopped_looking_at_it(script):
+    script.request()
+    for number in range(2, 6):  # a burst, after which it looks only at every fourth number
+        script.note(1, "step", e="executed", sequence_number=number)
+    script.number = 5
+    script.request()
+    assert {line["n"] for line in script.episode()[1:] if "n" in line} == {1}
+
+
+def test_a_request_that_waited_does_not_bring_the_old_view_into_its_episode(script):
+    script.note(0, "msg", m="REQUEST", r=["ab.7.1"])
+    script.now += SECOND
+    script.note(3, "step", e="view-change", view=1, reason="f + 1 others left the view")
+    script.states[3] = {"view": None, "wanted_view": 1}
+    script.request(range(3))
+    lines = script.episode()
+    assert next(line["m"] for line in lines if line["k"] == "msg") == "REQUEST"
+    assert {line["t"] for line in lines if line["k"] == "view"} == {0}
+
+
+def test_a_replica_without_a_view_recovers(script):
+    script.states[2] = {"view": None}
+    script.wait()
+    assert troubles_of(script.live) == {(2, "recover")}
+
+
+def test_the_highest_number_does_not_depend_on_the_order_of_reports():
+    for reports in permutations([(1, 1), (2, 3), (2, 2), (4, 2), (5, 4)]):
+        highest = Highest(kept=9)
+        for report in reports:
+            highest.note(*report)
+        assert [highest.at(moment) for moment in range(6)] == [0, 1, 3, 3, 3, 4]
 
 
 def wait_for(is_so):

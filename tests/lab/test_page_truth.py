@@ -9,6 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from browsing import NARROW, WIDE, browsing, open_at, serving, text_of
+from live_judge import LOOK_LIVE, LiveJudge
 from live_script import SECOND, Script
 from page_judge import LOOK, Judge
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
@@ -305,7 +306,11 @@ def test_the_tour_is_shown_truly(page, link, size):
 
 PLAY_LIVE = """async (lines) => {
   const { inPhases } = await import("./phases.js"), { showFindings } = await import("./findings.js");
-  lab.take(inPhases(lines), { tell: (now) => showFindings(lab.run, [], now, {}) });
+  const tell = (now) => {
+    lab.narrate("");
+    showFindings(lab.run, [], now, {});
+  };
+  lab.take(inPhases(lines), { tell });
 }"""
 
 
@@ -324,10 +329,8 @@ def play_live(page, lines):
     times = [line["t"] for line in lines[1:]]
     assert times == sorted(times)
     page.evaluate(PLAY_LIVE, lines)
-    seen = json.loads(page.evaluate(LOOK, 1))
-    judge = Judge(seen["lines"])
-    for sight in seen["sights"]:
-        judge.check_sight(sight)
+    seen = json.loads(page.evaluate(LOOK_LIVE, 1))
+    assert LiveJudge(seen).faults() == []
     return seen["sights"][-1]
 
 
@@ -408,13 +411,7 @@ def test_an_old_view_change_is_shown_with_what_held_then(page, script):
     script.request()
     script.states[0] = {"lies": ("mute",), "has_lied": True}
     script.wait()
-    for by in (1, 2, 3):
-        script.leave_view(by, range(4))
-    script.send(1, range(4), "NEW-VIEW", v=1, chosen=[], checkpoints=[])
-    for by in range(4):
-        script.note(by, "step", e="entered-view", view=1)
-        script.states[by] |= {"view": 1}
-    script.wait()
+    script.change_view()
     script.states[0] = {"has_lied": True, "view": 1}
     script.states[2] |= {"has_lied": True, "executed": 38}
     script.wait()
@@ -423,6 +420,52 @@ def test_an_old_view_change_is_shown_with_what_held_then(page, script):
     assert play_live(page, lines)["plates"][0] == ["backup", "has lied"]
     assert text_of(page, "#position").endswith("sequence number 1")
     assert "Replica 0 stops lying." in page.evaluate("lab.player.told.map(({ text }) => text).join(' ')")
+
+
+def test_a_former_liar_is_shown_in_its_own_view_and_does_not_take_the_star_there(page, script):
+    script.states[1] = {"lies": ("too-few-senders",), "has_lied": True, "view": 1}
+    script.wait()
+    script.states[1]["lies"] = ()
+    script.wait()
+    script.request([0, 2, 3])
+    last = play_live(page, script.episode())
+    assert (last["plates"][1], last["stars"]) == (["alone in view 1", "has lied"], [0])
+
+
+@pytest.mark.parametrize(("session", "one", "other"), [(7, "A1", "B1"), (0, "new session", "new session\u2032")])
+def test_a_view_change_begins_with_the_two_proposals_that_caused_it(page, script, session, one, other):
+    script.states[0] = {"lies": ("equivocate",), "has_lied": True}
+    script.wait()
+    for backup, digest in ((1, "aa"), (2, "bb"), (3, "bb")):
+        slot = {"v": 0, "n": 1, "d": digest}
+        script.note(0, "msg", m="PRE-PREPARE", to=backup, r=[f"{digest}.{session}.1"], **slot)
+        script.note(backup, "got", m="PRE-PREPARE", **slot)
+        script.send(backup, range(4), "PREPARE", **slot)
+    script.change_view()
+    play_live(page, script.episode())
+    assert f"replica 1 “{one}” and replicas 2 and 3 “{other}”" in page.evaluate("JSON.stringify(lab.player.told)")
+
+
+def test_a_refused_new_view_stands_before_the_one_that_is_accepted(page, script):
+    script.states[1] = {"lies": ("too-few-senders",), "has_lied": True}
+    script.wait()
+    for by in range(4):
+        script.leave_view(by, range(4))
+    script.send(1, range(4), "NEW-VIEW", v=1, chosen=[], checkpoints=[])
+    script.note(2, "step", e="refused", type="NewView", sender=1, reason="without a quorum of VIEW-CHANGEs")
+    script.begin_view()
+    play_live(page, script.episode())
+    fates = "lab.run.flights.filter(({ m, to }) => m === 'NEW-VIEW' && to === 2).map(({ isRefused }) => !!isRefused)"
+    assert page.evaluate(fates) == [True, False]
+
+
+def test_no_message_gets_through_the_band_of_a_short_cut(page, script):
+    script.states[3] = FAULTS["cut"]
+    script.wait()
+    script.states[3] = {}
+    script.now += SECOND // 2
+    script.request()
+    play_live(page, script.episode())
 
 
 def test_the_present_has_no_backup_in_a_view_before_its_primary(script):

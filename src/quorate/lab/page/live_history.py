@@ -6,6 +6,8 @@ with the changes that still hold, so neither has to have seen what came before.
 
 from __future__ import annotations
 
+import math
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -29,21 +31,55 @@ class Trouble:
     how: tuple[str, ...] = ()
     until: int | None = None
 
+    def beginning(self, replica: int) -> Line:
+        """The line of a run file with which it begins."""
+        return {
+            "k": "do",
+            "t": self.since,
+            "what": self.what,
+            "who": replica,
+            **({"how": self.how} if self.how else {}),
+        }
+
     def narrow(self, events: Sequence[Line]) -> None:
         """Leave out the times at which the replica's own events show that it did not have this fault."""
-        if self.what == "lie":
+        if self.what in ("lie", "recover"):  # such a replica sends and hears as others do
             return
         signs = [event["t"] for event in events if self.what != "cut" or event["k"] == "got"]
         if self.until is None:
             self.since = max([self.since, *(t + 1 for t in signs)])
         self.keep_longest_gap(signs)
 
-    def keep_longest_gap(self, signs: Sequence[int]) -> None:
-        """A fault that has ended lay in the longest time without a sign of health."""
-        if self.until is not None:
-            times = sorted([self.since - 1, *(t for t in signs if self.since <= t <= self.until), self.until + 1])
+    def keep_longest_gap(self, signs: Sequence[int], known_until: int = 0) -> None:
+        """A fault lay in the longest time without a sign of health. One that goes on has lasted until `known_until`."""
+        end = known_until if self.until is None else self.until
+        if end >= self.since:
+            times = sorted([self.since - 1, *(t for t in signs if self.since <= t <= end), end + 1])
             before, after = max(pairwise(times), key=lambda gap: gap[1] - gap[0])
-            self.since, self.until = before + 1, max(before + 1, after - 1)
+            self.since = before + 1
+            if self.until is not None:
+                self.until = max(before + 1, after - 1)
+
+
+class Highest:
+    """A number that only grows, such as the view of the cluster. Reports of it come in any order."""
+
+    def __init__(self, kept: int) -> None:
+        self._kept = kept
+        self._times: list[int] = []
+        self._values: list[int] = []
+
+    def note(self, moment: int, value: int) -> None:
+        """It was at least so high at this moment."""
+        if value > self.at(moment):
+            first, last = bisect_right(self._times, moment), bisect_right(self._values, value)
+            self._times[first:last], self._values[first:last] = [moment], [value]
+            del self._times[: -self._kept], self._values[: -self._kept]
+
+    def at(self, moment: float = math.inf) -> int:
+        """How high it is known to have been by then."""
+        known = bisect_right(self._times, moment)
+        return self._values[known - 1] if known else 0
 
 
 class History:
@@ -67,15 +103,17 @@ class History:
                 self._past.append(self.troubles.pop(what))
         for what, how in found.items():
             if what not in self.troubles:
-                self.troubles[what] = Trouble(what, before or moment, how)
+                since = moment if what == "recover" else before or moment  # it was dead before it recovered
+                self.troubles[what] = Trouble(what, since, how)
                 self.troubles[what].narrow(events)
 
-    def note_heard(self, events: Sequence[Line]) -> None:
-        """A cut was over at the latest when another replica heard this one again."""
-        if cuts := [trouble for trouble in self._past if trouble.what == "cut"]:
-            heard = [event["t"] for event in events if event["k"] == "got" and event.get("as") == self.replica]
-            for cut in cuts:
-                cut.keep_longest_gap(heard)
+    def note_contacts(self, messages: Sequence[Line], known_until: int) -> None:
+        """A message that got through shows that its link was not cut, from its sending to its arrival."""
+        mine = [line for line in messages if line["at"] and self.replica in (line["from"], line["to"])]
+        signs = [t for line in mine for t in (line["t"], *line["at"])]
+        for trouble in (*self._past, *self.troubles.values()):
+            if trouble.what == "cut":
+                trouble.keep_longest_gap(signs, known_until)
 
     def note_view(self, moment: int, view: int, is_entered: bool, reason: str | None = None) -> None:
         """It works in this view, or waits for it."""
@@ -93,13 +131,17 @@ class History:
         known = (each for each in (*self._past, *self.troubles.values()) if each.what == what)
         return any(each.since <= moment and (each.until is None or moment < each.until) for each in known)
 
+    def holding(self) -> list[Line]:
+        """The changes that hold now."""
+        faults = [trouble.beginning(self.replica) for trouble in self.troubles.values()]
+        return [*faults, self._views[-1]] if self._views else faults
+
     def changes(self) -> Iterator[Line]:
         """All that is known."""
         for trouble in (*self._past, *self.troubles.values()):
-            about = {"what": trouble.what, "who": self.replica}
-            yield {"k": "do", "t": trouble.since, **about, **({"how": trouble.how} if trouble.how else {})}
+            yield trouble.beginning(self.replica)
             if trouble.until is not None:
-                yield {"k": "over", "t": trouble.until, **about}
+                yield {"k": "over", "t": trouble.until, "what": trouble.what, "who": self.replica}
         yield from self._views
 
 

@@ -6,6 +6,7 @@ import asyncio
 from typing import Final
 
 from quorate.client.aio import AsyncClient
+from quorate.lab.attack.callers import now
 from quorate.lab.attack.dialects import dialect_of
 from quorate.lab.attack.members import Laboratory
 
@@ -23,6 +24,8 @@ class Visitor:
         self._client: AsyncClient | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
         self._waiting = 0
+        self.answered_at = 0
+        """When a request has got its answer last."""
 
     async def ask(self) -> None:
         """Have one request executed. Raises QuorateError if the service has no such request, or nobody answers."""
@@ -34,6 +37,7 @@ class Visitor:
         self._waiting += 1
         try:
             await self._client.invoke(operation, PATIENCE_SECONDS)
+            self.answered_at = now()
         finally:
             self._waiting -= 1
 

@@ -12,7 +12,7 @@ export function readDeeds(events) {
   for (const [place, recovery] of deeds.entries()) {
     if (recovery.what !== "recover") continue;
     const { who, t } = recovery;
-    recovery.until = events.find((step) => step.e === "recovered" && step.by === who && step.t >= t)?.t;
+    recovery.until ??= events.find((step) => step.e === "recovered" && step.by === who && step.t >= t)?.t;
     const lies = deeds.slice(0, place).filter((deed) => deed.what === "lie" && deed.who === who && !(deed.until < t));
     for (const lie of lies) lie.until = t;
     recovery.isOfLiar = lies.length > 0 || deeds.some((deed) => deed.isOfLiar && deed.who === who && !(deed.until < t));

@@ -82,8 +82,10 @@ function describeLiar(run, liar, actions) {
 function itemsOf(run, { lie, deed, findings, seen, sequels }, { goTo, showScene }) {
   if (seen.length) return [...seen, ...sequels].sort((a, b) => a.t - b.t).map(({ text }) => [text]);
   if (findings.length) return [["The evidence is still to come. ", button("Show me when", () => goTo(findings[0].t))]];
-  if (run.header.source === "live")
-    return [[`What is shown here holds no evidence of it, but it is only a part of what happened. ${lie?.occasion ?? ""}`]];
+  if (run.header.source === "live") {
+    const occasion = hadItsTurn(run, lie, deed) ? "" : (lie?.occasion ?? "");
+    return [[`What is shown here holds no evidence of it, but it is only a part of what happened. ${occasion}`]];
+  }
   const why = hadItsTurn(run, lie, deed)
     ? "It was the primary, but this run holds no evidence of the lie. "
     : `This run holds no evidence of it. ${lie?.occasion ?? ""} `;

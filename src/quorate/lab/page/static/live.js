@@ -21,7 +21,7 @@ const SKIPPED =
 
 export class Live {
   constructor(display, known) {
-    Object.assign(this, { display, known, turn: 0, after: 0, numbering: new Numbering() });
+    Object.assign(this, { display, known, turn: 0, numbering: new Numbering() });
   }
 
   async enter() {
@@ -32,6 +32,7 @@ export class Live {
       button("Send a request", () => this.order("/request"), { className: "main" }),
     );
     this.shown = null;
+    this.after = null; // what was over before the visitor came is not played
     this.isWanted = true;
     this.follow(++this.turn);
   }
@@ -60,8 +61,10 @@ export class Live {
   async look(turn) {
     const { isFree } = this;
     const lines = parseLines(await (await ask("/live", isFree ? this.after : Number.MAX_SAFE_INTEGER)).text());
-    const [{ number, rate, until, present, incarnation }] = lines;
-    if (turn !== this.turn || !present) return;
+    const [{ number, rate, until, present, incarnation, coming }] = lines;
+    if (turn !== this.turn) return;
+    if (isFree) this.after ??= until;
+    if (!present) return;
     // After the cluster was started empty, the picture is of one that is gone.
     if (incarnation !== this.incarnation)
       Object.assign(this, { incarnation, numbering: new Numbering(), shown: null, isWanted: true });
@@ -74,9 +77,10 @@ export class Live {
     if (!isFree) return;
     this.after = until;
     const state = JSON.stringify(present);
-    // Without a quorum nothing will follow the episode, so the present has to.
+    // An episode stays until the next one comes. A cluster without a quorum has no next one, so this episode does not
+    // count as a picture of the present. The present then follows it, and says why nothing happens.
     if (lines.some(({ k }) => k === "msg")) this.take(lines, lacksQuorum(this.present) ? null : state);
-    else if (state !== this.shown) this.take(idle, state);
+    else if (state !== this.shown && !(coming && this.shown)) this.take(idle, state);
   }
 
   take(original, state) {
@@ -123,7 +127,7 @@ export class Live {
 }
 
 function awayIn(run) {
-  const isAway = (replica) => ["kill", "cut", "pause"].some((what) => run.deedAt(replica, what, 0));
+  const isAway = (replica) => ["kill", "cut", "pause", "recover"].some((what) => run.deedAt(replica, what, 0));
   return [...Array(run.n).keys()].filter(isAway);
 }
 

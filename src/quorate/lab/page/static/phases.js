@@ -3,7 +3,8 @@
 
 const WIDTH = 1750,
   FLIGHT = 1000,
-  SPREAD = 300;
+  SPREAD = 300,
+  DONE = FLIGHT + SPREAD + 50;
 const STEPS = {
   prepared: "PREPARE",
   "executed-tentatively": "PREPARE",
@@ -13,6 +14,7 @@ const STEPS = {
   "entered-view": "NEW-VIEW",
 };
 
+const CAUSAL = ["VIEW-CHANGE", "NEW-VIEW", "PRE-PREPARE", "PREPARE", "COMMIT"]; // within one view
 const OF_ONE_SENDER = ["REQUEST", "PRE-PREPARE"];
 
 const REST = 4000;
@@ -46,47 +48,84 @@ function episodesIn(events) {
 }
 
 function arrange(events) {
+  const columns = columnsOf(events);
+  const moved = new Map(columns.flatMap(({ group, begin }) => spread(group, begin)));
+  const firstMessage = events.findIndex(({ k }) => k === "msg");
+  const length = columns.length * WIDTH;
+  for (const [place, event] of events.entries()) {
+    if (event.k === "msg") continue;
+    const isFirst = isFault(event) || (event.k === "view" && place < firstMessage);
+    moved.set(event, { ...event, t: isFirst ? 0 : event.k === "end" ? length : placeOf(event, columns, moved) });
+  }
+  for (const event of events.filter(({ k }) => k === "view")) keepOwnOrder(event, moved);
+  return { moved: events.map((event) => moved.get(event)).sort((a, b) => a.t - b.t), length };
+}
+
+// Phases stand in the order of their times. But a replica may be far behind, so those that cause one another change places
+// until no effect stands before its cause.
+function columnsOf(events) {
   const groups = new Map();
-  for (const event of events) {
-    if (event.k !== "msg") continue;
-    const key = keyOf(event.m, event.m === "REPLY" ? Boolean(event.tentative) : event.v);
+  for (const event of events.filter(({ k }) => k === "msg")) {
+    const key = [event.m, event.m === "REPLY" ? Boolean(event.tentative) : event.v, isSecondTry(event, events)].join();
     groups.set(key, [...(groups.get(key) ?? []), event]);
   }
-  const columns = [...groups].map(([key, group]) => ({ key, group, t: timeOf(group) })).sort((a, b) => a.t - b.t);
-  const moved = new Map();
-  columns.forEach(({ key, group }, place) => {
-    const begin = place * WIDTH;
-    const senders = [...new Set([...group].sort((a, b) => a.t - b.t).map((event) => event.from))];
-    const arrivals = group.filter((event) => event.at?.length).sort((a, b) => a.at[0] - b.at[0]);
-    for (const event of group) {
-      const t = begin + (SPREAD * senders.indexOf(event.from)) / senders.length;
-      const arrival = begin + FLIGHT + (SPREAD * (arrivals.indexOf(event) + 1)) / (arrivals.length + 1);
-      const took = event.at?.length ? event.at[0] - event.t : null;
-      moved.set(event, { ...event, t, took, at: event.at?.length ? [arrival] : event.at === null ? [t + FLIGHT] : [] });
-    }
-    moved.set(key, begin);
+  const columns = [...groups.values()].map((group) => ({ kind: group[0].m, view: group[0].v, group, t: timeOf(group) }));
+  columns.sort((a, b) => a.t - b.t);
+  const isCausal = ({ kind }) => CAUSAL.includes(kind);
+  const causal = columns.filter(isCausal);
+  causal.sort((a, b) => a.view - b.view || CAUSAL.indexOf(a.kind) - CAUSAL.indexOf(b.kind));
+  return columns.map((column, at) => ({ ...(isCausal(column) ? causal.shift() : column), t: column.t, begin: at * WIDTH }));
+}
+
+// A NEW-VIEW for a replica that has refused an earlier one.
+function isSecondTry({ m, v, to, at, t }, events) {
+  if (m !== "NEW-VIEW") return false;
+  const refusals = events.filter((step) => step.type === "NewView" && step.by === to && step.t < (at?.[0] ?? t));
+  return refusals.some((step) => step.reason.includes("VIEW-CHANGE") && refusedBy(step, events)?.v === v);
+}
+
+// The NEW-VIEW that a refusal is about: the last one that had arrived.
+function refusedBy({ by, t }, events) {
+  const came = events.filter(({ m, to, at }) => m === "NEW-VIEW" && to === by && at?.[0] <= t);
+  return came.sort((a, b) => a.at[0] - b.at[0]).at(-1);
+}
+
+// The messages of a column, each with what it becomes there.
+function spread(group, begin) {
+  const senders = [...new Set([...group].sort((a, b) => a.t - b.t).map((event) => event.from))];
+  const arrivals = group.filter((event) => event.at?.length).sort((a, b) => a.at[0] - b.at[0]);
+  return group.map((event) => {
+    const t = begin + (SPREAD * senders.indexOf(event.from)) / senders.length;
+    const arrival = begin + FLIGHT + (SPREAD * (arrivals.indexOf(event) + 1)) / (arrivals.length + 1);
+    const took = event.at?.length ? event.at[0] - event.t : null;
+    return [event, { ...event, t, took, at: event.at?.length ? [arrival] : event.at === null ? [t + FLIGHT] : [] }];
   });
-  const after = (time) => {
-    const past = columns.filter((column) => column.t <= time);
-    return past.length ? (past.length - 1) * WIDTH + FLIGHT + SPREAD : 0;
-  };
-  // "Executed" and "stable" do not name their view.
-  const beginOf = (kind, event) =>
-    columns
-      .filter(({ key }) => key === keyOf(kind, event.view) || (event.view === undefined && key.startsWith(`${kind} `)))
-      .map(({ key }) => moved.get(key))
-      .pop();
-  const firstMessage = events.findIndex(({ k }) => k === "msg");
-  const shown = events.map((event, place) => {
-    if (isFault(event) || (event.k === "view" && place < firstMessage)) return { ...event, t: 0 };
-    if (event.k === "msg") return moved.get(event);
-    if (event.k === "end") return { ...event, t: columns.length * WIDTH };
-    const begin = beginOf(STEPS[event.e], event);
-    if (event.e === "view-change")
-      return { ...event, t: moved.get(keyOf("VIEW-CHANGE", event.view)) ?? after(event.t) };
-    return { ...event, t: begin === undefined ? after(event.t) : begin + FLIGHT + SPREAD + 50 };
-  });
-  return { moved: shown.sort((a, b) => a.t - b.t), length: columns.length * WIDTH };
+}
+
+// A step stands behind the column of the messages that lead to it. "Executed" and "stable" do not name their view.
+function placeOf(event, columns, moved) {
+  const refused = event.type === "NewView" && refusedBy(event, [...moved.keys()]);
+  if (refused) return moved.get(refused).at[0] + 1;
+  const isLeaving = event.e === "view-change";
+  const kind = isLeaving ? "VIEW-CHANGE" : STEPS[event.e];
+  const own = columns.findLast((each) => each.kind === kind && (event.view ?? each.view) === each.view);
+  if (own) return isLeaving ? own.begin : own.begin + DONE;
+  const past = columns.findLast(({ t }) => t <= event.t);
+  return past ? past.begin + FLIGHT + SPREAD : 0;
+}
+
+// A replica's change of view stands behind all that it did before, and in front of all that it did afterwards.
+function keepOwnOrder(event, moved) {
+  const own = [...moved].filter(([line]) => (line.from ?? line.by) === event.who && isOfAgreement(line));
+  const times = (isMeant) => own.filter(([line]) => isMeant(line.v ?? line.view)).map(([, { t }]) => t);
+  const earliest = Math.max(0, ...times((view) => view < event.view));
+  const latest = event.entered ? Math.min(...times((view) => view >= event.view)) : Infinity;
+  const shown = moved.get(event);
+  if (shown.t > 0) shown.t = Math.min(latest, Math.max(earliest, shown.t));
+}
+
+function isOfAgreement({ m, e, as }) {
+  return (["PRE-PREPARE", "PREPARE", "COMMIT"].includes(m) && as === undefined) || ["prepared", "committed"].includes(e);
 }
 
 // When a phase takes place. Copies that are sent again or passed on come late, and do not count.
@@ -99,8 +138,4 @@ function timeOf(group) {
 
 function isFault({ k }) {
   return k === "do" || k === "over";
-}
-
-function keyOf(kind, view) {
-  return `${kind} ${view ?? ""}`;
 }

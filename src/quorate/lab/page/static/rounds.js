@@ -18,7 +18,8 @@ export function findRounds(run) {
     slot.times[m.toLowerCase()] ??= t;
     slot.end = Math.max(slot.end, flight.arrival ?? t);
   }
-  const rounds = [...run.slots.values()].filter((slot) => !slot.isOld && isOfClients(run, slot));
+  const isWorthIt = (slot) => isOfClients(run, slot) || (run.header.source === "live" && isContested(slot));
+  const rounds = [...run.slots.values()].filter((slot) => !slot.isOld && isWorthIt(slot));
   addClients(run, rounds);
   return rounds;
 }
@@ -44,6 +45,11 @@ function propose(run, flight, number, digest) {
 // Not one that merely opens sessions.
 function isOfClients(run, { requests }) {
   return !requests.size || [...requests].some((request) => run.names.has(request));
+}
+
+// A primary that lies to a quiet cluster is caught at the first number, which often only opens a session.
+function isContested({ proposals }) {
+  return proposals.some(({ digest }) => digest !== proposals[0].digest);
 }
 
 // A request may be proposed several times. It belongs to the first round, and a reply to the last one that got anywhere.

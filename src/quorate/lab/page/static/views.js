@@ -1,4 +1,5 @@
-// Who is in which view, and when. Only honest replicas are believed: a liar may name any view.
+// Who is in which view, and when. Only honest replicas begin a view: a liar may name any. The view that a liar of a live
+// cluster is in is kept too, since it is still there when the lie ends.
 
 export class Views {
   constructor(run) {
@@ -8,22 +9,25 @@ export class Views {
     this.begun = new Map([[this.first, -Infinity]]); // when the first honest replica entered each view
     const entered = Array(run.n).fill(this.first);
     for (const event of run.events) {
-      if (event.what === "recover") {
+      if (event.k === "do" && event.what === "recover") {
         entered[event.who] = 0; // it has forgotten its view
         this.moves.push({ t: event.t, by: event.who, view: 0, isEntered: true });
       }
-      if (event.k === "view" && run.isHonest(event.who, event.t)) {
+      if (event.k === "view") {
         const { t, who: by, view, reason, entered: isEntered } = event;
         entered[by] = isEntered ? view : view - 1;
         this.moves.push({ t, by, view, reason, isEntered, isReported: true }); // its messages are not in the run
-        if (isEntered && view > this.at(t)) this.begun.set(view, t);
+        const isBelieved = run.isHonest(by, t) && !run.hasLied(by, t);
+        if (isBelieved && isEntered && view > this.at(t)) this.begun.set(view, t);
       }
       const move = moveOf(event);
-      if (!move || move.by >= run.n || move.view <= entered[move.by] || !run.isHonest(move.by, move.t)) continue;
+      if (!move || move.by >= run.n || move.view <= entered[move.by]) continue;
+      const isHonest = run.isHonest(move.by, move.t);
+      if (!isHonest && (run.header.source !== "live" || event.k === "msg")) continue;
       this.moves.push(move);
       if (!move.isEntered) continue;
       entered[move.by] = move.view;
-      if (!this.begun.has(move.view)) this.begun.set(move.view, move.t);
+      if (isHonest && !this.begun.has(move.view)) this.begun.set(move.view, move.t);
     }
   }
 

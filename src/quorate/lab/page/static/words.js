@@ -108,9 +108,8 @@ function stateOfView(run, view, now) {
 export function roleOf(run, replica, now) {
   const view = run.views.at(now),
     own = run.views.of(replica, now);
-  const isBelieved = run.isHonest(replica, now) && !run.hasLied(replica, now);
-  const isKnown = isBelieved && !["kill", "recover"].some((what) => run.deedAt(replica, what, now));
+  const isKnown = run.isHonest(replica, now) && !["kill", "recover"].some((what) => run.deedAt(replica, what, now));
   if (isKnown && !own.isEntered) return `wants view ${own.view}`;
-  if (isKnown && own.view !== view) return `still in view ${own.view}`;
+  if (isKnown && own.view !== view) return `${own.view < view ? "still" : "alone"} in view ${own.view}`;
   return replica === run.views.primaryOf(view) ? "primary" : "backup";
 }
