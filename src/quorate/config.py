@@ -117,7 +117,7 @@ SETTING_COMMENTS: Final = {
     "view_change_timeout_ms": "how long a request may wait before the primary is suspected; doubles while it fails",
     "view_change_timeout_max_ms": "where the doubling ends",
     "status_interval_ms": "how often a replica that lacks something says so",
-    "clock_skew_ms": "how far the primary's clock may be from a backup's",
+    "clock_skew_ms": "how far the primary's clock may be from a backup's; keep it below five minutes",
     "batch_requests_max": "requests in one batch",
     "batch_bytes_max": "bytes in one batch",
     "request_bytes_max": "bytes in one request; at most batch_bytes_max",

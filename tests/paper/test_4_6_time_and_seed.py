@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from hashlib import sha256
+from itertools import product
 
 import pytest
 
@@ -162,6 +163,44 @@ def test_time_3_after_the_clocks_were_set_back_the_agreed_time_goes_on_until_the
         2 * HOUR,
         3 * HOUR,
     ]
+
+
+DAY = 24 * HOUR
+OFFSETS = [-365 * DAY, -DAY, -HOUR, -30 * SECOND, 0, HOUR, DAY, 365 * DAY]
+
+
+def test_time_3_however_often_the_clocks_jump_the_agreed_time_neither_stands_still_nor_passes_them() -> None:
+    for offsets in product(OFFSETS, repeat=4):
+        tables, real, highest = ReplicatedTables(AccessTable(()), 4), START, 0
+        for offset in (0, *offsets):
+            times = []
+            for _ in range(9):
+                real += 8 * SECOND
+                tables.advance(real + offset, 1, b"d" * 32)
+                times.append(tables.time)
+            highest = max(highest, offset)
+            assert times[-1] - times[-2] >= 7 * SECOND, offsets
+            assert times[-1] <= real + highest + 60 * SECOND, offsets
+
+
+def test_time_3_format_2_takes_a_jump_for_time_that_has_passed() -> None:
+    tables = ReplicatedTables(AccessTable(()), 4, state_format=2)
+    for proposed in (0, -16 * HOUR, -8 * HOUR, -12 * HOUR, -11 * HOUR):
+        tables.advance(START + proposed, 1, b"d" * 32)
+    assert tables.time == START + 7 * HOUR + 3
+
+
+def test_time_3_a_pause_is_not_taken_for_a_jump() -> None:
+    group, _ = clockworks()
+    session = group.open_session()
+    for timestamp, jump in enumerate((HOUR, -HOUR), 1):
+        group.wall += jump
+        group.submit(group.request((b"add 1",), session, timestamp))
+    before = group.core(1).tables.time
+    group.advance(160_000)
+    group.submit(group.request((b"add 1",), session, 3))
+    assert group.core(1).tables.time - before == pytest.approx(140 * SECOND, abs=SECOND)
+    assert group.core(1).view == 0
 
 
 def test_time_3_version_0_1_stands_still() -> None:

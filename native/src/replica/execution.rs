@@ -27,6 +27,9 @@ const WHOLE_BYTES_MAX: usize = 256;
 const NESTED_CALLS: i64 = 1000;
 /// If the agreed time is ahead of a proposal by more, the clocks were set back.
 const AHEAD_MAX: i64 = 60_000_000;
+/// While the agreed time is ahead, a larger step of the clocks between two batches is a jump.
+const STEP_MAX: i64 = 60_000_000;
+const STEP_BACK_MAX: i64 = 600_000_000;
 /// `guard.DEADLINE_MAX`.
 const DEADLINE_MAX: i64 = 1 << 62;
 /// So many bytes of results wait here to be given to Python's `LargeResults`.
@@ -39,13 +42,27 @@ impl AgreedTime {
         self.proposed == 0 && self.now - wall > AHEAD_MAX
     }
 
+    fn has_jumped(self, wall: i64) -> bool {
+        !(-STEP_BACK_MAX..=STEP_MAX).contains(&wall.saturating_sub(self.proposed))
+    }
+
+    fn until_tick(self, wall: i64) -> i64 {
+        if self.has_jumped(wall) {
+            return 0;
+        }
+        (STEP_MAX / 2 - (wall - self.proposed)).max(0)
+    }
+
     /// `AgreedTime.after`.
-    fn after(self, proposed: i64) -> Self {
-        if proposed >= self.now {
+    fn after(self, proposed: i64, state_format: u64) -> Self {
+        if proposed >= self.now || state_format < 2 {
             return AgreedTime { now: proposed.max(self.now + 1), proposed: 0 };
         }
         if self.proposed == 0 {
             return AgreedTime { now: self.now + 1, proposed: if self.is_halted(proposed) { proposed } else { 0 } };
+        }
+        if state_format >= 3 && proposed != 0 && self.has_jumped(proposed) {
+            return AgreedTime { now: self.now + 1, proposed };
         }
         let passed = (proposed - self.proposed).max(0);
         AgreedTime { now: self.now + (passed * 7 / 8).max(1), proposed: self.proposed.max(proposed) }
@@ -53,22 +70,18 @@ impl AgreedTime {
 }
 
 impl Replica {
-    /// `ReplicatedTables._time_after`.
+    /// The time of `ReplicatedTables.advance`.
     fn time_after(&self, proposed: i64) -> AgreedTime {
-        let time = self.state.time;
-        match self.state.state_format {
-            0 | 1 => AgreedTime { now: proposed.max(time.now + 1), proposed: 0 },
-            _ => time.after(proposed),
-        }
+        self.state.time.after(proposed, self.state.state_format)
     }
 
     /// `ReplicatedTables.time_until`.
-    pub fn time_until(&self, deadline: i64) -> i64 {
-        let wall = self.state.wall;
-        if self.state.state_format > 1 && self.state.time.is_halted(wall) {
-            return 0;
-        }
-        (deadline - self.time_after(wall).now).max(0)
+    pub fn time_until(&self, deadline: Option<i64>) -> Option<i64> {
+        let (wall, time, state_format) = (self.state.wall, self.state.time, self.state.state_format);
+        let wait = (time.proposed != 0 && state_format >= 3).then(|| time.until_tick(wall));
+        let is_halted = state_format > 1 && time.is_halted(wall);
+        let left = deadline.map(|deadline| if is_halted { 0 } else { (deadline - self.time_after(wall).now).max(0) });
+        wait.into_iter().chain(left).min()
     }
 
     /// `execution.execute_ready`.

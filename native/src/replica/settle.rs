@@ -66,10 +66,10 @@ impl Replica {
             self.give_back(py)?;
             return Ok(None);
         }
-        let tick = if self.may_order_tick() { self.service_deadline(py)? } else { None };
+        let wait = if self.may_order_tick() { self.time_until_tick(py)? } else { None };
         let (state, timers) = (&self.state, &self.state.timers);
-        let tick = match tick {
-            Some(deadline) => Some((state.now + self.time_until(deadline)).max(self.tick_rests_until(py)?)),
+        let tick = match wait {
+            Some(wait) => Some((state.now + wait).max(self.tick_rests_until(py)?)),
             None => None,
         };
         let ring = (timers.timed != super::state::Timed::Nothing).then(|| self.rings_at());
@@ -87,6 +87,11 @@ impl Replica {
             tick,
         ];
         Ok(others.into_iter().flatten().chain(parked).chain([timers.status_due]).min())
+    }
+
+    fn time_until_tick(&mut self, py: Python<'_>) -> PyResult<Option<i64>> {
+        let deadline = self.service_deadline(py)?;
+        Ok(self.time_until(deadline))
     }
 
     pub fn tick_rests_until(&self, py: Python<'_>) -> PyResult<i64> {
@@ -143,7 +148,7 @@ impl Replica {
         if self.state.awaited > self.state.last_executed {
             return Ok(true);
         }
-        let is_reached = self.service_deadline(py)?.is_some_and(|deadline| self.time_until(deadline) == 0);
+        let is_reached = self.time_until_tick(py)? == Some(0);
         Ok(is_reached && self.state.now >= self.tick_rests_until(py)?)
     }
 

@@ -3,7 +3,8 @@
 TIME-1  It is the time that the primary proposes with a batch, or a microsecond more than the last one. So it never goes
         back.
 TIME-3  If the clocks were ahead for a while, the agreed time is ahead of them afterwards. It then goes on with the
-        clocks, at seven eighths of their pace, until they have caught up.
+        clocks, at seven eighths of their pace, until they have caught up. If they jump again meanwhile, that is no time
+        that has passed (from state format 3 on). To tell a jump from a pause, the primary orders a tick twice a minute.
 
 Example for TIME-3: for a moment all clocks were an hour ahead, then they are right again. With TIME-1 alone the agreed
 time would stand still for an hour, and no key would expire. With TIME-3 a key that is to live for 7 seconds lives for
@@ -11,7 +12,8 @@ time would stand still for an hour, and no key would expire. With TIME-3 a key t
 
 A lying primary cannot use this to drive the time forward. To begin with TIME-3 it has to propose a time that is far
 behind the agreed one, and correct replicas accept that only if their own clocks say so too (`is_doubtful`). After that
-only times above all earlier proposals count.
+only times above all earlier proposals count, unless one is ten minutes below them: `clock_skew_ms` has to be less than
+half of that.
 """
 
 from __future__ import annotations
@@ -22,6 +24,9 @@ SECOND: Final = 1_000_000
 AHEAD_MAX: Final = 60 * SECOND
 """If the agreed time is ahead of a proposal by more than this, the clocks were set back. A smaller difference ends
 by itself soon."""
+STEP_MAX: Final = 60 * SECOND
+STEP_BACK_MAX: Final = 600 * SECOND
+"""While the agreed time is ahead, a larger step of the clocks between two batches is a jump."""
 
 
 class AgreedTime(NamedTuple):
@@ -35,12 +40,23 @@ class AgreedTime(NamedTuple):
         """Whether the clocks were set back, and no batch has said so yet. Until then the agreed time stands still."""
         return not self.proposed and self.now - wall > AHEAD_MAX
 
-    def after(self, proposed: int) -> AgreedTime:
-        """The agreed time after a batch for which this time is proposed."""
-        if proposed >= self.now:
+    def has_jumped(self, wall: int) -> bool:
+        """Whether the clocks, which were set back, have jumped since the last batch."""
+        return not -STEP_BACK_MAX <= wall - self.proposed <= STEP_MAX
+
+    def until_tick(self, wall: int) -> int:
+        """In how many microseconds a batch has to show the clocks, which were set back, so that no pause is taken for
+        a jump."""
+        return 0 if self.has_jumped(wall) else max(0, self.proposed + STEP_MAX // 2 - wall)
+
+    def after(self, proposed: int, state_format: int) -> AgreedTime:
+        """The agreed time after a batch for which this time is proposed. The null request has time 0."""
+        if proposed >= self.now or state_format < 2:
             return AgreedTime(proposed if proposed > self.now else self.now + 1)
         if not self.proposed:
             return AgreedTime(self.now + 1, proposed if self.is_halted(proposed) else 0)
+        if state_format >= 3 and proposed and self.has_jumped(proposed):
+            return AgreedTime(self.now + 1, proposed)
         passed = max(0, proposed - self.proposed)
         return AgreedTime(self.now + max(1, passed * 7 // 8), max(self.proposed, proposed))
 

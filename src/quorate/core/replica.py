@@ -173,9 +173,9 @@ class Replica:
             due.append(core.now)
         if awaits.are_behind(core):
             due.append(max(core.now, core.awaits.due))
-        tick = guard.next_deadline(core) if may_order_tick(core) else None
-        if tick is not None:
-            due.append(max(core.now + core.tables.time_until(tick, core.wall), core.guard.tick_rests_until))
+        wait = core.tables.time_until(guard.next_deadline(core), core.wall) if may_order_tick(core) else None
+        if wait is not None:
+            due.append(max(core.now + wait, core.guard.tick_rests_until))
         return min(due)
 
     def check_invariants(self) -> None:
@@ -225,8 +225,7 @@ def order_tick(core: Core) -> bool:
     time (TIME-2), or until all recovery points are reached (REC-4)."""
     if not may_order_tick(core):
         return False
-    tick = guard.next_deadline(core)
-    is_reached = tick is not None and not core.tables.time_until(tick, core.wall)
+    is_reached = core.tables.time_until(guard.next_deadline(core), core.wall) == 0
     is_due = is_reached and core.now >= core.guard.tick_rests_until
     is_awaited = core.tables.recoveries.awaited(core.settings) > core.last_executed
     if not (is_due or is_awaited):

@@ -127,21 +127,20 @@ class ReplicatedTables:
         """The agreed time, in microseconds since 1970."""
         return self._time.now
 
-    def time_until(self, deadline: int, wall: int) -> int:
-        """In how many microseconds a batch would reach this agreed time. 0: now; or a batch is needed now, as the
-        agreed time stands still without one (TIME-3)."""
-        if self.state_format > 1 and self._time.is_halted(wall):
-            return 0
-        return max(0, deadline - self._time_after(wall).now)
-
-    def _time_after(self, proposed_time: int) -> AgreedTime:
-        if self.state_format > 1:
-            return self._time.after(proposed_time)
-        return AgreedTime(max(proposed_time, self._time.now + 1))
+    def time_until(self, deadline: int | None, wall: int) -> int | None:
+        """In how many microseconds a tick is needed: to reach the service's deadline (TIME-2), or because the agreed
+        time would not go on without one (TIME-3). None: never."""
+        time, state_format = self._time, self.state_format
+        wait = time.until_tick(wall) if time.proposed and state_format >= 3 else None
+        if deadline is None:
+            return wait
+        is_halted = state_format > 1 and time.is_halted(wall)
+        left = 0 if is_halted else max(0, deadline - time.after(wall, state_format).now)
+        return left if wait is None else min(left, wait)
 
     def advance(self, proposed_time: int, sequence_number: int, digest: bytes) -> None:
         """A batch begins, with its time (TIME-1, TIME-3) and its seed."""
-        self._time = self._time_after(proposed_time)
+        self._time = self._time.after(proposed_time, self.state_format)
         self.seed = sha256(self.seed + sequence_number.to_bytes(8, "big") + digest).digest()
 
     def may_use(self, client: bytes) -> bool:
