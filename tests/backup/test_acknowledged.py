@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import combinations
@@ -72,12 +73,12 @@ def write_folders(group: Group, place: Path) -> list[Path]:
     return folders
 
 
-def restored_from(folders: Sequence[Path], choices: Choices | None = None) -> tuple[Summary, State]:
+def restored_from(folders: Sequence[Path], choices: Choices | None = None, keys: int = 0) -> tuple[Summary, State]:
     file = folders[0].parent / "backup"
     with file.open("w+b") as out:
         back_up_folders(folders, out, lambda step: None, str)
     with open_backup(file) as reader:
-        return Restorer(reader, anchor_of(reader, folders[0], None), lambda position: None, str, choices).state()
+        return Restorer(reader, anchor_of(reader, folders[keys], None), lambda position: None, str, choices).state()
 
 
 def total_in(state: State) -> int:
@@ -348,6 +349,17 @@ def test_one_faulty_replica_is_outvoted_by_two_folders_and_noticed_by_one(
 def test_two_folders_do_not_outvote_two(tmp_path: Path, fault: str) -> None:
     with pytest.raises(ConfigurationError, match="the folders disagree"):
         restored_from(folders_with_odd_replicas(tmp_path, {2, 3}, fault))
+
+
+@pytest.mark.parametrize(
+    "line", ["operation_work_ms = 1", "checkpoint_interval = 8", "reply_bytes_max = 70000", 'service = "redis"']
+)
+def test_the_settings_of_a_backup_are_those_of_most_folders(without_replica_3: tuple[Group, list[Path]], line) -> None:
+    group, folders = without_replica_3
+    file = folders[0] / "cluster.toml"
+    file.write_text(re.sub(rf"(?m)^{line.split()[0]} = \S+", line, file.read_text()))
+    summary, state = restored_from(folders, keys=1)
+    assert (total_in(state), summary.configuration.settings) == (3, group.configuration.settings)
 
 
 def test_a_skip_that_one_of_two_folders_has_is_named_and_kept(tmp_path: Path) -> None:

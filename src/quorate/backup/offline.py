@@ -3,6 +3,7 @@ that any of them has prepared (`tail`)."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path as FilePath
@@ -18,6 +19,7 @@ from quorate.backup.replay import first_tables
 from quorate.backup.supplement import Ordered, Supplement, Tail
 from quorate.backup.tail import batches_above, highest_known, highest_signed, of_kind
 from quorate.backup.trust import authorities_in
+from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.ports import Service
 from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import TablesSnapshot, decode_snapshot
@@ -103,6 +105,7 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
             if (folder / LOCK_FILE).exists() or any(replica.path == folder for replica in replicas):
                 stack.enter_context(hold_folder(folder))
         kept = _read_all(replicas, remarks)
+        kept = kept and _with_usual_settings(kept, remarks)
         for one in sorted(kept, key=lambda one: -one.stable):
             if not one.has_its_votes and not one.stable:
                 continue
@@ -192,10 +195,34 @@ def _compared(own: _Kept, kept: Sequence[_Kept], remarks: list[str]) -> _Kept:
     return own._replace(is_outdated=True)
 
 
+def _with_usual_settings(kept: Sequence[_Kept], remarks: list[str]) -> list[_Kept]:
+    """Give all folders the configuration that the most have: the batches will be executed under it, as they were when
+    clients were told their results. A file that was edited after its replica ran has no say."""
+    unchanged, refusals = [], []
+    for one in kept:
+        try:
+            check_settings(one.replica)
+            unchanged.append(one.replica.configuration)
+        except ConfigurationError as error:
+            refusals.append(error)
+    if not unchanged:
+        raise refusals[0]
+    counts = Counter(map(_what_results_depend_on, unchanged))
+    usual = max(unchanged, key=lambda one: counts[_what_results_depend_on(one)])
+    for one in kept:
+        if _what_results_depend_on(one.replica.configuration) != _what_results_depend_on(usual):
+            remarks.append(f"{one.replica.path}: its cluster.toml has other settings than the backup")
+    return [one._replace(replica=one.replica._replace(configuration=usual)) for one in kept]
+
+
+def _what_results_depend_on(configuration: ClusterConfiguration) -> tuple[object, ...]:
+    fixed = (getattr(configuration.settings, name) for name, kind in SETTING_CLASSES.items() if kind == "fixed")
+    return configuration.service, *fixed
+
+
 def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> Result:
     """Write the backup that begins with the stable checkpoint of *owner*."""
     configuration = owner.replica.configuration
-    check_settings(owner.replica)  # the batches will be executed under these
     base = _base_of(owner)
     certificate = _signatures_under(base, kept, Voucher(configuration))
     if not owner.has_its_votes and len(certificate) < Voucher(configuration).quorum:
