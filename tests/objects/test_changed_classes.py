@@ -1,12 +1,15 @@
 """An edit that would change what is stored is carried out rightly, or refused. Nothing happens silently."""
 
+from collections import OrderedDict, deque
 from collections.abc import Mapping, Set
+from dataclasses import dataclass
 
 import pytest
 
 import quorate
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
 from quorate.core.ports import Context
+from quorate.objects.calls import stands_for
 from quorate.objects.forms import FORMS
 
 
@@ -93,6 +96,61 @@ def test_a_migration_whose_helper_has_changed_has_to_say_what_it_is(bank, defini
         switch(10)
     switch(10, "@quorate.migration('mills')")
     assert bank["a"].show("self.n") == "5000"
+
+
+@pytest.mark.parametrize(("before", "after"), [("float", "Decimal"), ("int", "str"), ("int | None", "int")])
+def test_the_keys_of_a_map_keep_the_types_of_their_fields(bank, before, after):
+    body, key = "m: quorate.Map[Key, int] = quorate.Map()", "@dataclass(frozen=True)\nclass Key:\n    a: {}\n"
+    bank.switch(body, head(key.format(before)))
+    bank["a"].do("self.m[Key(1)] = 1")
+    with pytest.raises(ValueError, match="would not be found"):
+        bank.switch(body, head(key.format(after)))
+    bank.switch(body, head(key.format(f"{before} | bytes")))
+    assert bank["a"].show("self.m[Key(1)]") == "1"
+
+
+def test_a_migration_does_not_turn_a_subclass_into_its_base(bank):
+    classes = head("@dataclass\nclass Pay:\n    n: int\n@dataclass\nclass Card(Pay):\n    card: str\n")
+    body = "v: list[Pay] = []\n@quorate.migration('cents')\ndef upgrade(self, old): self.v = [{} for one in old['v']]"
+    bank.switch("v: list[Pay] = []", classes)
+    bank["a"].do("self.v = [Card(2, 'visa')]")
+    bank.switch(body.format("{**one, 'n': 100 * one['n']}"), classes)
+    with pytest.raises(TypeError, match="Expected `Pay`"):
+        bank["a"].show("self.v")
+    bank.switch(body.format("Card(100 * one['n'], one['card'])"), classes)
+    assert bank["a"].show("self.v") == "[Card(n=200, card='visa')]"
+
+
+@pytest.mark.parametrize(
+    "change", ["Account.next_id += 1", "type(self).next_id = 5", "count()", "[Ids.count() for _ in 'a']"]
+)
+def test_a_number_of_the_class_that_is_no_field_is_not_changed(bank, change):
+    helpers = {
+        "count()": "def count(): Account.next_id += 1",
+        "[Ids.count() for _ in 'a']": "class Ids:\n    @staticmethod\n    def count(): Account.next_id += 1",
+    }
+    bank.switch(f"n: int = 0\nnext_id = 0\ndef order(self): {change}", head(helpers.get(change, "")))
+    with pytest.raises(TypeError, match="next_id is no field"):
+        bank["a"].do("self.order()")
+    assert bank["a"].show("self.next_id") == "0"
+
+
+@dataclass(frozen=True)
+class Pending:
+    by: object
+
+
+@dataclass(frozen=True)
+class Shipped:
+    by: object
+
+
+@pytest.mark.parametrize(
+    "hold", [lambda x: x, Pending, lambda x: {x}, lambda x: deque([x]), lambda x: OrderedDict(a=x), lambda x: [x]]
+)
+def test_a_value_of_another_class_is_not_the_expected_one(hold):
+    assert stands_for(hold(Shipped("x")), hold(Shipped("x")))
+    assert not stands_for(hold(Shipped("x")), hold(Pending("x")))
 
 
 def test_a_plain_container_becomes_one_like_the_default(bank):

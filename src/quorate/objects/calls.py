@@ -8,7 +8,8 @@ For these, arguments travel by position, and values are written without their ty
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable
+from collections import deque
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -18,6 +19,7 @@ from uuid import UUID
 
 import msgspec
 
+from quorate.objects import codec
 from quorate.objects.instances import FIELDS_SET, PRIVATE, StandIn, UnknownRecord, parts_of, plain
 
 PLAIN: Final = frozenset({int, str, bytes, float, bool, type(None), datetime, date, time, timedelta, Decimal, UUID})
@@ -100,8 +102,18 @@ def stands_for(stored: Any, given: Any) -> bool:
     if isinstance(stored, StandIn) and isinstance(given, StandIn):  # both have their types
         return False
     with suppress(TypeError, OverflowError, ValueError):
+        if _has_instances(stored) and _has_instances(given):
+            return codec.write(stored) == codec.write(given)
         return type(stored) is not float and encode(stored) == encode(given)
     return False
+
+
+def _has_instances(value: Any) -> bool:
+    """Then it was stored with its types."""
+    if isinstance(value, Mapping):
+        return parts_of(value) is not None or any(map(_has_instances, value.items()))
+    is_collection = isinstance(value, list | tuple | set | frozenset | deque)
+    return parts_of(value) is not None or (is_collection and any(map(_has_instances, value)))
 
 
 def _without_sets(value: Any) -> Any:

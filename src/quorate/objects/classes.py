@@ -26,6 +26,7 @@ from reprlib import recursive_repr
 from typing import Annotated, Any, ClassVar, Final, TypeVar, dataclass_transform, get_args, get_origin, get_type_hints
 
 from quorate.objects import codec
+from quorate.objects.assignments import assigned_attributes
 from quorate.objects.containers import Log, Map
 from quorate.objects.fingerprints import LABEL, digests_with_helpers, fingerprint, names_of_quorate
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
@@ -201,12 +202,13 @@ class Kind:
 
     @cached_property
     def constants(self) -> list[tuple[type, str, Any]]:
-        """Its mutable values that have no annotation, each with its class and a copy."""
-        found = []
+        """Its values without an annotation that a method could change, each with its class and a copy. Watching them
+        takes time, so a number or text counts only if the module assigns to an attribute of its name."""
+        found, assigned = [], assigned_attributes([*self.cls.__mro__, *self._names.values()], self.cls.__module__)
         for base in self.cls.__mro__:
             for name, value in vars(base).items():
                 is_declared = name in self.fields or name in _annotations_of(base) or name.startswith("__")
-                if not is_declared and codec.may_change(value):
+                if not is_declared and (codec.may_change(value) or (name in assigned and _is_value(value))):
                     with suppress(Exception):  # its parts are any objects of the user's
                         found += [(base, name, copy)] if (copy := deepcopy(value)) == value else []
         return found
@@ -292,6 +294,11 @@ def _annotations_of(cls: type) -> dict[str, Any]:
         return annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF)
     else:
         return inspect.get_annotations(cls)
+
+
+def _is_value(value: Any) -> bool:
+    """Methods, properties and slots are none."""
+    return not hasattr(type(value), "__get__")
 
 
 def _upgrades_of(cls: type, fields: Iterable[str]) -> dict[str, Callable[..., Any]]:

@@ -358,12 +358,23 @@ class Record(Type):
             items = tuple(field.adapt(item) for field, item in zip(self.fields.values(), found, strict=False))
             made = layout.try_to_put_together(Parts("", "", None, (items + tuple(found[len(items) :]),)))
             return value if made is None else made
-        if not isinstance(found, dict):
+        if not isinstance(found, dict) or (parts is None and not self._fields_of_subclasses.isdisjoint(found)):
             return value
         fields = {name: self.fields.get(name, ANY).adapt(item) for name, item in found.items()}
         if isinstance(value, dict if layout is None else self.cls) and all(fields[one] is found[one] for one in found):
             return value
         return fields if layout is None else self._with(layout, value, fields)
+
+    @cached_property
+    def _fields_of_subclasses(self) -> set[str]:
+        """A dictionary with one of these was no instance of this class. Only the subclasses on the top level of its
+        module count: whether others exist yet may differ from replica to replica."""
+        family = [self.cls]
+        for cls in family:
+            below = type.__subclasses__(cls)
+            family += [one for one in below if one.__module__ == cls.__module__ and "<" not in one.__qualname__]
+        layouts = filter(None, map(layout_of, family[1:]))
+        return {name for layout in layouts for name in layout.fields} - self.fields.keys()
 
     def _with(self, layout: Layout, value: Any, fields: dict[str, Any]) -> Any:
         """The record with these fields that takes the place of *value*, wherever that is."""

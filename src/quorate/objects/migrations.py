@@ -286,11 +286,19 @@ def _note_containers(history: History, kind: Kind, is_of_format_2: bool) -> list
     return objections
 
 
+def _alternatives(hint: Type) -> list[str]:
+    names = (one.name for one in (hint.parts if isinstance(hint, Either) else [hint]) if type(one) is not Type)
+    return ["str" if name.startswith("'") else name for name in names]  # a Literal may gain values
+
+
 def _kinds_of_keys(key: Type) -> list[int]:
-    """A checksum for each type that a key may have, each record and each enum member in it. Empty: any type."""
+    """A checksum for each type that a key may have, each record, field and enum member in it. Empty: any type."""
     records = [record_of(one) for one in classes_of([key]) if (layout := layout_of(one)) is not None and layout.fields]
-    names = [one.name for one in (key.parts if isinstance(key, Either) else [key]) if type(one) is not Type]
+    names = _alternatives(key)
+    for record in records:
+        names += [
+            f"{record.name}.{name}: {one}" for name, field in record.fields.items() for one in _alternatives(field)
+        ]
     enums: list[Any] = [one for one in classes_of([key]) if issubclass(one, Enum)]
     names += [f"{one.__name__}.{member.name} {write(member.value).hex()}" for one in enums for member in one]
-    names = ["str" if name.startswith("'") else name for name in names]  # a Literal may gain values
     return sorted({crc32(text.encode()) for text in (*names, *(" ".join((one.name, *one.fields)) for one in records))})

@@ -1,0 +1,22 @@
+"""Finds the attributes to which code assigns. It reads bytecode, because a class in a test may have no file."""
+
+from __future__ import annotations
+
+import dis
+import inspect
+from collections.abc import Iterable
+from types import CodeType, FunctionType
+from typing import Any
+
+
+def assigned_attributes(definitions: Iterable[Any], module: str) -> set[str]:
+    """Each `name` of an `x.name = ...` in those of these functions and classes that the module defines."""
+    own = [one for one in definitions if type(one) is FunctionType or issubclass(type(one), type)]
+    own = [one for one in own if one.__module__ == module]
+    members = [member for one in own if isinstance(one, type) for member in vars(one).values()]
+    members = [one.__func__ if type(one) in (staticmethod, classmethod) else one for one in members]
+    functions = [inspect.unwrap(one) for one in (*own, *members) if type(one) is FunctionType]
+    codes = [one.__code__ for one in functions if type(one) is FunctionType]
+    for code in codes:
+        codes += [one for one in code.co_consts if isinstance(one, CodeType)]
+    return {one.argval for code in codes for one in dis.get_instructions(code) if one.opname == "STORE_ATTR"}
