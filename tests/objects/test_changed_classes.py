@@ -153,6 +153,31 @@ def test_a_value_of_another_class_is_not_the_expected_one(hold):
     assert not stands_for(hold(Shipped("x")), hold(Pending("x")))
 
 
+@pytest.mark.parametrize("holder", ["self.d[1]", "self.m[1]"])
+def test_a_timer_gets_no_copy_of_a_stored_value_in_silence(bank, holder):
+    bank.switch("d: dict = {}\nm: quorate.Map[int, Entry] = quorate.Map()\ndef ring(self, entry: Entry): pass")
+    with pytest.raises(TypeError, match="in the arguments of a timer, where it would become two"):
+        bank["a"].do(f"entry = {holder} = Entry('held'); quorate.call_later(1, self.ring, entry)")
+    bank["a"].do(
+        "entry = Entry('held'); [quorate.call_later(1, self.ring, entry), quorate.call_later(2, self.ring, entry)]"
+    )
+
+
+@pytest.mark.parametrize(
+    "use",
+    ["round(self.n * 100)", "100 * self.n", "int(self.n)", "int(self.n == 0)", "1 if self.n else 0", "self.n.real"],
+)
+def test_a_migration_does_not_read_a_default_for_a_value_that_no_longer_fits(bank, use):
+    body = "n: int = 0\n@quorate.migration('cents')\ndef upgrade(self, old): self.n = {}"
+    bank.switch("n: float = 0")
+    bank["a"].do("self.n = 5.5")
+    bank.switch(body.format(use))
+    with pytest.raises(TypeError, match=r'read `old\["n"\]`'):
+        bank["a"].show("self.n")
+    bank.switch(body.format("round(old['n'] * 100)"))
+    assert bank["a"].show("self.n") == "550"
+
+
 def test_a_plain_container_becomes_one_like_the_default(bank):
     bank.switch("d: dict[str, int] = {}\nq: list[int] = []")
     bank["a"].do("self.d, self.q = {'a': 1}, [1, 2, 3]")

@@ -80,6 +80,7 @@ class Execution:
         """How many changes the rows would have if the method had made none."""
         self._is_migrating = False
         self._with_constants: list[Kind] = []
+        self._timer_arguments: list[dict[str, Any]] = []
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
@@ -124,7 +125,7 @@ class Execution:
         self._run(stored, timer.name, method, arguments, lambda _: b"")
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
-        self._used, self._changes = {}, self._rows.changes
+        self._used, self._changes, self._timer_arguments = {}, self._rows.changes, []
         target = self._use(stored, name, is_stored=not method.only_reads)
         try:
             result = method.write_result(method.run(target, bound), write)
@@ -197,6 +198,8 @@ class Execution:
                 rows.put(used.loaded.key, row)
                 if used.is_new:
                     Names(rows, used.loaded.stored.name).add(used.name)
+        if self._timer_arguments:
+            codec.write(self._timer_arguments, None, owners, "the arguments of a timer")
 
     def _fields(self, stored: StoredClass, name: str, has_types: bool) -> Any:
         self._used = {}
@@ -238,6 +241,7 @@ class Execution:
         found = method_named(stored.kind.cls, method.__name__)
         bound = found.bind(arguments, named)
         written = found.write_arguments(bound, stored.scope)
+        self._timer_arguments.append(bound)
         due = min(max(due, self._context.time + 1), _DUE_MAX)  # not in the past, where it would overtake all others
         life = rows.get(used.loaded.key + _LIFE) or next_number(rows, _LIVES)
         rows.put(used.loaded.key + _LIFE, life)

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 from quorate.nesting import call_nested
 from quorate.objects import codec
@@ -69,7 +69,7 @@ def _upgrade(
     defaults = [name for name in kind.fields if name not in given and name not in kind.containers]
     run = partial(call_nested, kind.upgrades[""], loaded.instance, old)
 
-    for name in _left_alone_by(run, loaded.instance, defaults):
+    for name in _left_alone_by(run, loaded.instance, defaults, () if is_of_format_2 else fields.misfits):
         if name in fields.values:
             setattr(loaded.instance, name, fields.values[name])
         elif name in fields.misfits and (old[name] or getattr(loaded.instance, name)) and not is_of_format_2:
@@ -81,17 +81,39 @@ def _upgrade(
     return row, kind.containers
 
 
-def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str]) -> list[str]:
+def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str], misfits: Collection[str]) -> list[str]:
     """Those of these fields, which have their defaults, that *run* neither sets nor changes."""
     own = instance.__dict__
     mutable = {name: own[name] for name in names if own[name] is not getattr(type(instance), name)}
     written = {name: codec.write(value) for name, value in mutable.items()}
     # The class has the others. Without them here, one that is set to its default is noticed too.
     immutable = {name: own.pop(name) for name in names if name not in mutable}
+    unreadable = {name: _Unreadable(name) for name in immutable if name in misfits}
+    own |= unreadable
     run()
-    alone = [name for name in immutable if name not in own]
+    alone = [name for name in immutable if name not in own or (name in unreadable and own[name] is unreadable[name])]
     own |= {name: immutable[name] for name in alone}
     return alone + [name for name, one in mutable.items() if own.get(name) is one and codec.write(one) == written[name]]
+
+
+class _Unreadable:
+    """Stands in a field whose stored value no longer fits, until the migration sets it. The default would be taken for
+    that value."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def refuse(self, *_: object) -> NoReturn:
+        """Every use ends here."""
+        raise TypeError(f'the stored value of `{self._name}` does not fit its annotation: read `old["{self._name}"]`')
+
+    __getattr__ = refuse
+
+
+_OPERATORS: Final = ("add", "sub", "mul", "truediv", "floordiv", "mod", "pow", "and", "or")
+_USES: Final = "eq ne lt le gt ge bool int float index round neg abs str format len iter getitem contains"
+for _use in (*_OPERATORS, *(f"r{name}" for name in _OPERATORS), *_USES.split()):
+    setattr(_Unreadable, f"__{_use}__", _Unreadable.refuse)
 
 
 class _Twins:
