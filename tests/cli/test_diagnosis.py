@@ -131,12 +131,6 @@ def test_replicas_between_two_views_are_not_called_stopped(cluster_folder: Clust
     assert "changing the view" in describe_report(assess(cluster_folder.configuration, answers))
 
 
-def test_a_replica_that_has_left_the_view_alone_is_a_reserve(cluster_folder: ClusterFolder) -> None:
-    report = assess(cluster_folder.configuration, [answer(), answer(), answer(), answer(1, "view-change")])
-    assert describe_report(report) == "n=4 f=1; it works, and pauses for a view change if one more fails"
-    assert "stops if one more fails" in describe_report(report | {"problems": ["cluster.toml differs"]})
-
-
 def test_a_replica_with_other_classes_is_named_and_not_counted(cluster_folder: ClusterFolder) -> None:
     old, new = {"class_version": "0a"}, {"class_version": "1b"}
     report = found(cluster_folder, old, old, old, new)

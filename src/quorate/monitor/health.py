@@ -161,8 +161,6 @@ def describe_report(report: Mapping[str, Any]) -> str:
         return f"n={n} f={f}; it has stopped, and answers no client"
     if faults_left < 0 <= able - quorums_of(n).quorum:
         return f"n={n} f={f}; its replicas are changing the view, and answer as soon as enough are in the same one"
-    if faults_left == 0 < able - quorums_of(n).quorum and not report["problems"]:
-        return f"n={n} f={f}; it works, and pauses for a view change if one more fails"
     return describe_cluster(faults_left, n, f)
 
 
