@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Set
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -39,6 +40,7 @@ class KeptFiles:
         self._is_sealed: Final = is_sealed and is_complete
         sources = {self._first: own, **others} if is_complete else {}
         self._named: Final = {one for file, text in sources.items() for one in imports_of(file, text)}
+        self._is_users_module: Final = cache(lambda name, file: self.is_users(file) and self._is_at(name, file))
 
     def has_folder(self, folder: Path) -> bool:
         """Whether this is a folder of the user's, now or when the version was kept."""
@@ -54,7 +56,7 @@ class KeptFiles:
 
     def named_and_imported(self) -> list[str]:
         """The user's modules that its `import` statements name, and that this process has imported."""
-        return [name for name in self._named if self.is_users(file_of(name)) and self._is_at(name, file_of(name))]
+        return [name for name in sys.modules.keys() & self._named if self._is_users_module(name, file_of(name))]
 
     def is_users(self, origin: str) -> bool:
         """Whether a file is the user's source, and no library's, not even of an environment in the user's folder."""

@@ -105,6 +105,8 @@ class Modules:
         self._imported: dict[str, ModuleType] = {}
         self._shadowed: dict[str, ModuleType] = {}
         """The libraries whose names mean files of this version while it is in use."""
+        self._other_folders: set[str] = set()
+        """The entries of Python's cache of finders that are not the user's."""
         self._arithmetic = Arithmetic()
 
     def adopt(self) -> None:
@@ -124,7 +126,8 @@ class Modules:
         self._unkept |= {name for name in list(sys.modules) if file_of(name) and not self.files.is_library(name)}
 
     def use(self) -> None:
-        """From now on the names of these modules mean this version."""
+        """From now on the names of these modules mean this version. It has to be quick: a call may change to an earlier
+        version and back for each entry that it migrates."""
         other, files = Modules.in_use, self.files
         if other is self:
             return
@@ -140,11 +143,19 @@ class Modules:
         sys.meta_path.insert(0, self)
         if _Folder.hook not in sys.path_hooks:
             sys.path_hooks.insert(0, _Folder.hook)
-        for entry in [entry for entry in sys.path_importer_cache if files.has_folder(Path(os.path.abspath(entry)))]:
-            del sys.path_importer_cache[entry]
-        tops = {name for name in self._names if name in sys.modules and files.is_library(name)}
-        self._shadowed = {name: one for name, one in sys.modules.copy().items() if name.partition(".")[0] in tops}
+        self._drop_finders()
+        tops = {name for name in sys.modules.keys() & self._names if files.is_library(name)}
+        imported = sys.modules.copy() if tops else {}
+        self._shadowed = {name: one for name, one in imported.items() if name.partition(".")[0] in tops}
         _bind(dict.fromkeys((*self._names, *self._shadowed, *files.named_and_imported())) | self._imported)
+
+    def _drop_finders(self) -> None:
+        """Let Python ask `_Folder.hook` again for the user's folders."""
+        for entry in sys.path_importer_cache.keys() - self._other_folders:
+            if self.files.has_folder(Path(os.path.abspath(entry))):
+                del sys.path_importer_cache[entry]
+            else:
+                self._other_folders.add(entry)
 
     def load(self) -> ModuleType:
         """Use this version, and import its module."""
@@ -231,8 +242,10 @@ def _bind(modules: dict[str, ModuleType | None]) -> None:
     """Let these names mean these modules, or none. A package that stays knows its modules too."""
     for name, module in modules.items():
         package, _, last = name.rpartition(".")
-        is_shared = package in sys.modules and package not in modules
-        for names, key in ((sys.modules, name), (vars(sys.modules[package]) if is_shared else {}, last)):
-            names.pop(key, None)
+        sys.modules.pop(name, None)
+        if module is not None:
+            sys.modules[name] = module
+        if package not in modules and package in sys.modules:
+            vars(sys.modules[package]).pop(last, None)
             if module is not None:
-                names[key] = module
+                vars(sys.modules[package])[last] = module
