@@ -1,5 +1,6 @@
 """An edit that would change what is stored is carried out rightly, or refused. Nothing happens silently."""
 
+import cProfile
 from collections import OrderedDict, deque
 from collections.abc import Mapping, Set
 from dataclasses import dataclass
@@ -165,7 +166,14 @@ def test_a_timer_gets_no_copy_of_a_stored_value_in_silence(bank, holder):
 
 @pytest.mark.parametrize(
     "use",
-    ["round(self.n * 100)", "100 * self.n", "int(self.n)", "int(self.n == 0)", "1 if self.n else 0", "self.n.real"],
+    [
+        "round(self.n * 100)",
+        "100 * self.n",
+        "int(self.n)",
+        "int(self.n == 0)",
+        "1 if self.n else 0",
+        "int(self.n is None)",
+    ],
 )
 def test_a_migration_does_not_read_a_default_for_a_value_that_no_longer_fits(bank, use):
     body = "n: int = 0\n@quorate.migration('cents')\ndef upgrade(self, old): self.n = {}"
@@ -235,3 +243,141 @@ def test_the_error_of_a_pydantic_model_arrives_as_it_was_raised(quorate_cluster)
     assert str(raised(shop, name="coffee", count=0)) == str(raised(Shop(), name="coffee", count=0))
     unordered = raised(shop, name="tea", count=1, sizes=set("cab")).errors()
     assert [(one["loc"], one["input"]) for one in unordered] == [(("sizes", "*"), size) for size in "abc"]
+
+
+STATE = "from enum import auto\nclass State(Enum):\n{}    OPEN = auto()\n    PAID = auto()\n"
+KEPT = {
+    "a field": ("x: int = 2", "y: State = State.OPEN\ndef upgrade(self, old): self.y = State(old['x'])", "self.y"),
+    "entries": (
+        "x: quorate.Log[int] = quorate.Log([2])",
+        "x: quorate.Log[State] = quorate.Log()\n@staticmethod\ndef upgrade_x(old): return State(old)",
+        "self.x[0]",
+    ),
+}
+
+
+@pytest.mark.parametrize("target", KEPT)
+def test_a_kept_migration_runs_with_the_classes_that_it_came_with(bank, target):
+    before, after, value = KEPT[target]
+    bank.switch(before)
+    for name in ("used", "asleep"):
+        bank[name].do("pass")
+    bank.switch(after, head(STATE.format("")))
+    bank["used"].do(value)
+    bank.switch(after, head(STATE.format("    DRAFT = auto()\n")))
+    assert [bank[name].show(f"{value}.name") for name in ("used", "asleep")] == ["'PAID'"] * 2
+
+
+@pytest.mark.parametrize("target", KEPT)
+@pytest.mark.parametrize("is_rolled_back", [False, True])
+def test_a_migration_is_corrected_through_a_class_that_it_uses(bank, target, is_rolled_back):
+    before, after, value = KEPT[target]
+    bank.switch(before)
+    bank["a"].do("pass")
+    if is_rolled_back:
+        bank.switch(after, head(STATE.format("    DRAFT = auto()\n")))
+        bank.switch(before)
+    else:
+        bank.switch(after, head("class State(Enum):\n    OPEN = 1\n"))
+        with pytest.raises(ValueError, match="2 is not a valid State"):
+            bank["a"].show(value)
+    bank.switch(after, head(STATE.format("")))
+    assert bank["a"].show(f"{value}.name") == "'PAID'"
+
+
+def test_a_field_that_a_kept_migration_dropped_does_not_come_back(bank):
+    upgrade = "cents: int = 0\ndef upgrade(self, old): self.cents = 100 * old['n']"
+    for name in ("used", "asleep"):
+        bank[name].do("self.n = 7")
+    bank.switch(upgrade)
+    bank["used"].do("pass")
+    bank.switch("n: int = 0\n" + upgrade)
+    assert [bank[name].show("self.cents, self.n") for name in ("used", "asleep")] == ["(700, 0)"] * 2
+
+
+PAY = "class Pay{}:\n    cents: int = {}\n"
+CONSTRUCTORS = {
+    "a mistyped key": ("@dataclass\n" + PAY.format("", 0), "cent"),
+    "__post_init__": ("@dataclass\n" + PAY.format("", 0) + "    def __post_init__(self): self.cents += 1\n", "cents"),
+    "__init__": (
+        "@dataclass\n" + PAY.format("", 0) + "    def __init__(self, cents=0): self.cents = -cents\n",
+        "cents",
+    ),
+    "pydantic": ("import pydantic\n" + PAY.format("(pydantic.BaseModel)", "pydantic.Field(0, alias='c')"), "cents"),
+    "attrs": ("import attrs\n@attrs.define\n" + PAY.format("", "attrs.field(default=0, converter=abs)"), "cents"),
+    "msgspec": ("import msgspec\n" + PAY.format("(msgspec.Struct)", 0) + "    def __post_init__(self): ...\n", "cents"),
+}
+DICTIONARIES = {
+    "in a field": ("list[int] = [5]", "list[Pay] = []\ndef upgrade(self, old): self.x = [{}]"),
+    "in an entry": (
+        "quorate.Log[int] = quorate.Log([5])",
+        "quorate.Log[Pay] = quorate.Log()\n@staticmethod\ndef upgrade_x(old): return {}",
+    ),
+    "stored in a field": ("list[dict] = [{}]", "list[Pay] = []"),
+    "stored in an entry": ("quorate.Log[dict] = quorate.Log([{}])", "quorate.Log[Pay] = quorate.Log()"),
+}
+
+
+def make_a_record_of(bank, place, record, key):
+    before, after = (f"x: {one.format({key: 5})}" for one in DICTIONARIES[place])
+    bank.switch(before)
+    bank["a"].do("pass")
+    bank.switch(after, head(record))
+    return bank["a"].show("self.x[0]")
+
+
+@pytest.mark.parametrize("place", DICTIONARIES)
+@pytest.mark.parametrize("constructor", CONSTRUCTORS)
+def test_a_dictionary_does_not_get_past_a_constructor(bank, place, constructor):
+    if constructor == "attrs":
+        pytest.importorskip("attrs")
+    with pytest.raises(TypeError, match=r"call the constructor, `Pay\(...\)`"):
+        make_a_record_of(bank, place, *CONSTRUCTORS[constructor])
+
+
+@pytest.mark.parametrize("place", DICTIONARIES)
+def test_a_dictionary_of_its_fields_becomes_a_plain_record(bank, place):
+    assert make_a_record_of(bank, place, CONSTRUCTORS["a mistyped key"][0], "cents") == "Pay(cents=5)"
+
+
+def with_items_in(bank, **modules):
+    """Switch to a version with a class `Item` in each of these modules, under the keyword's name."""
+    for name, module in modules.items():
+        source = f"from dataclasses import dataclass\n@dataclass\nclass Item:\n    n: int\n    of = {name!r}\n"
+        (bank.path.parent / f"{module}.py").write_text(source)
+    imports = "".join(f"from {module} import Item as {name}\n" for name, module in modules.items())
+    bank.switch("typed: list[Bill] = []\nuntyped: list = []", head(imports))
+
+
+@pytest.mark.parametrize("between", [{"Bill": "finance"}, {"Bill": "billing", "Sale": "sales"}])
+def test_a_class_is_followed_to_another_module_although_it_has_a_namesake(bank, between):
+    with_items_in(bank, Bill="billing")
+    bank["a"].do("self.typed, self.untyped = [Bill(1)], [Bill(2)]")
+    with_items_in(bank, **between)
+    with_items_in(bank, Bill="finance", Sale="sales")
+    bank.restart()
+    assert bank["a"].show("[(one.of, one.n) for one in self.typed + self.untyped]") == "[('Bill', 1), ('Bill', 2)]"
+
+
+@pytest.mark.parametrize(("sale", "remedy"), [("sales", "one at a time"), ("billing", "another name")])
+def test_a_move_is_refused_where_stored_values_could_get_the_wrong_class(bank, sale, remedy):
+    with_items_in(bank, Bill="billing")
+    if sale == "billing":
+        with_items_in(bank, Bill="finance")
+    with pytest.raises(ValueError, match=remedy):
+        with_items_in(bank, Bill="finance", Sale=sale)
+
+
+def test_an_earlier_version_migrates_entries_at_a_few_times_the_cost(bank):
+    def calls_to_read_all():
+        bank["a"].show("self.x[0]")
+        profile = cProfile.Profile()
+        assert profile.runcall(bank["a"].show, "sum(self.x)") == "49500"
+        return sum(entry.callcount for entry in profile.getstats())
+
+    bank.switch(body := "x: quorate.Log[int] = quorate.Log()\n")
+    bank["a"].do("self.x.extend(range(100))")
+    bank.switch(body + "@staticmethod\ndef upgrade_x(old): return 10 * old")
+    in_its_own_version = calls_to_read_all()
+    bank.switch(body + "y: int = 0")
+    assert calls_to_read_all() < 5 * in_its_own_version

@@ -10,7 +10,7 @@ from typing import Any
 
 
 def assigned_attributes(definitions: Iterable[Any], module: str) -> set[str]:
-    """Each `name` of an `x.name = ...` in those of these functions and classes that the module defines."""
+    """The names that these functions and classes assign to, as in `x.name = ...`. Only those of *module* count."""
     own = [one for one in definitions if type(one) is FunctionType or issubclass(type(one), type)]
     own = [one for one in own if one.__module__ == module]
     members = [member for one in own if isinstance(one, type) for member in vars(one).values()]

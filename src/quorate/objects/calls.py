@@ -109,7 +109,7 @@ def stands_for(stored: Any, given: Any) -> bool:
 
 
 def _has_instances(value: Any) -> bool:
-    """Then it was stored with its types."""
+    """Whether there is a record or an enum in a value. State format 2 stored neither."""
     if isinstance(value, Mapping):
         return parts_of(value) is not None or any(map(_has_instances, value.items()))
     is_collection = isinstance(value, list | tuple | set | frozenset | deque)

@@ -297,7 +297,7 @@ def _annotations_of(cls: type) -> dict[str, Any]:
 
 
 def _is_value(value: Any) -> bool:
-    """Methods, properties and slots are none."""
+    """Whether an attribute of a class is data, and no method, property or slot."""
     return not hasattr(type(value), "__get__")
 
 

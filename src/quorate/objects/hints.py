@@ -16,7 +16,7 @@ from copy import deepcopy
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, Literal, TypeVar, get_args, get_origin, get_type_hints
 from zlib import crc32
@@ -83,9 +83,12 @@ class Type:
             return False
         return True
 
-    def adapt(self, value: Any) -> Any:
+    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
         """The value of this type that *value* stands for, as a set for a list. Otherwise *value* itself. One
-        that is mutable and keeps its class is changed in place, as it may be in several places."""
+        that is mutable and keeps its class is changed in place, as it may be in several places.
+
+        A dictionary stands for a record, as state format 2 stored records so. *strictly* is for dictionaries that a
+        program has made: one stands for a record only if the constructor would do nothing but take its items."""
         return value
 
     def describe(self, inside: frozenset[type] = frozenset()) -> str:
@@ -143,7 +146,7 @@ class Scalar(Type):
         if not isinstance(value, self._classes) or (isinstance(value, StandIn) and layout_of(self.hint) is not None):
             raise self._misfit(value)
 
-    def adapt(self, value: Any) -> Any:
+    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
         if isinstance(value, self.hint):
             return value
         parts, layout = parts_of(value), layout_of(self.hint)
@@ -193,14 +196,14 @@ class Either(Type):
                 return
         raise inner or self._misfit(value)
 
-    def adapt(self, value: Any) -> Any:
+    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
         """A value stays if it is of one of the types. A record is not guessed among several."""
         own = [part for part in self.parts if type(value) is (get_origin(part.hint) or part.hint)]
         parts = [part for part in own or self.parts if part.hint is not NoneType]
         if len(parts) > 1:
-            parts = [part for part in parts if part.fits(part.adapt(deepcopy(value)))]
+            parts = [part for part in parts if part.fits(part.adapt(deepcopy(value), strictly=strictly))]
         is_plain = len(parts) == 1 or (parts and not isinstance(value, dict) and not self.fits(value))
-        return parts[0].adapt(value) if is_plain and value is not None else value
+        return parts[0].adapt(value, strictly=strictly) if is_plain and value is not None else value
 
 
 class Constrained(Type):
@@ -217,8 +220,8 @@ class Constrained(Type):
         except msgspec.ValidationError:
             raise Misfit(f"Expected `{self.name}` within the limits of its annotation") from None
 
-    def adapt(self, value: Any) -> Any:
-        return self.parts[0].adapt(value)
+    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
+        return self.parts[0].adapt(value, strictly=strictly)
 
     def describe(self, inside: frozenset[type] = frozenset()) -> str:
         return self.parts[0].describe(inside)
@@ -240,10 +243,10 @@ class Collection(Type):
             raise Misfit(f"Expected `{self.name}`, got a set, which has no order: use `sorted`")
         _check_all(self.parts[0], value[:1] if isinstance(value, range) else value, "[...]")
 
-    def adapt(self, value: Any) -> Any:
+    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
         if type(value) not in _COLLECTIONS:
             return value
-        items = [self.parts[0].adapt(item) for item in value]
+        items = [self.parts[0].adapt(item, strictly=strictly) for item in value]
         cls = self.cls if self.cls in _COLLECTIONS else _CONCRETE.get(self.cls, tuple if type(value) is tuple else list)
         if all(map(operator.is_, items, value)) and type(value) is cls:
             return value
@@ -271,10 +274,10 @@ class Row(Collection):
         for number, part in enumerate(self.parts):
             _check_all(part, (value[number],), f"[{number}]")
 
-    def adapt(self, value: Any) -> Any:
+    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
         if type(value) not in (tuple, list) or len(value) != len(self.parts):
             return value
-        return tuple(part.adapt(item) for part, item in zip(self.parts, value, strict=True))
+        return tuple(part.adapt(item, strictly=strictly) for part, item in zip(self.parts, value, strict=True))
 
 
 class Dictionary(Collection):
@@ -286,10 +289,11 @@ class Dictionary(Collection):
         _check_all(self.parts[0], value.keys(), ".keys()")
         _check_all(self.parts[1], value.values(), "[...]")
 
-    def adapt(self, value: Any) -> Any:
+    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
         if type(value) not in _MAPPINGS:
             return value
-        items = [(self.parts[0].adapt(key), self.parts[1].adapt(item)) for key, item in value.items()]
+        adapt_key, adapt_item = (partial(part.adapt, strictly=strictly) for part in self.parts)
+        items = [(adapt_key(key), adapt_item(item)) for key, item in value.items()]
         with suppress(TypeError):  # they cannot be hashed
             if len(dict(items)) < len(items):  # as "1.5" and "1.50" are one Decimal
                 return value
@@ -332,6 +336,8 @@ class Record(Type):
                     _check_all(field, (part,), f".{name}")
         elif isinstance(value, self.cls):
             record_of(type(value)).check(value)
+        elif type(value) is dict and self._needs_constructor(value):
+            raise Misfit(f"Expected `{self.name}`, got `dict`: call the constructor, `{self.name}(...)`")
         else:
             raise self._misfit(value)
 
@@ -344,10 +350,10 @@ class Record(Type):
             elif name in self.cls.__required_keys__:
                 raise Misfit(f"Expected `{self.name}`, got a dict without {name!r}")
 
-    def adapt(self, value: Any) -> Any:
+    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
         layout = self._layout
         if layout is not None and isinstance(value, self.cls) and type(value) is not self.cls:
-            return record_of(type(value)).adapt(value)
+            return record_of(type(value)).adapt(value, strictly=strictly)
         parts = parts_of(value)
         found: Any = value if parts is None else parts.base[0] if parts.base else parts.attributes
         if layout is not None and layout.base is tuple and type(found) in (list, tuple):
@@ -355,26 +361,21 @@ class Record(Type):
                 found = found if parts is None else layout.items_by_name(parts)
             except (TypeError, ValueError):
                 return value
-            items = tuple(field.adapt(item) for field, item in zip(self.fields.values(), found, strict=False))
+            pairs = zip(self.fields.values(), found, strict=False)
+            items = tuple(field.adapt(item, strictly=strictly) for field, item in pairs)
             made = layout.try_to_put_together(Parts("", "", None, (items + tuple(found[len(items) :]),)))
             return value if made is None else made
-        if not isinstance(found, dict) or (parts is None and not self._fields_of_subclasses.isdisjoint(found)):
+        if not isinstance(found, dict) or (strictly and parts is None and self._needs_constructor(found)):
             return value
-        fields = {name: self.fields.get(name, ANY).adapt(item) for name, item in found.items()}
+        fields = {name: self.fields.get(name, ANY).adapt(item, strictly=strictly) for name, item in found.items()}
         if isinstance(value, dict if layout is None else self.cls) and all(fields[one] is found[one] for one in found):
             return value
         return fields if layout is None else self._with(layout, value, fields)
 
-    @cached_property
-    def _fields_of_subclasses(self) -> set[str]:
-        """A dictionary with one of these was no instance of this class. Only the subclasses on the top level of its
-        module count: whether others exist yet may differ from replica to replica."""
-        family = [self.cls]
-        for cls in family:
-            below = type.__subclasses__(cls)
-            family += [one for one in below if one.__module__ == cls.__module__ and "<" not in one.__qualname__]
-        layouts = filter(None, map(layout_of, family[1:]))
-        return {name for layout in layouts for name in layout.fields} - self.fields.keys()
+    def _needs_constructor(self, items: dict[Any, Any]) -> bool:
+        """Whether the constructor would refuse one of these items, or run code of the user's."""
+        layout = self._layout
+        return layout is not None and (layout.has_own_constructor or not items.keys() <= self.fields.keys())
 
     def _with(self, layout: Layout, value: Any, fields: dict[str, Any]) -> Any:
         """The record with these fields that takes the place of *value*, wherever that is."""

@@ -240,6 +240,15 @@ class Layout:
         return made
 
     @cached_property
+    def has_own_constructor(self) -> bool:
+        """Whether the constructor may do more than set each field to its argument."""
+        cls = self.cls
+        is_written_out = getattr(getattr(cls.__init__, "__code__", None), "co_filename", "<")[0] != "<"
+        has_hooks = hasattr(cls, "__post_init__") or hasattr(cls, "__attrs_post_init__")
+        converts = any(one.converter or one.validator for one in getattr(cls, "__attrs_attrs__", ()))
+        return is_written_out or has_hooks or converts
+
+    @cached_property
     def validate(self) -> Callable[[Any], object] | None:
         """Runs the checks of the constructor again, and may spoil the instance. None: there are none."""
         cls = self.cls
@@ -457,11 +466,16 @@ def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[
             yield from classes_in(vars(value), is_imported=True)
 
 
+Homes = dict[str, list[list[str]]]
+"""By name, for each class of that name, the modules that it has been in (`objects.moves`)."""
+
+
 class Scope:
     """The classes that values may name. At a replica they follow from the source of the service alone, so all replicas
     find the same ones."""
 
-    def __init__(self, classes: Iterable[type] = (), *, is_exact: bool = False) -> None:
+    def __init__(self, classes: Iterable[type] = (), *, is_exact: bool = False, homes: Homes | None = None) -> None:
+        self._homes: Final = homes or {}
         self._is_exact: Final = is_exact
         """Otherwise a class is also found after it has moved to another module, if no other one has its name."""
         self._known: Final[dict[str, dict[str, Layout]]] = {}
@@ -479,8 +493,12 @@ class Scope:
             found = getattr(builtins, name, None)
             return layout_of(found) if isinstance(found, type) else None
         known = self._known.get(name, {})
-        is_the_only_one = len(known) == 1 and not self._is_exact
-        return next(iter(known.values())) if is_the_only_one else known.get(module)
+        if module in known or self._is_exact:
+            return known.get(module)
+        if len(known) == 1:
+            return next(iter(known.values()))
+        others = (other for home in self._homes.get(name, ()) if module in home for other in home)
+        return next((known[other] for other in others if other in known), None)
 
     def admit(self, layout: Layout) -> None:
         """Raise TypeError unless an instance of this class would be read back as one."""

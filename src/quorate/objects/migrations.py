@@ -21,7 +21,8 @@ from quorate.objects.containers import Map
 from quorate.objects.fingerprints import LABEL
 from quorate.objects.format_2.classes import shape_of
 from quorate.objects.hints import Either, Type, classes_of, record_of
-from quorate.objects.instances import layout_of
+from quorate.objects.instances import Homes, layout_of
+from quorate.objects.moves import homes_after
 
 CATALOGUE: Final = b"\0classes"
 """The key of its row."""
@@ -64,7 +65,8 @@ class Migration(msgspec.Struct, array_like=True):
     """The shapes of the target in the version that was replaced, and in the last one that had this migration."""
     version: str = ""
     level: int = 0
-    """That version, whose code runs it, and its number of migrations."""
+    """The version that brought it or last corrected it, and its number of migrations. That version runs it, so an
+    object that has slept is migrated as one that was used."""
     of_format_2: tuple[str, list[str] | None] | None = None
     """If it was in force under state format 2: the shape that this noted in migrated objects. And the names of their
     fields, if that shape names the user's classes, as it then differed from process to process."""
@@ -77,6 +79,9 @@ class Migration(msgspec.Struct, array_like=True):
     """A digest of the code that runs it."""
     fields: list[str] = []
     """Those of the class that runs it."""
+    kept_by: Declared | None = None
+    """The last version that has it unchanged and still fits it. That one runs it where it raises in its own version,
+    because the correction may lie in a class that it uses."""
 
 
 class History(msgspec.Struct, array_like=True):
@@ -107,6 +112,8 @@ class Catalogue(msgspec.Struct, array_like=True):
     values are converted to their annotations, one value may be stored in two rows, and a Map may shrink in a loop."""
     classes: dict[str, History] = {}
     """By the name that the keys of its objects begin with."""
+    homes: Homes = {}
+    """Where the classes of values have been."""
 
     def name_of(self, kind: Kind) -> str:
         """The name under which the objects of a class are stored. It is the full one if another class had its own."""
@@ -118,9 +125,9 @@ read_catalogue: Final = msgspec.msgpack.Decoder(Catalogue).decode
 
 def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tuple[Catalogue, list[str]]:
     """The catalogue once *version* is in force, and the reasons, if any, for which an upgrade to it is refused."""
-    new, objections = deepcopy(catalogue), []
+    new, own = deepcopy(catalogue), [kind for kind in kinds.values() if not kind.is_built_in]
     new.version = version
-    own = [kind for kind in kinds.values() if not kind.is_built_in]
+    new.homes, objections = homes_after(catalogue.homes, own)
     for name in dict.fromkeys(kind.name for kind in own):
         objections += _give_names(new, [kind for kind in own if kind.name == name], kinds[name])
     for kind in own:
@@ -192,26 +199,25 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
     level, history.level = history.level, _level_of(history, own, shapes, version)
     objections += _unclear_direction(history, kind, shapes) + _stranded_entries(history, kind, level)
     for one in own:
-        _choose_version(one, history, kind, version)
+        _note_version(one, history, kind, version, is_new=one not in migrations[:level])
         one.after = shapes[one.target]
     fields = {name: declared.shape for name, declared in kind.types.items()}
     history.shapes, history.declared = shapes, Declared(version, history.level, fields)
     return objections
 
 
-def _choose_version(migration: Migration, history: History, kind: Kind, version: str) -> None:
-    """Choose whose code runs a migration that this version contains too. Usually it is this version's.
-
-    The earlier version's stays if the code is unchanged and the class no longer fits it: the class has lost a field
-    that the migration had, or a later migration changes the types."""
+def _note_version(migration: Migration, history: History, kind: Kind, version: str, *, is_new: bool) -> None:
+    """Note that this version contains a migration. It *is_new* if the replaced version had not run it."""
     code = kind.code_of_migrations[migration.target]
     later = history.migrations[migration.level : history.level] if migration.version and not migration.target else []
     changes_types = any(one.before != one.after for one in later)
     lacks_fields = not migration.target and not set(migration.fields) <= set(kind.fields)
-    if (changes_types or lacks_fields) and code == migration.code:
-        return
-    migration.level = migration.level if later and not changes_types else history.level
-    migration.version, migration.code, migration.fields = version, code, list(kind.fields)
+    level = migration.level if later and not changes_types else history.level
+    if is_new or code != migration.code:
+        migration.version, migration.level, migration.code = version, level, code
+        migration.fields, migration.kept_by = list(kind.fields), None
+    elif not changes_types and not lacks_fields:
+        migration.kept_by = Declared(version, level, {})
 
 
 def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[str]:

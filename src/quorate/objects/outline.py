@@ -9,6 +9,11 @@ from typing import Final
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
+def module_in(file: str) -> str:
+    """The name of the module in a file, whose path begins below the folder from which it is imported."""
+    return file.removesuffix("/__init__.py").removesuffix(".py").replace("/", ".")
+
+
 class Outline:
     """What one file says on its top level. It enters itself into *modules*, which has the service's files by name."""
 
@@ -16,7 +21,7 @@ class Outline:
         self.tree: Final = (tree := ast.parse(source))
         self.file: Final = file
         """Its path below the folder from which it is imported."""
-        self._name = file.removesuffix("/__init__.py").removesuffix(".py").replace("/", ".")
+        self._name = module_in(file)
         self._modules = modules
         imports = list(_imports_of(tree, file.split("/")[:-1]))
         self._imported = {name: meaning for name, meaning in imports if name != "*"}

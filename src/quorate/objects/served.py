@@ -27,7 +27,7 @@ class Served:
         self._earlier: Final[dict[tuple[str, str, int], StoredClass]] = {}
         self.trouble: NotReady | None = None
         """This replica lacks the version of a migration. A method must not be able to catch that."""
-        scope, exact = _scope_of(kinds), _scope_of(kinds, is_exact=True)
+        scope, exact = self._scope_of(kinds), self._scope_of(kinds, is_exact=True)
         is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
         self.classes: Final[dict[str, StoredClass]] = {}
         """By the names under which they are stored."""
@@ -77,8 +77,10 @@ class Served:
             if key not in self._earlier:
                 kind = kinds.get(present.kind.full_name) or kinds[present.kind.name]
                 is_lenient = migration.version == self._catalogue.lenient
-                changes = {"kind": kind, "level": migration.level, "scope": _scope_of(kinds), "is_lenient": is_lenient}
-                self._earlier[key] = replace(present, is_migrating=True, **changes)  # type: ignore[arg-type]
+                level, scope = migration.level, self._scope_of(kinds)
+                self._earlier[key] = replace(
+                    present, kind=kind, level=level, scope=scope, is_lenient=is_lenient, is_migrating=True
+                )
             return run(self._earlier[key])
         finally:
             self._switch(version)
@@ -91,6 +93,6 @@ class Served:
             self.trouble = error
             raise
 
-
-def _scope_of(kinds: Mapping[str, Kind], *, is_exact: bool = False) -> Scope:
-    return Scope((cls for kind in kinds.values() for cls in kind.classes), is_exact=is_exact)
+    def _scope_of(self, kinds: Mapping[str, Kind], *, is_exact: bool = False) -> Scope:
+        classes = (cls for kind in kinds.values() for cls in kind.classes)
+        return Scope(classes, is_exact=is_exact, homes=self._catalogue.homes)

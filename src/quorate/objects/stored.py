@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from quorate.errors import NotReady
 from quorate.nesting import call_nested
 from quorate.objects import codec
 from quorate.objects.classes import Kind
@@ -26,7 +27,7 @@ from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit, type_of
 from quorate.objects.instances import Scope
 from quorate.objects.migrations import Declared, History, Migration
-from quorate.objects.rows import Entry, Rows, encode
+from quorate.objects.rows import ChangedRows, Entry, Rows, encode
 from quorate.objects.surroundings import surround
 
 _ROW: Final = b"\x93"
@@ -210,7 +211,9 @@ class StoredClass:
 
     def _converted(self, name: str, value: Any) -> Any:
         declared = self.kind.types[name]
-        return value if not self.is_lenient and declared.fits(value) else declared.adapt(value)
+        if not self.is_lenient and declared.fits(value):
+            return value
+        return declared.adapt(value, strictly=not self.is_lenient)
 
     def read(self, row: bytes, mutables: list[Any] | None = None) -> Fields:
         """The fields of a row. One whose annotation has changed is converted, if that is possible."""
@@ -241,7 +244,7 @@ class StoredClass:
         """What a field holds once its annotation has changed. Only the default knows the factory of a `defaultdict`
         and the length of a `deque`. Raises Misfit."""
         declared = self.kind.types[name]
-        adapted, cls = declared.adapt(value), getattr(declared, "cls", None)
+        adapted, cls = declared.adapt(value, strictly=not self.is_lenient), getattr(declared, "cls", None)
         if cls not in (defaultdict, deque) or isinstance(value, cls) or not declared.fits(adapted):
             return adapted
         default = self.kind.defaults[name]()
@@ -298,6 +301,18 @@ class StoredClass:
         later = enumerate(migrations[level : self.level], start=level + 1)
         return [(after, one) for after, one in later if one.target in targets and not one.is_abandoned]
 
+    def run_migration(self, migration: Migration, run: Callable[[StoredClass], Any]) -> Any:
+        """Call *run* with the class as the migration's own version has it, and if that raises, as the last version that
+        kept the migration has it. A *run* that raises must change nothing."""
+        try:
+            return self.in_version(self, migration, run)
+        except (NotReady, MemoryError):  # they concern this replica alone
+            raise
+        except Exception:
+            if migration.kept_by is None:
+                raise
+        return self.in_version(self, migration.kept_by, run)
+
     def missed_by(self, row: bytes) -> list[tuple[int, Migration]]:
         """The migrations that an object has missed. One of entries counts if these are still in the object's own row,
         as after a `dict` has become a `Map`."""
@@ -326,7 +341,8 @@ class StoredClass:
         if not isinstance(found, Mapping if isinstance(container, Map) else list | tuple | deque | AbstractSet):
             return row
         contents = replace(self._contents[name], value=ANY, migrations=level, migrate=None, converts=False)
-        container.attach(rows, _prefix_of(key, name), replace(contents, is_migrating=False))
+        changed = ChangedRows(rows)
+        container.attach(changed, _prefix_of(key, name), replace(contents, is_migrating=False))
         if isinstance(found, Mapping):
             container.update((contents.key.adapt(one), value) for one, value in found.items())
         else:
@@ -334,6 +350,7 @@ class StoredClass:
         if len(container) < len(found):
             raise TypeError(f"two keys of {contents.title} would become one: set it in `upgrade`")
         container.flush()
+        changed.pass_on()
         return _ROW + encode(own_level) + encode(shapes) + codec.write(values)
 
     def _migrated_entry(self, name: str, entry: Entry) -> Entry:
@@ -341,7 +358,7 @@ class StoredClass:
             before = migration.replaced
             if before is not None and (entry.stamp is None or entry.stamp[1] != migration.before):
                 entry = self.in_version(self, before, partial(StoredClass._completed_entry, name=name, entry=entry))
-            entry = self.in_version(self, migration, partial(StoredClass._upgrade_entry, name=name, entry=entry))
+            entry = self.run_migration(migration, partial(StoredClass._upgrade_entry, name=name, entry=entry))
         return entry
 
     def _completed_entry(self, name: str, entry: Entry) -> Entry:

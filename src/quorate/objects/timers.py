@@ -63,7 +63,8 @@ def arguments_of(timer: Timer, method: Method, scope: Scope) -> dict[str, Any]:
     """Those whose annotation has changed since are converted. Raises TypeError if the method does not take them."""
     bound: dict[str, Any] = codec.read(timer.arguments, scope)
     types = {name: method.types.get(name, ANY) for name in timer.parameters}
-    bound |= {name: one.adapt(bound[name]) for name, one in types.items() if one.shape != timer.parameters[name]}
+    changed = {name: one for name, one in types.items() if one.shape != timer.parameters[name]}
+    bound |= {name: one.adapt(bound[name], strictly=True) for name, one in changed.items()}
     method.check(bound)
     return bound
 

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NamedTuple
 
 from quorate.nesting import call_nested
 from quorate.objects import codec
@@ -27,10 +28,10 @@ def migrate(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
             row = stored.in_version(stored, migration.replaced, partial(_completed, rows=rows, key=key, row=row))
         if migration.target and has_types(row):
             move = partial(StoredClass.move_out, rows=rows, key=key, row=row, name=migration.target, level=level - 1)
-            row = stored.in_version(stored, migration, move)
+            row = stored.run_migration(migration, move)
         elif not migration.target:
             run = partial(_upgrade, rows=rows, key=key, row=row, seen=seen, migration=migration)
-            written, containers = stored.in_version(stored, migration, run)
+            written, containers = stored.run_migration(migration, run)
             row = with_level(written, level)
     for name in (name for name in stored.history.containers if name not in containers):
         stored.container(rows, key, name).clear()
@@ -88,32 +89,36 @@ def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str], m
     written = {name: codec.write(value) for name, value in mutable.items()}
     # The class has the others. Without them here, one that is set to its default is noticed too.
     immutable = {name: own.pop(name) for name in names if name not in mutable}
-    unreadable = {name: _Unreadable(name) for name in immutable if name in misfits}
-    own |= unreadable
-    run()
-    alone = [name for name in immutable if name not in own or (name in unreadable and own[name] is unreadable[name])]
+    with ExitStack() as each:
+        for name in immutable.keys() & misfits:
+            each.enter_context(_unreadable(type(instance), name))
+        run()
+    alone = [name for name in immutable if name not in own]
     own |= {name: immutable[name] for name in alone}
     return alone + [name for name, one in mutable.items() if own.get(name) is one and codec.write(one) == written[name]]
 
 
-class _Unreadable:
-    """Stands in a field whose stored value no longer fits, until the migration sets it. The default would be taken for
-    that value."""
-
-    def __init__(self, name: str) -> None:
-        self._name = name
-
-    def refuse(self, *_: object) -> NoReturn:
-        """Every use ends here."""
-        raise TypeError(f'the stored value of `{self._name}` does not fit its annotation: read `old["{self._name}"]`')
-
-    __getattr__ = refuse
+@contextmanager
+def _unreadable(cls: type, name: str) -> Iterator[None]:
+    """Let reading a field raise until it is set. Its default would be taken for the stored value."""
+    default, is_inherited = getattr(cls, name), name not in vars(cls)
+    setattr(cls, name, _Unreadable(name, default))
+    try:
+        yield
+    finally:
+        delattr(cls, name) if is_inherited else setattr(cls, name, default)
 
 
-_OPERATORS: Final = ("add", "sub", "mul", "truediv", "floordiv", "mod", "pow", "and", "or")
-_USES: Final = "eq ne lt le gt ge bool int float index round neg abs str format len iter getitem contains"
-for _use in (*_OPERATORS, *(f"r{name}" for name in _OPERATORS), *_USES.split()):
-    setattr(_Unreadable, f"__{_use}__", _Unreadable.refuse)
+class _Unreadable(NamedTuple):
+    """A descriptor. Python asks it only while the instance has no attribute of its name."""
+
+    name: str
+    default: Any
+
+    def __get__(self, instance: object, cls: type) -> Any:
+        if instance is None:
+            return self.default
+        raise TypeError(f'the stored value of `{self.name}` does not fit its annotation: read `old["{self.name}"]`')
 
 
 class _Twins:

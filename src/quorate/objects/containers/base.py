@@ -61,7 +61,8 @@ class Contents:
             value = self.value.read_format_2(entry.value)
         else:
             value = codec.read(entry.value, self.scope)
-            value = value if entry.stamp[1] == self.value.shape else self.value.adapt(value)
+            if entry.stamp[1] != self.value.shape:
+                value = self.value.adapt(value, strictly=not self.is_lenient)
         try:
             self.value.check(value)
         except Misfit as misfit:
@@ -77,7 +78,8 @@ class Contents:
         try:
             if self.converts or self.is_migrating:
                 value = codec.read(codec.write(value, self.scope), self.scope)
-                value = self.value.adapt(value) if self.converts or not self.value.fits(value) else value
+                if self.converts or not self.value.fits(value):
+                    value = self.value.adapt(value, strictly=not self.is_lenient)
             written = codec.write(value, self.scope, owners, self.title)
             self.value.check(value)
         except Misfit as misfit:

@@ -1,0 +1,44 @@
+"""Follows the classes of values from module to module.
+
+A stored value names its class and that class's module. Where several classes have one name, the module decides. So the
+catalogue remembers, for each of the service's own classes, all modules that it has been in.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from quorate.objects.classes import Kind
+from quorate.objects.instances import Homes, layout_of
+from quorate.objects.outline import module_in
+
+
+def homes_after(before: Homes, kinds: Iterable[Kind]) -> tuple[Homes, list[str]]:
+    """The homes once these classes are in force, and the reasons, if any, for which that is refused."""
+    homes, objections = {}, []
+    for name, modules in sorted(_modules_by_name(kinds).items()):
+        known = before.get(name, [])
+        stayed = [home for home in known if not modules.isdisjoint(home)]
+        left = [home for home in known if modules.isdisjoint(home)]
+        new = sorted(modules.difference(*stayed))
+        if len(left) == len(new) == 1:
+            homes[name] = [*stayed, left[0] + new]
+        else:
+            homes[name] = [*stayed, *([module] for module in new)]
+            if left and new:
+                objections.append(f"it is unclear which class {name} has moved where: move or add one at a time")
+        for both in (sorted(modules.intersection(home)) for home in stayed):
+            if len(both) > 1:
+                objections.append(f"one class {name} was in {' and in '.join(both)}: give the new one another name")
+    return homes, objections
+
+
+def _modules_by_name(kinds: Iterable[Kind]) -> dict[str, set[str]]:
+    """The classes of libraries are left out, as they may differ from replica to replica."""
+    found: dict[str, set[str]] = {}
+    for kind in kinds:
+        own = set(map(module_in, kind.sources))
+        for layout in filter(None, map(layout_of, kind.classes)):
+            if layout.module in own:
+                found.setdefault(layout.name, set()).add(layout.module)
+    return found
