@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from quorate.core.effects import Trace
-from quorate.lab.attack.witness import Witness
+from quorate.lab.attack.witness import PATIENCE, Witness
 
 
 def numbers_told(witness: Witness, executed: range) -> list[int]:
@@ -19,3 +19,13 @@ def test_a_sudden_load_is_thinned_out_before_the_watcher_knows_of_it() -> None:
     witness = Witness()
     assert numbers_told(witness, range(1, 1000)) == [1, 2, 3, 4, 8, 16, 64, 256]
     assert numbers_told(witness, range(1000, 1003)) == [1000, 1001, 1002]
+
+
+def test_a_replica_that_has_stood_still_goes_on_looking_until_it_could_have_been_asked(monkeypatch) -> None:
+    witness, times = Witness(), [1]
+    monkeypatch.setattr("quorate.lab.attack.witness.now", lambda: times[-1])
+    witness.tell(0, 1, False)
+    times.append(10 * PATIENCE)
+    assert witness.is_watched
+    times.append(11 * PATIENCE)
+    assert not witness.is_watched

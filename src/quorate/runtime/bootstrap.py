@@ -87,6 +87,10 @@ class Fittings:
         """What the node drives."""
         return assembly.replica
 
+    def reception_of(self, assembly: Assembly, refusals: Refusals) -> Reception:
+        """What opens the frames that the links bring."""
+        return Reception(assembly.authenticator, refusals)
+
     def handler_of(self, assembly: Assembly) -> LinkHandler:
         """What handles the replica's links."""
         return assembly.node
@@ -132,7 +136,7 @@ class Assembly:
             fittings.core_of(self),
             driver,
             roster,
-            Reception(self.authenticator, refusals),
+            fittings.reception_of(self, refusals),
             self.inspector.answer,
             self.telemetry,
             clock,

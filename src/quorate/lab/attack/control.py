@@ -9,6 +9,7 @@ A connection carries one command and its answer. The end of the stream ends each
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import os
 import socket
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -20,6 +21,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from quorate.errors import QuorateError
+from quorate.runtime.lifetime import LOCK_FILE
 
 SOCKET_FILE: Final = "lab.sock"
 _COMMAND_BYTES_MAX: Final = 1 << 20
@@ -209,6 +211,22 @@ async def tell(folder: Path, seconds: float = _SECONDS, record: bool = False) ->
         return await ask(folder, Tell(record), seconds)
     except NotRunning:
         return None
+
+
+def is_held(folder: Path) -> bool:
+    """Whether a process runs the replica in *folder*, with a socket or without one.
+
+    A replica that starts fails if somebody holds its lock. So this, which is asked twice a second, tries the lock only
+    while the process that took it last exists."""
+    try:
+        with (folder / LOCK_FILE).open("rb") as file:
+            os.kill(int(file.read()), 0)
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    except (OSError, ValueError, OverflowError):
+        pass
+    return False
 
 
 async def _exchange(folder: Path, request: bytes) -> bytes:

@@ -22,10 +22,12 @@ from quorate.lab.attack.control import Behave, Command, Cut, Jump, Lie, Tell, To
 from quorate.lab.attack.lossy_links import Wire
 from quorate.lab.attack.members import is_laboratory
 from quorate.lab.attack.turncoat import Turncoat
+from quorate.lab.attack.witness import WitnessedReception
 from quorate.net.links import LinkHandler
 from quorate.runtime.bootstrap import Assembly, Fittings, run_replica
 from quorate.runtime.lifetime import begin_anew
 from quorate.runtime.ports import SystemClock
+from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.telemetry import configure_logging, is_watching
 from quorate.services.loading import load_service
 
@@ -74,6 +76,10 @@ class LabFittings(Fittings):
         self.turncoat = Turncoat(assembly.replica, fresh, tools)
         self.turncoat.is_watched = is_watching()
         return self.turncoat
+
+    def reception_of(self, assembly: Assembly, refusals: Refusals) -> Reception:
+        """The ordinary checks, whose refusals the witness sees."""
+        return WitnessedReception(assembly.authenticator, refusals, self.turncoat.witness)
 
     def handler_of(self, assembly: Assembly) -> LinkHandler:
         """The node, behind links that can be cut."""

@@ -11,11 +11,12 @@ from __future__ import annotations
 
 from collections import OrderedDict, deque
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from quorate.core.effects import Broadcast, Effect, Send, SendReply, Trace
-from quorate.core.ports import Opened
-from quorate.errors import MalformedMessage
+from quorate.core.ports import Authenticator, Opened
+from quorate.errors import AuthenticationFailed, MalformedMessage
 from quorate.lab.attack.callers import now
 from quorate.lab.run_file.lines import Line, Names, describe_message, describe_step, encode_line, readable
 from quorate.messages.codec import decode, decode_batch, decode_envelope
@@ -32,6 +33,8 @@ from quorate.messages.protocol import (
     Request,
     ViewChange,
 )
+from quorate.runtime.ports import Link
+from quorate.runtime.reception import Reception, Refusals
 
 LINES_MAX: Final = 20_000
 REQUESTS_MAX: Final = 4_096
@@ -45,6 +48,11 @@ BURST: Final = 4
 number, because the watcher needs a second or two to notice that an idle cluster has become busy."""
 PATIENCE: Final = 5_000_000
 """When nobody has asked for so long, in microseconds, nobody watches."""
+GRACE: Final = 2_000_000
+"""For so much longer a replica looks after it has noticed that. It may have stood still itself, and then it reads what
+has arrived meanwhile before it reads the watcher's question."""
+GARBAGE_MAX: Final = 100
+"""So many frames that are no message are told in one answer. A liar may send any number."""
 LOOKED_AT: Final = frozenset({PrePrepare, Prepare, Commit, Checkpoint, ViewChange, NewView})
 STEPS: Final = ("prepared", "committed", "executed", "executed-tentatively", "stable")
 RARE_STEPS: Final = ("view-change", "entered-view", "state-fetched")
@@ -79,6 +87,9 @@ class Witness:
         """How many numbers were looked at since the watcher asked last."""
         self._has_values = False
         self._asked_at = 0
+        self._missed_at: int | None = None
+        """When it has noticed that the watcher's next question is overdue."""
+        self._garbage_told = 0
         self._came: OrderedDict[RequestKey, int] = OrderedDict()
         self._large: deque[tuple[Request, bytes]] = deque(maxlen=LARGE_MAX)
         """The latest large requests and their bytes. They travel apart from their batch, which has their digests."""
@@ -88,7 +99,7 @@ class Witness:
         """The lines since the *after*-th, and how many there were in all. From now on look at every *stride*-th
         number."""
         self._stride, self._has_values, self._asked_at = stride, has_values, now()
-        self._numbers_told = 0
+        self._numbers_told, self._garbage_told, self._missed_at = 0, 0, None
         missing = min(len(self._lines), max(0, self._written - after))
         return self._written, tuple(self._lines)[len(self._lines) - missing :]
 
@@ -96,24 +107,42 @@ class Witness:
     def is_watched(self) -> bool:
         """Whether somebody has asked lately."""
         if self._stride and now() - self._asked_at > PATIENCE:
-            self._stride = 0
-            for table in (self._came, self._large, self._followed):
-                table.clear()
+            self._missed_at = self._missed_at or now()
+            if now() - self._missed_at > GRACE:
+                self._stride = 0
+                for table in (self._came, self._large, self._followed):
+                    table.clear()
         return self._stride > 0
 
     # ------------------------------------------------------------------------------------------- what it sees
 
     def hears(self, opened: Opened) -> None:
-        """An authentic message has come. Its sender writes what it says."""
+        """An authentic message has come. All of it is told, since its sender may not be observed."""
         message = opened.message
         if isinstance(message, Request):
             self._note_request(message, opened.envelope.payload)
         elif self._is_looked_at(message):
             attachments = opened.envelope.attachments
-            if isinstance(message, PrePrepare):
-                self._follow(attachments)
             line = self._describe(message, attachments)
-            self._put("got", {key: line[key] for key in ("m", "as", "v", "n", "d") if key in line})
+            if isinstance(message, PrePrepare):
+                line = _naming(line, [request for request, _, _ in self._follow(attachments)])
+            self._put("got", line)
+
+    def refuses(self, frame: bytes, sender: int, authenticator: Authenticator) -> None:
+        """A frame has come by the link of another replica, and the rules will not hear of it."""
+        reason = "not authentic"
+        try:
+            message = decode(decode_envelope(frame).payload)
+        except MalformedMessage:
+            self._garbage_told += 1
+            if self._garbage_told <= GARBAGE_MAX:
+                self._put("got", {"m": "GARBAGE", "from": sender, "refused": reason})
+            return
+        if self._is_looked_at(message):
+            with suppress(AuthenticationFailed, MalformedMessage):
+                authenticator.open(frame)
+                reason = "of another sender"
+            self._put("got", {**self._describe(message, ()), "from": sender, "refused": reason})
 
     def _note_request(self, message: Request, payload: bytes) -> None:
         key = (message.client, message.session, message.timestamp)
@@ -148,8 +177,7 @@ class Witness:
             for request, came, text in followed:
                 values = {"text": text} if self._has_values else {}
                 self._put("msg", {"m": "REQUEST", "r": [request], **values}, came)
-            others = line.get("more", 0) + len(line["r"] or ()) - len(followed)
-            line |= {"r": [request for request, _, _ in followed]} | ({"more": others} if others else {})
+            line = _naming(line, [request for request, _, _ in followed])
         receiver = effect.receiver if isinstance(effect, Send) else None
         self._put("msg", {**line, "to": receiver})
 
@@ -203,3 +231,24 @@ class Witness:
     def _put(self, kind: str, line: Line, at: int | None = None) -> None:
         self._written += 1
         self._lines.append(encode_line({"k": kind, "t": now() if at is None else at, **line}))
+
+
+def _naming(proposal: Line, followed: list[str]) -> Line:
+    """The line of a proposal that names only these of its requests, and counts the others."""
+    others = proposal.get("more", 0) + len(proposal["r"] or ()) - len(followed)
+    return proposal | {"r": followed} | ({"more": others} if others else {})
+
+
+class WitnessedReception(Reception):
+    """Tells the witness of the frames that it refuses. Else they could not be told from frames that never came."""
+
+    def __init__(self, authenticator: Authenticator, refusals: Refusals, witness: Witness) -> None:
+        super().__init__(authenticator, refusals)
+        self._witness = witness
+
+    def open(self, link: Link, frame: bytes) -> Opened | None:
+        """The message in *frame*; None: it was refused."""
+        opened = super().open(link, frame)
+        if opened is None and link.peer.replica_id is not None and self._witness.is_watched:
+            self._witness.refuses(frame, link.peer.replica_id, self._authenticator)
+        return opened
