@@ -14,6 +14,7 @@ LOOK_LIVE = f"""(count) => JSON.stringify({{
 
 LIVE_CLAIMS = []
 AWAY = ("kill", "cut", "pause", "recover")
+BLAMELESS = ("pause", "unobserved")
 RECORDED = ("prepared", "committed", "executed", "entered-view", "view-change")
 
 
@@ -64,7 +65,15 @@ class LiveJudge(Judge):
         noted = " ".join(line.get("reason", "") for line in own if line["view"] == view)
         if reason.startswith("two different proposals"):
             return "told others something else" in noted
-        return "f + 1" in noted if reason.startswith("f + 1") else super().has_reason(now, by, view, reason)
+        if not reason.startswith("f + 1"):
+            return super().has_reason(now, by, view, reason)
+        calls = [m for m in self.sent["VIEW-CHANGE"] if m["to"] == by and m["v"] >= view and m["at"]]
+        for step in self.did("view-change", now, by=by, view=view):
+            causes = [m for m in calls if m["real"] + (m["took"] or 0) <= step["real"]]
+            drawn = {m["from"] for m in causes if m["at"][0] <= step["t"]}
+            if len(drawn) < min(self.f + 1, len({m["from"] for m in causes})):
+                return False
+        return "f + 1" in noted
 
     def away(self, now):
         return {at for at in range(self.n) if any(self.has(at, what, now) for what in AWAY)}
@@ -72,9 +81,10 @@ class LiveJudge(Judge):
 
 def faults_against_records(seen, records, broken):
     """What a picture says, and the replicas do not. *records* has the steps of those that were honest and ran all the
-    time, and *broken* what was done to whom. Any replica may stand still on a busy machine."""
+    time, and *broken* what was done to whom. On a busy machine any replica may stand still, or be slow to open its
+    socket."""
     header, *lines = seen["drawn"]
-    accused = {(line["who"], line["what"]) for line in lines if line["k"] == "do" and line["what"] != "pause"}
+    accused = {(line["who"], line["what"]) for line in lines if line["k"] == "do" and line["what"] not in BLAMELESS}
     for who, what in (accused | {(who, "lie") for who in header["lied"]}) - broken:
         yield f"replica {who} is accused: {what}"
     for step in (line for line in lines if line.get("e") in RECORDED and line["by"] in records):
@@ -101,6 +111,16 @@ def live_claim(pattern):
 @live_claim(r"Replica (\d+) is out of service\.")
 def _(judge, now, replica):
     return replica in judge.away(now)
+
+
+@live_claim(r"Replica (\d+) runs, but is not observed: only what other replicas get from it is drawn\.")
+def _(judge, now, replica):
+    return judge.has(replica, "unobserved", now)
+
+
+@live_claim(r"That takes (\d+) VIEW-CHANGEs\.")
+def _(judge, now, needed):
+    return needed == judge.quorum
 
 
 @live_claim(r"Replica (\d+) stops lying\.")

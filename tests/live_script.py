@@ -36,6 +36,7 @@ class Script:
     def ask(self, at):
         place = self.live._places[at]
         if silence := self.states[at].get("silence"):
+            self.seen[at] = [] if silence == "unobserved" else self.seen[at]
             self.live._note_silence(place, silence)
             return
         told = {"lies": (), "has_lied": False, "view": 0, "seen": tuple(self.seen[at])} | self.states[at]
@@ -43,15 +44,19 @@ class Script:
         self.seen[at] = []
 
     def request(self, voters=range(4), late=()):
+        self.order(voters, late)
+        self.wait()
+
+    def order(self, voters, late=(), view=0):
         self.number += 1
         n, r = self.number, [f"ab.7.{self.number}"]
-        slot, step = {"v": 0, "n": n, "d": f"a{n}"}, {"view": 0, "sequence_number": n, "digest": f"a{n}"}
-        self.send(0, [*voters, *late], "PRE-PREPARE", r=r, **slot)
+        slot, step = {"v": view, "n": n, "d": f"a{n}"}, {"view": view, "sequence_number": n, "digest": f"a{n}"}
+        self.send(view, [*voters, *late], "PRE-PREPARE", r=r, **slot)
         for by in voters[1:]:
             self.send(by, [*voters, *late], "PREPARE", **slot)
         for by in voters:
             self.note(by, "step", e="prepared", **step)
-            self.note(by, "msg", m="REPLY", v=0, r=r, d="ee", tentative=True)
+            self.note(by, "msg", m="REPLY", v=view, r=r, d="ee", tentative=True)
         for by in voters:
             self.send(by, [*voters, *late], "COMMIT", **slot)
         for by in voters:
@@ -59,24 +64,26 @@ class Script:
             self.note(by, "step", e="executed", **step)
         for by in late:
             self.note(by, "msg", m="REPLY", v=1, r=r, d="ee")
+
+    def leave_view(self, by, hearers, view=1, reason=WAITED):
+        self.note(by, "step", e="view-change", view=view, reason=reason)
+        self.send(by, hearers, "VIEW-CHANGE", v=view, prepared=[], checkpoints=[])
+        self.states[by] |= {"view": None, "wanted_view": view}
+
+    def enter_view(self, view, replicas):
+        self.send(view, replicas, "NEW-VIEW", v=view, chosen=[], checkpoints=[])
+        for by in sorted(replicas, key=lambda at: (at - view) % 4):
+            self.note(by, "step", e="entered-view", view=view)
+            self.states[by] |= {"view": view}
+
+    def begin_view(self, view=1):
+        self.enter_view(view, range(4))
         self.wait()
 
-    def leave_view(self, by, hearers):
-        self.note(by, "step", e="view-change", view=1, reason=WAITED)
-        self.send(by, hearers, "VIEW-CHANGE", v=1, prepared=[], checkpoints=[])
-        self.states[by] |= {"view": None, "wanted_view": 1}
-
-    def begin_view(self):
-        self.send(1, range(4), "NEW-VIEW", v=1, chosen=[], checkpoints=[])
-        for by in (1, 2, 3, 0):
-            self.note(by, "step", e="entered-view", view=1)
-            self.states[by] |= {"view": 1}
-        self.wait()
-
-    def change_view(self):
+    def change_view(self, view=1):
         for by in (1, 2, 3):
-            self.leave_view(by, range(4))
-        self.begin_view()
+            self.leave_view(by, range(4), view)
+        self.begin_view(view)
 
     def episode(self, after=0):
         answer = self.live.routes()["/live"](json.dumps(after).encode())

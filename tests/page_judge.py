@@ -87,7 +87,7 @@ class Judge:
         self.messages = [line for line in events if line["k"] == "msg"]
         self.forged, self.about = set(), defaultdict(list)
         for line in events:
-            if line.get("reason") == "not authentic":
+            if line.get("reason") in ("not authentic", "of another sender"):
                 self.forged.add((line["t"], line["sender"], line["by"], line["type"]))
             if line["k"] == "step" and self.is_honest(line["by"], line["t"]):
                 self.steps[line["e"]].append(line)
@@ -312,7 +312,8 @@ class Judge:
 
     def check_plate(self, replica, role, fault, view, now):
         assert (fault == "is dead") == self.is_down(replica, now), f"at {now} replica {replica} {fault or 'runs'}"
-        if fault == "is dead" or self.recovers(replica, now) or not self.is_honest(replica, now):
+        assert (fault == "runs unobserved") == self.has(replica, "unobserved", now), f"replica {replica} {fault}"
+        if fault in ("is dead", "runs unobserved") or self.recovers(replica, now) or not self.is_honest(replica, now):
             return
         own, is_entered = self.view_of(replica, now)
         apart = f"{'still' if own < view else 'alone'} in view {own}"

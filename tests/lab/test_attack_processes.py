@@ -84,7 +84,7 @@ def test_the_lab_page_shows_what_a_running_cluster_does(running: Any, quorate: A
     recording = running.directory / "run.jsonl"
     cluster = LiveCluster(running.directory, has_values=False)
     cluster.start()
-    recorder = LiveRecorder(recording, cluster.newest)
+    recorder = LiveRecorder(recording, cluster)
     recorder.start()
     for _ in range(200):
         quorate("invoke", f"{running.directory}/client", "--", "SET", "secret-key", "secret-value")

@@ -77,7 +77,7 @@ def test_a_number_that_only_opens_a_session_does_not_take_the_place_of_the_reque
 
 def test_a_recording_holds_one_incarnation(cluster, tmp_path):
     live = LiveCluster(cluster.path, has_values=False)
-    recorder = LiveRecorder(tmp_path / "run.jsonl", live.newest)
+    recorder = LiveRecorder(tmp_path / "run.jsonl", live)
     recorder.start()
     execute(live, 1, "ab.7.1", 1)
     recorder.look()

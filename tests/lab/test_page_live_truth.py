@@ -67,8 +67,8 @@ class Visit:
         open_at(page, link, "/live")
         self.wait_for(lambda: self.pictures)
 
-    def start(self, replica):
-        command = [sys.executable, "-m", "quorate", "lab-replica", str(self.cluster.replica(replica))]
+    def start(self, replica, how="lab-replica"):
+        command = [sys.executable, "-m", "quorate", how, str(self.cluster.replica(replica))]
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.processes[replica] = self.stack.enter_context(process)
         self.stack.callback(process.kill)
@@ -143,7 +143,7 @@ class Visit:
         sight = self.pictures[-1]["sights"][-1]
         for at, process in self.processes.items():
             role, fault = sight["plates"][at]
-            if process.poll() is not None:
+            if process.poll() is not None or "replica" in process.args:
                 continue
             told = self.result(ask(self.cluster.replica(at), Watch(2**62, self.live._stride), 60))
             if fault != ("lies" if told.lies else "has lied" if told.has_lied else ""):
@@ -242,4 +242,37 @@ def test_an_absence_is_shown_truly(visit, replica, button, what):
     visit.send(2)
     visit.live.routes()["/do"](json.dumps({"what": "end", "who": replica}).encode())
     visit.send_until("has committed")
+    visit.judge()
+
+
+@pytest.mark.parametrize("replica", [2, 0], ids=("backup", "primary"))
+def test_a_replica_that_runs_without_the_laboratory_is_not_called_dead(visit, replica):
+    visit.send_until("has committed")
+    visit.do(replica, "Die", "kill")
+    visit.wait_for_plate(replica, "is dead")
+    visit.start(replica, "replica")
+    visit.wait_for_plate(replica, "runs unobserved")
+    visit.send(3)
+    visit.send_until(f"Replica {replica} runs, but is not observed")
+    visit.judge()
+
+
+def test_a_vote_with_a_wrong_mac_is_refused_and_not_lost(visit):
+    visit.do(2, f"It {LIES['partial-macs']['does']}", "lie")
+    visit.wait_for_plate(2, "lies")
+    first = len(visit.pictures)
+    visit.send_until("has committed")
+    lines = [line for picture in visit.pictures[first:] for line in picture["lines"]]
+    assert {line["sender"] for line in lines if line.get("reason") == "not authentic"} == {2}
+    visit.judge()
+
+
+def test_a_view_change_without_a_quorum_is_drawn(visit):
+    visit.send_until("has committed")
+    for replica in (0, 1):  # the page refuses a second fault
+        visit.broken.add((replica, "kill"))
+        visit.processes[replica].kill()
+    visit.page.get_by_role("button", name="Send a request").click()
+    visit.wait_for(lambda: any("sends VIEW-CHANGE" in told["text"] for each in visit.pictures for told in each["told"]))
+    visit.wait_for(lambda: "there is no quorum" in visit.pictures[-1]["sights"][-1]["caption"])
     visit.judge()

@@ -344,7 +344,7 @@ FAULTS = {
 
 @pytest.mark.parametrize("what", FAULTS)
 def test_a_fault_ends_in_a_recording(page, script, tmp_path, what):
-    recorder = LiveRecorder(tmp_path / "run.jsonl", script.live.newest)
+    recorder = LiveRecorder(tmp_path / "run.jsonl", script.live)
     for state, voters in ((FAULTS[what], range(3)), ({}, range(4))):
         script.states[3] = state
         script.request(voters)
@@ -524,3 +524,47 @@ def test_a_long_view_change_keeps_its_order_and_its_times(page, script):
     assert page.evaluate(fates) == [[True, False], [False, False]], "lost in the cut, then received alive"
     pauses = page.evaluate("lab.player.pace.pauses.map((pause) => lab.run.timeBetween(...pause))")
     assert round(max(pauses) / SECOND) == 19
+
+
+@pytest.mark.parametrize("who", [0, 2], ids=("primary", "backup"))
+def test_a_replica_that_is_not_observed_is_not_called_faulty_and_its_votes_count(page, script, who):
+    script.states[3], script.states[who] = FAULTS["kill"], {"silence": "unobserved"}
+    script.wait(2)
+    script.request(range(3))
+    last = play_live(page, script.episode())
+    assert last["plates"][who][1] == "runs unobserved"
+    assert f"1 faulty, and replica {who} not observed." in text_of(page, "#meter")
+    assert {each["by"] for each in last["ballots"] if each["tick"]} == {0, 1, 2} - {who}
+    assert [each["status"] for each in last["ballots"] if each["kind"] == "reply"] in (["not known"], [""])
+
+
+@pytest.mark.parametrize("reason", ["not authentic", "of another sender"])
+def test_a_refused_vote_arrives_and_is_not_counted(page, script, reason):
+    script.order(range(3), late=[3])
+    vote = {"m": "PREPARE", "v": 0, "n": 1, "d": "a1"}
+    script.send(3, (), **vote)
+    script.note(1, "got", **vote, **{"as": 3, "from": 3, "refused": reason})
+    script.wait()
+    last = play_live(page, script.episode())
+    assert 3 not in {voter for each in last["ballots"] if each["by"] == 1 for voter, _ in each["dots"]}
+    page.evaluate(
+        "lab.choose({ flight: lab.run.flights.find((m) => m.m === 'PREPARE' && m.from === 3 && m.to === 1) })"
+    )
+    card = text_of(page, "#card")
+    page.keyboard.press("Escape")
+    assert ("in vain" in card, "lost" in card) == (True, False)
+
+
+@pytest.mark.parametrize("views", [(1, 1), (1, 2)], ids=("the same view", "a later view"))
+@pytest.mark.parametrize("begins", [True, False])
+def test_a_replica_joins_others_only_after_their_calls_have_arrived(page, script, views, begins):
+    for by, view in zip((2, 3), views, strict=True):
+        script.leave_view(by, (1, 2, 3), view)
+    script.leave_view(1, range(4), reason="f + 1 others left the view")
+    script.send(2, [0], "VIEW-CHANGE", v=1, prepared=[], checkpoints=[])
+    script.leave_view(0, range(4), reason="f + 1 others left the view")
+    if begins:
+        script.enter_view(1, (0, 1, 2))
+    script.wait()
+    play_live(page, script.episode())
+    assert page.evaluate("lab.player.told.filter(({ text }) => text.includes('f + 1 others')).length") == 2

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import sys
 import webbrowser
 from pathlib import Path
-from typing import Final
+from typing import Final, NoReturn
 
 import click
 
@@ -21,6 +22,7 @@ from quorate.lab.page.server import PageServer, Route
 
 PORT: Final = 4747
 """The page is here if the port is free. So a link that somebody has sent finds the page."""
+STOPPING: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 @click.command()
@@ -64,23 +66,40 @@ def lab(
         raise ConfigurationError("--values and --record are about a running cluster: name its folder")
     about, more, place = _find(source) if cluster is None else ({"kind": "live"}, cluster.routes(), "/live")
     server = _listen(port, routes_of(about, more))
-    recorder = None if cluster is None or record is None else LiveRecorder(Path(record), cluster.newest)
+    recorder = None if cluster is None or record is None else LiveRecorder(Path(record), cluster)
+    _serve(server, place, recorder, opens=not no_browser and _has_screen())
+    say("stopped")
     if recorder is not None:
-        recorder.start()
+        say(f"watch it again: quorate lab {record}")
+
+
+def _serve(server: PageServer, place: str, recorder: LiveRecorder | None, opens: bool) -> None:
+    """Serve the page until a signal comes, and then finish the recording."""
     link = server.link + place
-    say(f"the lab page: {link}")
-    say("Ctrl-C stops it.")
-    if not no_browser and _has_screen():
-        webbrowser.open(link)
     try:
+        for number in STOPPING:
+            if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+                signal.signal(number, _stop)
+        if recorder is not None:
+            recorder.start()
+        say(f"the lab page: {link}")
+        say("Ctrl-C stops it.")
+        if opens:
+            webbrowser.open(link)
         server.serve_forever()
     except KeyboardInterrupt:
-        say("stopped")
+        pass
     finally:
         server.server_close()
         if recorder is not None:
             recorder.end()
-            say(f"watch it again: quorate lab {record}")
+
+
+def _stop(*_: object) -> NoReturn:
+    """Only the first signal counts. A second one would cut off the recording, whose end takes a few seconds at most."""
+    for number in STOPPING:
+        signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
 
 
 def _cluster(source: str | None, values: bool) -> LiveCluster | None:

@@ -82,5 +82,5 @@ class Interventions:
             await ask(self._folder(replica), Behave())
         except NotRunning:
             raise ConfigurationError(
-                f"replica {replica} is dead, and comes back when `quorate up` starts all of them again"
+                f"replica {replica} is dead. Start it again: quorate lab-replica {self._folder(replica)}"
             ) from None

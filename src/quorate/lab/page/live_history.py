@@ -12,11 +12,20 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
+from pathlib import Path
 from typing import Final
 
+from quorate.lab.attack.control import Told
+from quorate.lab.attack.witness import BURST
 from quorate.lab.run_file.lines import Line
 
 CHANGES_MAX: Final = 100
+STRIDES_MAX: Final = 1_000
+SETTLED: Final = 300_000
+"""What a replica has seen is complete so long, in microseconds, before its last answer."""
+SILENT: Final = ("kill", "pause", "unobserved")
+"""The troubles with which a replica does not answer. One that is unobserved runs without the laboratory's socket: that
+is no fault, but it lasts and ends like one."""
 
 Holding = dict[tuple[int, str], Line]
 """The changes that hold at a moment, by replica and subject."""
@@ -143,6 +152,48 @@ class History:
             if trouble.until is not None:
                 yield {"k": "over", "t": trouble.until, "what": trouble.what, "who": self.replica}
         yield from self._views
+
+
+class Place:
+    """What is known of one replica."""
+
+    def __init__(self, replica: int, folder: Path) -> None:
+        self.replica = replica
+        self.folder = folder
+        self.after = 0
+        self.heard_at = 0
+        """When it has answered last."""
+        self.told: Told | None = None
+        self.lied_since: int | None = None
+        """Its process has first lied after this time."""
+        self.history = History(replica)
+        self.stride = 1
+        """It was asked last to look at one of so many numbers."""
+        self._strides: deque[tuple[int, int, int]] = deque(maxlen=STRIDES_MAX)
+        """From when until when it has left numbers out, and its stride then."""
+
+    def note_strides(self, since: int, events: Sequence[Line]) -> None:
+        """Note what it has looked at since its previous answer. In a burst it widens its stride by itself."""
+        executed = [event["t"] for event in events if event.get("e") == "executed"]
+        for times, begin in enumerate([since, *executed[BURST - 1 :]]):
+            if (stride := self.stride * 4**times) > 1:
+                self._strides.append((begin, self.heard_at, stride))
+
+    def has_left_out(self, number: int, first: int, last: int) -> bool:
+        """Whether it did not look at this number at some time between these two."""
+        return any(number % stride and begin <= last and first <= end for begin, end, stride in self._strides)
+
+    def has(self, *troubles: str) -> bool:
+        """Whether it has one of these troubles."""
+        return any(trouble in self.history.troubles for trouble in troubles)
+
+    def has_lied_by(self, moment: float) -> bool:
+        """Whether its process had lied at this moment or before."""
+        return self.lied_since is not None and self.lied_since <= moment
+
+    def is_honest(self, moment: int) -> bool:
+        """Whether it did not lie at this moment."""
+        return not self.history.has_at("lie", moment)
 
 
 def holding_at(changes: Iterable[Line], moment: float) -> Holding:

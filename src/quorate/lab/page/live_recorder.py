@@ -3,35 +3,38 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
 from pathlib import Path
 from threading import Event, Thread
 from typing import IO, Final
 
 from quorate.errors import ConfigurationError
+from quorate.lab.page.live import LiveCluster
 from quorate.lab.page.live_history import Holding, holding_at, with_changes
 from quorate.lab.run_file.lines import Line, encode_line
 
 LOOK_SECONDS: Final = 1.0
-
-Newest = Callable[[int], tuple[Line, list[Line], list[Line]]]
-"""The header, the changes of faults and views, and the newest episode after a moment. Times are the machine's."""
+HELD_BACK: Final = 2_000_000
+"""Lines wait for so long, in microseconds: an episode that is not complete yet may begin before them."""
 
 
 class LiveRecorder:
-    """Appends one episode after the other. What happens in between is left out, as on the page.
+    """Writes all episodes that the replicas report. What happens in between is left out.
 
     A file holds one incarnation: the next one gives the same sequence numbers to other requests."""
 
-    def __init__(self, path: Path, newest: Newest) -> None:
+    def __init__(self, path: Path, cluster: LiveCluster) -> None:
         try:
             self._file: IO[bytes] = path.open("wb")
         except OSError as error:
             raise ConfigurationError(f"--record {path}: {error.strerror}") from error
-        self._newest = newest
+        self._cluster = cluster
+        self._header: Line = {}
         self._start: int | None = None
-        self._incarnation: str | None = None
+        self._after = 0
         self._last = 0
+        """The time of the last line in the file."""
+        self._waiting: dict[tuple[object, ...], Line] = {}
+        """The lines that are held back. A view change that grows comes again, with the lines that it had."""
         self._known: Holding = {}
         """The faults and views of the replicas, as far as the file says them."""
         self._changes: list[Line] = []
@@ -43,36 +46,42 @@ class LiveRecorder:
         self._thread.start()
 
     def end(self) -> None:
-        """Write the last line, and close the file."""
+        """Write all that has happened until now and the last line, and close the file."""
         self._is_over.set()
-        self._thread.join()
-        if self._start is not None:
-            self._append([], math.inf)
-            self._write({"k": "end", "t": self._last})
+        if self._thread.is_alive():
+            self._thread.join()
+        self._cluster.catch_up()
+        self.look()
+        self._append(math.inf)
+        self._write({"k": "end", "t": self._last})
         self._file.close()
 
     def _run(self) -> None:
+        self.look()
         while not self._is_over.wait(LOOK_SECONDS):
             self.look()
 
     def look(self) -> None:
         """Write what is new."""
-        header, changes, events = self._newest(self._last)
-        events = [event for event in events if event["t"] > self._last]
-        if self._start is None and events:
-            self._start = self._last = events[0]["t"]
-            self._incarnation = header.get("incarnation")
-            self._file.write(encode_line(header))
-        if header.get("incarnation") != self._incarnation:
+        seen = self._cluster.since(self._after)
+        if self._start is None and not self._waiting:
+            self._header = seen.header
+        if seen.header["incarnation"] != self._header["incarnation"]:
             return
-        self._changes = changes
-        if events:
-            self._append(events, events[-1]["t"])
+        self._after, self._changes = seen.until, seen.changes
+        self._waiting |= {_identity(line): line for line in seen.lines if line["t"] > self._last}
+        if due := [line["t"] for line in self._waiting.values() if line["t"] < seen.settled - HELD_BACK]:
+            self._append(max(due))
 
-    def _append(self, events: list[Line], until: float) -> None:
-        """Later changes have to wait: the next episode may begin before them."""
+    def _append(self, until: float) -> None:
+        """Write the lines and the changes up to a moment."""
+        due = [key for key, line in self._waiting.items() if line["t"] <= until]
+        lines = sorted(map(self._waiting.pop, due), key=lambda line: line["t"])
         changes = [change for change in self._changes if change["t"] <= until]
-        for line in with_changes(events, changes, self._last, self._known):
+        if self._start is None:
+            self._start = self._last = lines[0]["t"] if lines else changes[-1]["t"] if changes else 0
+            self._file.write(encode_line(self._header))
+        for line in with_changes(lines, changes, self._last, self._known):
             self._write(line)
             self._last = line["t"]
         self._known = holding_at(changes, until)
@@ -82,3 +91,8 @@ class LiveRecorder:
         start = self._start or 0
         at = {"at": [arrival - start for arrival in line["at"]]} if line.get("at") else {}
         self._file.write(encode_line({**line, "t": line["t"] - start, **at}))
+
+
+def _identity(line: Line) -> tuple[object, ...]:
+    """What tells a line from all others, whatever becomes known of its arrival."""
+    return tuple(str(value) for key, value in line.items() if key != "at")

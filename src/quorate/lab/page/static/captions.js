@@ -2,7 +2,7 @@
 // is added only if no more than f replicas lie. `mark` says that the moment is unusual.
 
 import { readsOf } from "./reads.js";
-import { capital, counted, deedOf, listed, nameOf, quoted, reasonOf, replicas, versionsOf } from "./words.js";
+import { capital, counted, deedOf, describeUnobserved, listed, nameOf, quoted, reasonOf, replicas, versionsOf } from "./words.js";
 
 const DEEDS = {
   kill: "dies",
@@ -82,6 +82,7 @@ function amongReplicas(run) {
 function describeDeed(run, deed, lies) {
   const victim = run.victimOf(deed);
   if (deed.what === "trouble" || victim === undefined) return `${capital(deed.text ?? "something goes wrong")}.`;
+  if (deed.what === "unobserved") return describeUnobserved(victim);
   const name = capital(nameOf(run, victim));
   const isPast = deed.t <= run.start && run.header.source === "live";
   if (deed.what !== "lie") return `${name} ${isPast ? "is out of service" : DEEDS[deed.what]}.`;
@@ -135,8 +136,8 @@ function* ordering(run, { view, number, times, proposals, requests, isCarried })
 function* agreeing(run, round) {
   const { view, number, times } = round;
   const vote = run.flights.find(
-    ({ m, t, v, n, as, isHonest }) =>
-      t === times.prepare && m === "PREPARE" && v === view && n === number && isHonest && as === undefined,
+    ({ m, t, v, n, as, isHonest, heard }) =>
+      t >= times.prepare && m === "PREPARE" && v === view && n === number && isHonest && as === undefined && !heard,
   );
   if (vote)
     yield {

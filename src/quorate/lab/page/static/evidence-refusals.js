@@ -15,6 +15,7 @@ const REASONS = {
   "not at a multiple of the checkpoint interval": "there is no checkpoint at this number",
   "a PREPARE in the name of the primary": "the primary of a view sends no PREPARE",
   "not authentic": "its MAC or signature is wrong",
+  "of another sender": "it was written by another replica",
   "a batch is malformed": "it cannot be read",
   "without its batch": "its requests are missing",
   "more requests than batch_requests_max": "it is far too large",

@@ -9,7 +9,8 @@ const MANY = 8;
 
 const own = ({ mine }, ...kinds) =>
   mine.filter(({ m, as, arrival }) => kinds.includes(m) && as === undefined && arrival !== null);
-const isUp = (run, who, t) => !["kill", "cut", "pause", "recover"].some((what) => run.deedAt(who, what, t));
+const isUp = (run, who, t) =>
+  !["kill", "cut", "pause", "recover", "unobserved"].some((what) => run.deedAt(who, what, t));
 const isAbout = (a, b) => a.m === b.m && a.v === b.v && a.n === b.n;
 
 // ---------------------------------------------------------------------------------------------------------- votes

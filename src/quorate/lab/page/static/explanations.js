@@ -1,7 +1,7 @@
 // An explanation of everything that can be clicked, and the rule that it follows.
 
 import { whyEnough } from "./captions.js";
-import { capital, duration, faultOf, nameOf, quoted, roleOf, waitOf } from "./words.js";
+import { capital, duration, describeUnobserved, faultOf, isKnown, nameOf, quoted, roleOf, waitOf } from "./words.js";
 
 const MESSAGES = {
   REQUEST: ["“Please execute this.” The client authenticates it, so nobody can change it on the way.", "REQ-1"],
@@ -65,31 +65,34 @@ function explainFlight(run, flight, now) {
     ["tentative", flight.tentative && "yes: it was sent before the commit"],
     ["digest", d],
     ["in vain", run.isInVain(flight, now) ? whyInVain(run, flight) : undefined],
-    ["on its way", timeOf(flight)],
+    ["on its way", timeOf(run, flight)],
   ];
   return { title: m, why, rule, facts: facts.filter(([, value]) => value !== undefined && value !== "") };
 }
 
-function whyInVain(run, { to, arrival, isForged }) {
+function whyInVain(run, { to, arrival, flaw }) {
   if (run.deedAt(to, "kill", arrival)) return "the receiver was dead";
-  return isForged ? "it is not authentic" : "the receiver found it wrong";
+  if (flaw === "of another sender") return "the receiver takes it only from its author";
+  return flaw ? "it is not authentic" : "the receiver found it wrong";
 }
 
-function timeOf({ isGuessed, took, arrival, t }) {
+function timeOf(run, { isGuessed, took, arrival, t, from, to }) {
   if (arrival === null) return "for ever: it is lost";
+  if (isGuessed && Math.max(from, to) < run.n) return "the receiver has not reported whether it arrived";
   return isGuessed || took === null ? "nobody has measured it" : duration(took ?? arrival - t);
 }
 
 function explainReplica(run, node, now) {
   const fault = faultOf(run, node, now);
   const log = run.logOf(node, now).map(({ number, label }) => `${number}: ${label}`);
+  const none = run.header.source === "live" ? "nothing in this picture" : "nothing yet";
   const facts = [
     ["role", roleOf(run, node, now)],
-    ["executed last", run.isHonest(node, now) ? log.join(", ") || "nothing yet" : "nobody knows"],
+    ["executed last", isKnown(run, node, now) ? log.join(", ") || none : "nobody knows"],
     ...(fault ? [["fault", `it ${fault}`]] : []),
   ];
   const why =
-    waitOf(run, node, now) ??
+    (run.deedAt(node, "unobserved", now) ? describeUnobserved(node) : waitOf(run, node, now)) ??
     "One of the copies. Honest ones execute the same requests in the same order, unless more than f lie.";
   return { title: `Replica ${node}`, why, rule: "EXEC-1", facts };
 }
@@ -119,7 +122,8 @@ function explainBallot(run, ballot, now) {
     if (kind === "prepare" || kind === "commit") return quoted(run, digest);
     return kind === "view-change" ? `wants view ${view}` : story ? "something else" : "the same";
   };
-  const enough = kind === "reply" ? ["Enough replies", "Too few replies"] : ["A quorum", "No quorum"];
+  const tooFew = ballot.isPartial ? "Not all replies are observed" : "Too few replies";
+  const enough = kind === "reply" ? ["Enough replies", tooFew] : ["A quorum", "No quorum"];
   const facts = votes.map((vote) => [vote.from === by ? "itself" : `replica ${vote.from}`, said(vote)]);
   for (const { from } of ignored) facts.push([`replica ${from}`, "ignored: it came after this view was left"]);
   if (isDone && ballot.step.isFalse) facts.push(["result", "false: no honest replica gave it"]);

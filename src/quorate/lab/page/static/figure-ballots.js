@@ -21,8 +21,9 @@ export function drawBallots(figure) {
   const first = figure.pace.time(figure.frame?.[0] ?? 0) - 1;
   const draw = (ballot, begin, end, isStacked = false) => {
     // What a liar has counted means nothing, and a replica that is dead or recovers counts nothing.
+    // What one has counted that is not observed, nobody knows.
     const isOut = ({ what, who, t, until }) =>
-      ["lie", "recover"].includes(what) && who === ballot.by && t <= Math.min(now, end) && !(until < begin);
+      ["lie", "recover", "unobserved"].includes(what) && who === ballot.by && t <= Math.min(now, end) && !(until < begin);
     const isGone = run.deeds.some(isOut) || run.deedAt(ballot.by, "kill", begin);
     const isInSight = begin >= first && begin <= now && Math.max(begin, ballot.votes.at(-1)?.t ?? 0) >= figure.since;
     if (isInSight && !isGone && figure.shows(ballot.kind.toUpperCase()))
@@ -99,6 +100,7 @@ function statusOf(run, ballot, { count, ignored, isDone }, now) {
   const client = letter(ballot.by - run.n); // all clients share one lane
   if (isDone && ballot.step.isFalse) return `${client} fooled`;
   if (isDone) return ballot.kind === "reply" && run.clients.length > 1 ? `${client} accepts` : DONE[ballot.kind];
+  if (ballot.isPartial) return "not known";
   if (ignored.length && ballot.kind !== "view-change") return `left view ${ballot.view}`;
   if (ballot.prepare && !(ballot.prepare.step?.t <= now)) return "not prepared";
   // A replica needs a moment to read what has arrived.

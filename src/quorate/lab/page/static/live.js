@@ -11,7 +11,7 @@ import { Numbering } from "./numbering.js";
 import { inPhases } from "./phases.js";
 import { isCalm } from "./player.js";
 import { parseLines, Run } from "./run.js";
-import { replicas } from "./words.js";
+import { describeUnobserved, replicas } from "./words.js";
 
 // In milliseconds: how often the cluster is asked, and how long the end of an episode stays before the next one.
 const WAIT = 600,
@@ -91,7 +91,7 @@ export class Live {
       const { run } = display;
       evidence ??= findEvidence(run, known);
       if (run.flights.length) display.narrate("Messages are on their way.");
-      else say(describeIdle(run));
+      else say([describeIdle(run), ...run.unobservedAt(0).map(describeUnobserved)].join(" "));
       showFindings(run, evidence, now, { goTo: (time) => display.goTo(time) });
     };
     const part = (run) => run.rounds.length <= 1 && [run.start, run.end];

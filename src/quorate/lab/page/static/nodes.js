@@ -1,7 +1,7 @@
 // The two ends of each lane: whose it is and how it is, and what it has executed.
 
 import { $, button, element, put, refresh } from "./dom.js";
-import { capital, faultOf, nameOf, roleOf } from "./words.js";
+import { capital, isKnown, nameOf, roleOf, stateOf } from "./words.js";
 
 const SHOWN = 2;
 
@@ -45,18 +45,19 @@ export function showNodes(run, now) {
     }
     row.classList.toggle("primary", node === run.views.primaryAt(now));
     put(row.querySelector(".role"), roleOf(run, node, now));
-    put(row.querySelector(".fault"), faultOf(run, node, now) || (run.hasLied(node, now) ? "has lied" : ""));
+    put(row.querySelector(".fault"), stateOf(run, node, now));
     showLog($("logs").children[place], run, node, now);
   }
 }
 
 function showLog(log, run, node, now) {
-  const entries = run.isHonest(node, now) ? run.logOf(node, now, SHOWN) : null;
-  refresh(log, entries, () =>
+  const entries = isKnown(run, node, now) ? run.logOf(node, now, SHOWN) : null;
+  const why = run.isHonest(node, now) ? "is not observed" : "lies";
+  refresh(log, entries ?? why, () =>
     entries
       ? entries.map(({ number, label, story }) =>
           element("span", { className: `chip story-${story}` }, `${number}: ${label}`),
         )
-      : [element("em", { title: `${capital(nameOf(run, node))} lies: nobody knows` }, "unknown")],
+      : [element("em", { title: `${capital(nameOf(run, node))} ${why}: nobody knows` }, "unknown")],
   );
 }

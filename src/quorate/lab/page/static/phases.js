@@ -1,6 +1,8 @@
 // In a running cluster a phase may take a tenth of a millisecond or ten, and phases overlap. Nobody can follow that. So each
 // phase gets a column of equal width. Within a phase, messages keep their order. How long each one really took stays known.
 
+import { isTurnedAway } from "./run.js";
+
 const WIDTH = 1750,
   FLIGHT = 1000,
   SPREAD = 300,
@@ -31,7 +33,13 @@ export function inPhases([header, ...events]) {
     }
     begin += length + REST;
   }
-  return [{ ...header, isInPhases: true }, ...shown];
+  // A run file tells which message was turned away by the time of its arrival.
+  for (const step of shown.filter(isTurnedAway)) {
+    const isMeant = ({ m, from, to, real, took }) =>
+      m === step.type && from === step.sender && to === step.by && took !== null && real + took === step.real;
+    step.t = shown.find(isMeant)?.at[0] ?? step.t;
+  }
+  return [{ ...header, isInPhases: true }, ...shown.sort((a, b) => a.t - b.t)];
 }
 
 // Columns reorder messages, but never across the beginning or the end of a fault.
@@ -64,17 +72,39 @@ function arrange(events) {
 // Phases stand in the order of their times. But a replica may be far behind, so those that cause one another change places
 // until no effect stands before its cause.
 function columnsOf(events) {
-  const groups = new Map();
+  const groups = new Map(),
+    ranks = rankCalls(events);
+  const rankOf = ({ m, v, from, as }) => (m === "VIEW-CHANGE" && ranks.get(`${as ?? from}:${v}`)) || [v, 0];
   for (const event of events.filter(({ k }) => k === "msg")) {
-    const key = [event.m, event.m === "REPLY" ? Boolean(event.tentative) : event.v, isSecondTry(event, events)].join();
+    const { m, v, tentative } = event;
+    const key = [m, m === "REPLY" ? Boolean(tentative) : v, isSecondTry(event, events), rankOf(event)].join();
     groups.set(key, [...(groups.get(key) ?? []), event]);
   }
   const columns = [...groups.values()].map((group) => ({ kind: group[0].m, view: group[0].v, group, t: timeOf(group) }));
   columns.sort((a, b) => a.t - b.t);
   const isCausal = ({ kind }) => CAUSAL.includes(kind);
   const causal = columns.filter(isCausal);
-  causal.sort((a, b) => a.view - b.view || CAUSAL.indexOf(a.kind) - CAUSAL.indexOf(b.kind));
+  const [early, wave] = [0, 1].map((part) => (column) => rankOf(column.group[0])[part]);
+  causal.sort((a, b) => early(a) - early(b) || CAUSAL.indexOf(a.kind) - CAUSAL.indexOf(b.kind) || wave(a) - wave(b));
   return columns.map((column, at) => ({ ...(isCausal(column) ? causal.shift() : column), t: column.t, begin: at * WIDTH }));
+}
+
+// A replica that joins f + 1 others sends its VIEW-CHANGE in a later wave than theirs, and each wave has its own column.
+// One for a later view may be such a cause too. By "sender:view": the view among whose columns it stands, and its wave.
+function rankCalls(events) {
+  const ranks = new Map();
+  for (const { e, t, by, view, reason } of events) {
+    if (e !== "view-change" || !reason?.startsWith("f + 1")) continue;
+    let wave = 0;
+    for (const { m, v, from, as, to, at } of events) {
+      if (m !== "VIEW-CHANGE" || to !== by || v < view || !(at?.[0] <= t)) continue;
+      const [among, earlier] = ranks.get(`${as ?? from}:${v}`) ?? [v, 0];
+      ranks.set(`${as ?? from}:${v}`, [Math.min(among, view), earlier]);
+      wave = Math.max(wave, earlier + 1);
+    }
+    ranks.set(`${by}:${view}`, [view, wave]);
+  }
+  return ranks;
 }
 
 // A NEW-VIEW for a replica that has refused an earlier one.
@@ -97,7 +127,7 @@ function spread(group, begin) {
   return group.map((event) => {
     const t = begin + (SPREAD * senders.indexOf(event.from)) / senders.length;
     const arrival = begin + FLIGHT + (SPREAD * (arrivals.indexOf(event) + 1)) / (arrivals.length + 1);
-    const took = event.at?.length ? event.at[0] - event.t : null;
+    const took = event.at?.length && !event.heard ? event.at[0] - event.t : null;
     return [event, { ...event, t, took, at: event.at?.length ? [arrival] : event.at === null ? [t + FLIGHT] : [] }];
   });
 }
@@ -108,7 +138,9 @@ function placeOf(event, columns, moved) {
   if (refused) return moved.get(refused).at[0] + 1;
   const isLeaving = event.e === "view-change";
   const kind = isLeaving ? "VIEW-CHANGE" : STEPS[event.e];
-  const own = columns.findLast((each) => each.kind === kind && (event.view ?? each.view) === each.view);
+  const alike = columns.filter((each) => each.kind === kind && (event.view ?? each.view) === each.view);
+  const isOwnCall = ({ from, as }) => isLeaving && from === event.by && as === undefined;
+  const own = alike.find(({ group }) => group.some(isOwnCall)) ?? alike.at(-1);
   if (own) return isLeaving ? own.begin : own.begin + DONE;
   const past = columns.findLast(({ t }) => t <= event.t);
   return past ? past.begin + FLIGHT + SPREAD : 0;

@@ -36,6 +36,8 @@ export function showMeter(run, now) {
   const all = run.faultyAt(now).length;
   const former = run.faultyAt(now).filter((node) => !run.troublesOf(node, now).length);
   const why = former.length ? ` (${replicas(former)} lied: faulty until restarted)` : "";
+  const unobserved = run.unobservedAt(now);
+  const faulty = `${all} faulty${why}${unobserved.length ? `, and ${replicas(unobserved)} not observed` : ""}`;
   const liars = run.liarsAt(now).length;
   const boxes = "■".repeat(all) + "□".repeat(Math.max(0, run.f - all));
   const limit = `${run.n} replicas tolerate f = ${run.f}`;
@@ -43,8 +45,8 @@ export function showMeter(run, now) {
     liars > run.f
       ? ["over", `${counted(liars, "liar")}, but ${limit}: nothing is guaranteed`]
       : all > run.f
-        ? ["over", `${all} faulty${why}, but ${limit}: they may stall`]
-        : [all ? "full" : "", `${all} faulty${why}. ${limit}.`];
+        ? ["over", `${faulty}, but ${limit}: they may stall`]
+        : [all ? "full" : "", `${faulty}. ${limit}.`];
   $("meter").className = name;
   put($("meter"), `${boxes} ${text}`);
 }

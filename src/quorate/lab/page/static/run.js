@@ -14,6 +14,9 @@ const VOTES = ["PRE-PREPARE", "PREPARE", "COMMIT"];
 const READS = ["READ", "READ-REPLY"];
 const SHOWN = new Set([...VOTES, ...READS, "REQUEST", "REPLY", "CHECKPOINT", "VIEW-CHANGE", "NEW-VIEW", "GARBAGE"]);
 
+// A message that is refused for such a reason arrives, but the rules never hear of it.
+export const isTurnedAway = ({ reason }) => reason === "not authentic" || reason === "of another sender";
+
 export function parseLines(text) {
   return text
     .split("\n")
@@ -66,7 +69,7 @@ export class Run {
   // A run file notes that a message is not authentic when it arrives. Its receiver finds that out later, or never.
   readSteps(lines) {
     return lines
-      .map((step) => (step.reason === "not authentic" ? { ...step, t: this.readAt(step.by, step.t) } : step))
+      .map((step) => (isTurnedAway(step) ? { ...step, t: this.readAt(step.by, step.t) } : step))
       .filter(({ t }) => t !== null && t <= this.end)
       .map((step) => ({ ...step, isHonest: this.isHonest(step.by, step.t) }))
       .sort((a, b) => a.t - b.t);
@@ -75,18 +78,17 @@ export class Run {
   readMessages(lines) {
     const taken = lines.filter(({ at }) => at?.length).map(({ t, at }) => at[0] - t);
     const typical = taken.sort((a, b) => a - b)[taken.length >> 1] || 1000;
-    const forged = new Set(
-      this.events
-        .filter(({ reason }) => reason === "not authentic")
-        .map(({ t, sender, by, type }) => [t, sender, by, type].join()),
+    const forged = new Map(
+      this.events.filter(isTurnedAway).map(({ t, sender, by, type, reason }) => [[t, sender, by, type].join(), reason]),
     );
     const messages = lines.map((line, id) => {
       // Nobody knows when a client of a live cluster sends or gets something. It is drawn as if it took as long as others.
       const isGuessed = line.at === null;
       const t = isGuessed && line.m === "REQUEST" ? line.t - typical : line.t;
       const arrival = isGuessed ? t + typical : (line.at[0] ?? null);
-      const isForged = forged.has([arrival, line.from, line.to, line.m].join());
-      return { ...line, id, t, arrival, isGuessed, isForged, isHonest: this.isHonest(line.from, t), story: 0 };
+      const flaw = forged.get([arrival, line.from, line.to, line.m].join());
+      const isForged = flaw !== undefined;
+      return { ...line, id, t, arrival, isGuessed, isForged, flaw, isHonest: this.isHonest(line.from, t), story: 0 };
     });
     return messages.sort((a, b) => a.t - b.t);
   }
@@ -245,10 +247,17 @@ export class Run {
     return ["kill", "lie", "cut", "pause", "recover"].filter((what) => this.deedAt(node, what, now));
   }
 
-  // A replica of a live cluster that has stopped lying may have spoilt its own state, so it stays faulty.
+  // The replicas of a live cluster that run, and report nothing. Nobody knows whether they are faulty.
+  unobservedAt(now) {
+    return [...Array(this.n).keys()].filter((node) => this.deedAt(node, "unobserved", now));
+  }
+
+  // A replica of a live cluster that has stopped lying may have spoilt its own state, so it stays faulty until it dies.
   hasLied(node, now) {
-    const hasStopped = this.deeds.some(({ what, who, until }) => what === "lie" && who === node && until <= now);
-    return this.header.source === "live" && (hasStopped || (this.header.lied?.includes(node) ?? false));
+    const own = this.deeds.filter(({ who, t }) => who === node && t <= now);
+    const died = own.findLast(({ what }) => what === "kill" || what === "unobserved");
+    const hasStopped = own.some(({ what, t, until }) => what === "lie" && until <= now && !(t <= died?.t));
+    return this.header.source === "live" && (hasStopped || (!died && (this.header.lied?.includes(node) ?? false)));
   }
 
   faultyAt(now) {

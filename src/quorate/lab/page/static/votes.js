@@ -80,6 +80,7 @@ function countReplies(run, round) {
     for (const { arrival, from, d, story } of own)
       if (arrival !== null) ballot.hear({ t: arrival, from, digest: d, story });
     ballot.step = acceptance(run, ballot);
+    ballot.isPartial = run.unobservedAt(replies[0].t).length > 0; // only its sender reports a reply
     if (run.isHonest(client, replies[0].t)) round.ballots.push(ballot);
   }
 }

@@ -10,6 +10,21 @@ const TROUBLES = {
   recover: "recovers",
 };
 
+// What a name plate says of a replica besides its role.
+export function stateOf(run, node, now) {
+  if (run.deedAt(node, "unobserved", now)) return "runs unobserved";
+  return faultOf(run, node, now) || (run.hasLied(node, now) ? "has lied" : "");
+}
+
+// Whether the steps that a replica reports say what it has done.
+export function isKnown(run, node, now) {
+  return run.isHonest(node, now) && !run.deedAt(node, "unobserved", now);
+}
+
+export function describeUnobserved(replica) {
+  return `Replica ${replica} runs, but is not observed: only what other replicas get from it is drawn.`;
+}
+
 // All that is wrong with a node, for example "lies, is cut off". One that is dead does nothing else.
 export function faultOf(run, node, now) {
   const troubles = run.troublesOf(node, now);
@@ -99,8 +114,9 @@ function stateOfView(run, view, now) {
   const calls = run.messages.filter(({ m, v, t }) => m === "VIEW-CHANGE" && v === view && t <= now);
   const earlier = run.views.moves.filter((move) => move.isReported && move.view === view && move.t <= now);
   const askers = new Set([...calls.map(({ as, from }) => as ?? from), ...earlier.map(({ by }) => by)]);
+  const areAllKnown = askers.size && run.unobservedAt(now).every((replica) => askers.has(replica));
   return askers.size < run.quorum
-    ? `That takes ${run.quorum} VIEW-CHANGEs${askers.size ? `, and only ${replicas(askers)} sent one` : ""}.`
+    ? `That takes ${run.quorum} VIEW-CHANGEs${areAllKnown ? `, and only ${replicas(askers)} sent one` : ""}.`
     : `A quorum has asked for it, and it is the turn of replica ${run.views.primaryOf(view)}.`;
 }
 
@@ -108,8 +124,8 @@ function stateOfView(run, view, now) {
 export function roleOf(run, replica, now) {
   const view = run.views.at(now),
     own = run.views.of(replica, now);
-  const isKnown = run.isHonest(replica, now) && !["kill", "recover"].some((what) => run.deedAt(replica, what, now));
-  if (isKnown && !own.isEntered) return `wants view ${own.view}`;
-  if (isKnown && own.view !== view) return `${own.view < view ? "still" : "alone"} in view ${own.view}`;
+  const hasView = isKnown(run, replica, now) && !["kill", "recover"].some((what) => run.deedAt(replica, what, now));
+  if (hasView && !own.isEntered) return `wants view ${own.view}`;
+  if (hasView && own.view !== view) return `${own.view < view ? "still" : "alone"} in view ${own.view}`;
   return replica === run.views.primaryOf(view) ? "primary" : "backup";
 }

@@ -1,0 +1,126 @@
+"""What became of the messages of a running laboratory. Senders and receivers report apart, and this joins the two."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from quorate.lab.page.live_history import SETTLED, SILENT, Place
+from quorate.lab.run_file.lines import Line
+
+Key = tuple[Any, ...]
+
+
+def key_of(event: Line) -> Key:
+    """What a message is recognised by, at its sender and at its receiver."""
+    return (event["m"], event.get("as"), event.get("v"), event.get("n"), event.get("d"))
+
+
+def join(events: Sequence[Line], reported: Sequence[Line], places: Sequence[Place]) -> list[Line]:
+    """The lines of a run file for these of all *reported* events: a message has one for each of its receivers."""
+    if not events:
+        return []
+    fates = _Fates(events, reported, places)
+    return [line for event in events for line in fates.lines_of(event)]
+
+
+class _Fates:
+    def __init__(self, events: Sequence[Line], reported: Sequence[Line], places: Sequence[Place]) -> None:
+        self._places = places
+        self._tellers = {event["by"] for event in events}
+        self._arrivals: defaultdict[Key, list[int]] = defaultdict(list)
+        """By receiver and message."""
+        self._sendings: defaultdict[Key, list[int]] = defaultdict(list)
+        """By sender, receiver and message."""
+        self._refusals: defaultdict[Key, list[Line]] = defaultdict(list)
+        """By sender, receiver and message."""
+        self._heard: set[Key] = set()
+        """By receiver and message, also after the episode."""
+        for event in events:
+            if event["k"] == "got" and "refused" not in event:
+                self._arrivals[event["by"], key_of(event)].append(event["t"])
+            for receiver in self._receivers(event) if event["k"] == "msg" else ():
+                self._sendings[event["by"], receiver, key_of(event)].append(event["t"])
+        for event in reported:
+            if "refused" in event:
+                self._refusals[event["from"], event["by"], key_of(event)].append(event)
+            elif event["k"] == "got":
+                self._heard.add((event["by"], key_of(event)))
+
+    def lines_of(self, event: Line) -> Iterator[Line]:
+        """What one event adds to the run file. The client of a request or a reply is left to the caller."""
+        by = event["by"]
+        if event["k"] == "got":
+            yield from self._of_unobserved(event)
+        elif event["k"] != "msg":
+            yield {**event}
+        elif event["m"] in ("REQUEST", "REPLY"):
+            yield {**_plain(event, by), "from": by, "to": by, "at": None}
+        else:
+            for receiver in self._receivers(event):
+                yield from self._of_copy(event, receiver)
+
+    def _receivers(self, message: Line) -> list[int]:
+        to = message.get("to")
+        return [other for other in range(len(self._places)) if other != message["by"]] if to is None else [to]
+
+    def _of_unobserved(self, got: Line) -> Iterator[Line]:
+        """A message of a replica that is not observed, as its receiver has told it. Nobody knows when it was sent."""
+        author, by, t = got.get("as", -1), got["by"], got["t"]
+        if "refused" in got or author not in range(len(self._places)) or author == by:
+            return
+        is_passed_on = any((place.replica, by, key_of(got)) in self._sendings for place in self._places)
+        if self._places[author].history.has_at("unobserved", t) and not is_passed_on:
+            yield {**_plain(got, author), "k": "msg", "t": t - 1, "from": author, "to": by, "at": [t], "heard": True}
+
+    def _of_copy(self, message: Line, receiver: int) -> Iterator[Line]:
+        """A message to one receiver, and the step in which that has refused it before the rules saw it."""
+        sender, t = message["by"], message["t"]
+        line = {**_plain(message, sender), "from": sender, "to": receiver}
+        refusal = self._refusal(sender, receiver, key_of(message), t)
+        at = None if refusal else self._arrival(message, receiver)
+        if at is None and (receiver, key_of(message)) not in self._heard:
+            refusal = refusal or self._refusal(sender, receiver, key_of({"m": "GARBAGE"}), t)
+            at = [] if receiver in self._tellers and self._has_told(receiver, t) else None
+        yield {**line, "at": [refusal["t"]] if refusal else at}
+        if refusal:
+            about = {"type": message["m"], "reason": refusal["refused"], "sender": sender}
+            yield {"k": "step", "t": refusal["t"], "by": receiver, "e": "refused", **about}
+
+    def _refusal(self, sender: int, receiver: int, key: Key, sent: int) -> Line | None:
+        """A refusal that came later than this sending and before the next one."""
+        again = min((t for t in self._sendings.get((sender, receiver, key), ()) if t > sent), default=math.inf)
+        return next((each for each in self._refusals[sender, receiver, key] if sent <= each["t"] < again), None)
+
+    def _has_told(self, replica: int, moment: int) -> bool:
+        """Whether a replica would have reported a message that was sent to it at this moment.
+
+        It would if it has answered ever since, and long enough after that moment."""
+        place = self._places[replica]
+        return place.heard_at > moment + SETTLED and not place.history.had(SILENT, moment)
+
+    def _arrival(self, message: Line, receiver: int) -> list[int] | None:
+        """When a message arrived: a list of one time, an empty list if it was lost, or None if nobody knows.
+
+        Copies of a message look alike. If a cut or a death may have lost this copy, only an arrival before the next
+        sending counts as its own."""
+        sender, t = message["by"], message["t"]
+        arrivals = self._arrivals[receiver, key_of(message)]
+        history = self._places[receiver].history
+        is_cut = any(self._places[node].history.had(("cut",), t) for node in (sender, receiver))
+        if is_cut or history.had(("kill",), t):
+            sendings = self._sendings[sender, receiver, key_of(message)]
+            again = min((sent for sent in sendings if sent > t), default=math.inf)
+            is_first = not any(sent < t for sent in sendings)
+            if mine := [arrival for arrival in arrivals if arrival < again and (is_first or arrival >= t)]:
+                return [max(t, min(mine))]
+            return None if history.has_at("unobserved", t) else []
+        return [min((arrival for arrival in arrivals if arrival >= t), default=t)] if arrivals else None
+
+
+def _plain(event: Line, sender: int) -> Line:
+    """What a message says, without who has told it. It names its author only if that is not its sender."""
+    left_out = ("by", "to", "from", *(("as",) if event.get("as") == sender else ()))
+    return {key: value for key, value in event.items() if key not in left_out}
