@@ -316,8 +316,8 @@ class _Skip(NamedTuple):
 
     @property
     def holds(self) -> bool:
-        """A replica may survive a batch that ends the others, or be alone in skipping it. Clients were told what the
-        most did. If that is wrong for these folders, the checksums of the results show it at the restore."""
+        """Whether the backup skips the batch. The majority decides, as clients were told its results: one replica may
+        have survived the batch, or skipped it alone. If the majority is wrong, the restore finds other checksums."""
         return len(self.skipped_by) >= len(self.executed_by)
 
 

@@ -163,7 +163,7 @@ def _agreed_time(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]
     ahead = sorted((replica["agreed_time_ahead_us"] or 0 for replica in replicas), reverse=True)[quorums.weak - 1]
     if ahead > AHEAD:
         yield (
-            f"the agreed time is {ahead / 1e6:.0f} seconds ahead of the replicas' clocks, which were ahead once: what "
+            f"the agreed time is {ahead / 1e6:.0f} seconds ahead of the replicas' clocks, which were set back: what "
             "expires is measured by the agreed time, which waits for the clocks; with format 2 of the state it goes on "
             "more slowly meanwhile"
         )
