@@ -24,7 +24,7 @@ from quorate.services.counter import CounterService
 
 class Deadly(CounterService):
     def execute(self, operation, context):
-        if operation == b"crash":
+        if operation == b"crash" or os.path.exists(__file__ + ".broken"):
             os.abort()
         return super().execute(operation, context)
 """
@@ -91,5 +91,29 @@ def test_it_is_refused_after_some_deaths_and_can_be_skipped(tmp_path: Path, help
         assert ask(cluster, b"add 1", 20) == b"6"
         helpers.eventually(lambda: refusals() == [], "all go on", 90)
         asking.join()
+    finally:
+        replicas.end()
+
+
+def test_a_restart_ends_the_refusal_of_a_batch_that_was_acknowledged(tmp_path: Path, helpers: Any) -> None:
+    """A broken release dies in the replay. Clients know the batch's results, so it cannot be skipped."""
+    (tmp_path / "deadly.py").write_text(SERVICE)
+    addresses = [(LOOPBACK, free_ports(1)[0])]
+    cluster = create_cluster(tmp_path / "cluster", addresses, "deadly:Deadly", Settings(durability="sync"))
+    replicas = Restarted(cluster, tmp_path)
+
+    def is_told_to_restart() -> bool:
+        replicas.restart()
+        return "restart the replica" in (helpers.status(cluster.path)["replicas"][0]["service_trouble"] or "")
+
+    try:
+        assert ask(cluster, b"add 5", 20) == b"5"
+        replicas.end()
+        (tmp_path / "deadly.py.broken").touch()
+        helpers.eventually(is_told_to_restart, "a refusal", 90)
+        replicas.end()
+        (tmp_path / "deadly.py.broken").unlink()
+        replicas.restart()
+        assert ask(cluster, b"add 1", 20) == b"6"
     finally:
         replicas.end()

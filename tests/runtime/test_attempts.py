@@ -40,6 +40,19 @@ def test_a_batch_is_not_executed_again_after_so_many_deaths(tmp_path: Path) -> N
     assert life.objection(8, DIGEST) is None
 
 
+@pytest.mark.parametrize("was_executed", [False, True])
+def test_a_restart_after_a_refusal_tries_the_batch_once_more(tmp_path: Path, was_executed: bool) -> None:
+    if was_executed:
+        die(tmp_path, 7).end(is_executed=True)
+    for _ in range(DEATHS_MAX):
+        die(tmp_path, 7)
+    for _ in range(2):
+        objection = Executing(tmp_path, HERE).objection(7, DIGEST)
+        assert "restart" in objection
+        assert ("quorate skip" in objection) != was_executed, "`skip` would refuse"
+        assert die(tmp_path, 7).objection(7, DIGEST) is None
+
+
 def test_who_got_past_the_batch_starts_from_nothing(tmp_path: Path) -> None:
     die(tmp_path, 7)
     die(tmp_path, 7)

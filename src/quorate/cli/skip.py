@@ -122,7 +122,7 @@ def batches_to_skip(places: list[Place], number: int) -> set[Batch]:
         names = ", ".join(place.folder.name for place in executed)
         raise Failure(
             f"{names} executed batch {number}, and clients may know its results: it is not skipped. "
-            "Start the other replicas again: they fetch the state that came of it"
+            "Restart the replicas that refuse it: they try it once more, or fetch the state that came of it"
         )
     return found
 

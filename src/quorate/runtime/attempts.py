@@ -2,7 +2,8 @@
 
 An operation may kill the process: it never ends until somebody ends the process, it takes all memory, or it crashes the
 interpreter. The batch is ordered, so it is executed again after the restart, and kills the process again, for ever.
-This file ends that: after DEATHS_MAX deaths in the same batch it is not executed any more (GUARD-4).
+This file ends that: after DEATHS_MAX deaths in the same batch it is not executed any more (GUARD-4). The deaths may
+have had another cause, which is mended by now. So each restart of a replica that refuses the batch tries it once more.
 
 The file `executing` in a replica's folder is mapped into memory. To write to it costs less than a microsecond and no
 system call, and the system keeps what was written when the process dies. A power cut may lose it; then the deaths are
@@ -98,7 +99,7 @@ class Executing:
         self._skipped_stamp = self._stamp()
         self._skipped = read_skipped(folder, incarnation)
         self._map = _open(folder / FILE, bytes.fromhex(incarnation))
-        self._count_death()
+        self._has_died = self._count_death()
         notes = _read(self._map)
         self.words: Final = memoryview(self._map)[_OPERATION_AT:_LAST_WORDS_AT]
         """Where the operation that is next is noted, with `note_operation`."""
@@ -136,15 +137,20 @@ class Executing:
         suspect = self._suspect
         if suspect is None or self.deadly(sequence_number) != digest or self.is_skipped(sequence_number, digest):
             return None
+        remedy = (
+            "Clients may know its results: remove the cause, such as changed code, and restart the replica"
+            if sequence_number <= self._done()
+            else f"If all replicas say so, have it skipped with `quorate skip DIR {sequence_number}`; if only this one "
+            "does, it will fetch the others' state"
+        )
         return (
             f"the process died {suspect.deaths} times when it executed batch {sequence_number}, last at "
-            f"{suspect.describe()}. It does not execute it again. If all replicas say so, have it skipped with "
-            f"`quorate skip DIR {sequence_number}`; if only this one does, it will fetch the others' state"
+            f"{suspect.describe()}. It does not execute it again until it is restarted. {remedy}"
         )
 
     def deadly(self, sequence_number: int) -> bytes | None:
         """The digest of the batch of this number, if the process died of it too often."""
-        suspect = self._suspect
+        suspect = self._suspect if self._has_died else None
         if suspect is None or suspect.deaths < DEATHS_MAX or suspect.batch.sequence_number != sequence_number:
             return None
         return suspect.batch.digest
@@ -179,14 +185,15 @@ class Executing:
         done: int = _BATCH.unpack_from(self._map, _DONE_AT)[0]
         return done
 
-    def _count_death(self) -> None:
-        """If a batch was being executed when the process ended, count a death in that batch."""
+    def _count_death(self) -> bool:
+        """If a batch was being executed when the process ended, count a death in that batch. Returns whether so."""
         present = self._map[_PRESENT_AT:_DONE_AT]
         if present == _NOTHING:
-            return
+            return False
         is_same = present == self._map[_SUSPECT_AT:_DEATHS_AT]
         self._suspect_present(1 + (_COUNT.unpack_from(self._map, _DEATHS_AT)[0] if is_same else 0))
         self._map[_PRESENT_AT:_DONE_AT] = _NOTHING
+        return True
 
     def _suspect_present(self, deaths: int) -> None:
         self._map[_SUSPECT_AT:_DEATHS_AT] = self._map[_PRESENT_AT:_DONE_AT]
