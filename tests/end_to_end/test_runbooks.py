@@ -34,7 +34,7 @@ EACH = "each replica's machine"
 def commands_of(page: str, heading: str) -> list[str]:
     """The commands that are printed below a heading."""
     text = (PAGES / page).read_text().partition(f"# {heading}\n")[2].partition("\n#")[0]
-    commands = re.findall(r"^\$ (.*)$", text, flags=re.MULTILINE)
+    commands = re.findall(r"^\$ ((?:.*&&\n)*.*)$", text, flags=re.MULTILINE)
     assert commands, f"{page} has no commands below {heading!r}"
     return commands
 
@@ -292,6 +292,39 @@ def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path
     operator.run("cp -a bank.versions desk/")
     printed = operator.run(f"{restore} new")
     assert ("WARNING" in printed, "complete" in printed) == (False, True)
+
+
+@pytest.mark.parametrize(
+    ("page", "heading"),
+    [("backup.md", "Changing a fixed setting"), ("trouble.md", "More than *f* replicas lost their files")],
+)
+def test_a_runbook_that_is_pasted_again_restores_no_old_file(operator: Operator, tmp_path: Path, page, heading) -> None:
+    operator.replica_count = 1
+    create_cluster(tmp_path / "shop", [("127.0.0.1", free_ports(1)[0])], "redis", SETTINGS)
+    lines = [line for line in commands_of(page, heading) if EACH not in line and "app/" not in line]
+    pasted = "\n".join([*lines, "true"]).replace("cp -a replica-*", "cp -a shop/replica-*")
+    for count in (1, 2, 3):
+        operator.start("shop/")
+        assert operator.redis("shop/client", "INCR n") == [b":%d\r\n" % count]
+        operator.kill()
+        operator.run(pasted)
+
+
+@pytest.mark.parametrize("member", ["client", "replica-0"])
+def test_up_erases_nothing_because_a_member_names_another_incarnation(
+    operator: Operator, tmp_path: Path, member
+) -> None:
+    operator.replica_count = 1
+    create_cluster(tmp_path / "shop", [("127.0.0.1", free_ports(1)[0])], "redis", SETTINGS)
+    operator.run("cp -a shop old && quorate init shop --renew")
+    operator.start("shop/")
+    operator.redis("shop/client", "INCR n")
+    operator.kill()
+    operator.run(f"cp shop/{member}/cluster.toml right.toml && cp old/{member}/cluster.toml shop/{member}/")
+    assert "different incarnations" in operator.run("timeout 60 quorate up --dir shop --no-gateway", code=2)
+    operator.run(f"cp right.toml shop/{member}/cluster.toml")
+    operator.start("shop/")
+    assert operator.redis("shop/client", "INCR n") == [b":2\r\n"]
 
 
 def test_status_says_who_has_kept_an_old_folder(operator: Operator, tmp_path: Path) -> None:

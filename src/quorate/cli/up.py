@@ -30,12 +30,13 @@ from quorate.folder import (
     ClusterFolder,
     create_cluster,
     load_cluster,
+    load_configuration,
     load_replica,
 )
 from quorate.lab.attack.members import is_laboratory, make_laboratory
 from quorate.local.addresses import DENIED, LOOPBACK, PORT_MAX, TAKEN, free_ports, hold, parse_address, why_not_free
 from quorate.messages.protocol import REPLICAS_MAX
-from quorate.runtime.durability import check_settings
+from quorate.runtime.durability import STORAGE_FOLDER, check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
 from quorate.services.loading import load_service
 from quorate.services.registry import BUILT_IN, DEFAULT_SERVICE, Gateway, describe
@@ -252,15 +253,28 @@ def _why_empty(cluster: ClusterFolder) -> str | None:
     on which its storage depends."""
     replicas = [load_replica(folder) for folder in cluster.replicas()]
     if any(replica.configuration != cluster.configuration for replica in replicas):
-        if cluster.configuration.restored or any(replica.configuration.restored for replica in replicas):
-            raise ConfigurationError(
-                f"the members in {cluster.path} are of different incarnations, as after a restore that was not ended: "
-                "do the restore again, or give --fresh to start empty"
-            )
+        _refuse_to_choose_an_incarnation(cluster)
         return "that was begun before, and not ended"
     for replica in replicas:
         check_settings(replica)
     return "its state was in memory and ended with its processes" if _was_in_memory(cluster) else None
+
+
+def _refuse_to_choose_an_incarnation(cluster: ClusterFolder) -> None:
+    """The members disagree on it. An interrupted renewal leaves them so, but so does one old or damaged file. So only
+    a cluster that has nothing on disk is started empty."""
+    if not any((folder / STORAGE_FOLDER).exists() for folder in cluster.replicas()):
+        return
+    members: dict[str, list[str]] = {}
+    for folder, _, _ in cluster.members():
+        own = load_configuration(folder)
+        members.setdefault(own.incarnation + ", restored" * own.restored, []).append(folder.name)
+    found = "; ".join(f"{incarnation} at {', '.join(names)}" for incarnation, names in members.items())
+    raise ConfigurationError(
+        f"the members in {cluster.path} are of different incarnations ({found}): copy the {CLUSTER_FILE} that names "
+        f"the folder in the replicas' `{STORAGE_FOLDER}` over the others. If a restore was not ended, do it again. To "
+        "start empty, give --fresh"
+    )
 
 
 def _was_in_memory(cluster: ClusterFolder) -> bool:
