@@ -330,9 +330,8 @@ def _print_summary(summary: Summary, anchor: Anchor, is_all_used: bool) -> None:
         operations = counted(summary.tail.operations, "operation")
         say(f"  after all that   {batches} with {operations}, up to sequence number {summary.last:,}; not certified")
     if summary.tail is not None and summary.may_be_missing is None and is_all_used:
-        say(
-            f"  complete         by the folders of {_replicas(summary.tail.witnesses)}: all that was acknowledged until then"
-        )
+        witnesses = _replicas(summary.tail.witnesses)
+        say(f"  complete         by the folders of {witnesses}: all that was acknowledged until then")
     if summary.version is not None:
         say(f"  classes          version {summary.version}; the source of {counted(len(summary.versions), 'version')}")
     say(f"  fingerprint      {fingerprint(configuration)}")
