@@ -374,7 +374,8 @@ class Judge:
             for m in self.about[name, subject]:
                 voter = m.get("as", m["from"])
                 arrivals = [t for t in m["at"] if t <= now and (t, m["from"], by, name) not in self.forged]
-                has_come = (m["to"] == by and arrivals) or (m["from"] == voter == by and m["t"] <= now)
+                is_here = m["to"] == by and arrivals and not m.get("isUnreported")
+                has_come = is_here or (m["from"] == voter == by and m["t"] <= now)
                 if not has_come or (kind == "prepare" and (voter == view % self.n) == (name == "PREPARE")):
                     continue
                 claims = m["chosen"] if name == "NEW-VIEW" else [(m.get("n"), m.get("d", ""))]

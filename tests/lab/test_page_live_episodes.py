@@ -69,6 +69,13 @@ def test_a_new_process_that_is_not_observed_has_none_of_the_old_one_s_faults(scr
     assert script.live._faulty() == set()
 
 
+def test_a_dead_cluster_does_no_operations(script):
+    script.live._rate = 500
+    script.states = [{"silence": "kill"}] * 4
+    script.wait()
+    assert script.episode()[0]["rate"] == 0
+
+
 FATES = {
     "taken": ({}, {}, "arrives"),
     "not authentic": ({}, {"refused": "not authentic", "from": 1}, "not authentic"),

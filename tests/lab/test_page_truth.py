@@ -568,3 +568,23 @@ def test_a_replica_joins_others_only_after_their_calls_have_arrived(page, script
     script.wait()
     play_live(page, script.episode())
     assert page.evaluate("lab.player.told.filter(({ text }) => text.includes('f + 1 others')).length") == 2
+
+
+@pytest.mark.parametrize("silence", ["pause", "unobserved"])
+def test_a_message_whose_arrival_nobody_has_reported_is_not_drawn_as_arrived(page, script, silence):
+    script.states[3] = {"silence": silence}
+    script.wait()
+    script.request(range(3))
+    last = play_live(page, script.episode())
+    assert page.evaluate("lab.run.flights.every(({ to, isUnreported }) => isUnreported === (to === 3))")
+    assert page.locator(".flight.unreported").count() > 0
+    assert [each for each in last["ballots"] if each["by"] == 3] == []
+
+
+def test_a_dead_replica_does_not_lie(page, script):
+    for state in (FAULTS["lie"], FAULTS["kill"]):
+        script.states[3] = state
+        script.wait(2)
+    script.request(range(3))
+    play_live(page, script.episode())
+    assert "Replica 3 lies" not in page.evaluate("lab.player.told.map(({ text }) => text).join(' ')")

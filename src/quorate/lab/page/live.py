@@ -356,7 +356,9 @@ class LiveCluster:
 
     def _header(self, events: Sequence[Line]) -> Line:
         sizes = ("live", len(self._places), self._interval, self._has_values)
-        more: dict[str, Any] = {"answers": self._answers, "rate": self._rate, "number": self._numbers.at()}
+        # The rate is measured when a replica answers, so the last one would stay.
+        rate = 0 if all(place.has("kill", "pause") for place in self._places) else self._rate
+        more: dict[str, Any] = {"answers": self._answers, "rate": rate, "number": self._numbers.at()}
         begin = _begin_of(events)
         more["view"], more["before"] = self._views.at(begin - 1), self._numbers.at(begin - 1)
         more["incarnation"] = self._laboratory.configuration.incarnation

@@ -2,7 +2,19 @@
 // is added only if no more than f replicas lie. `mark` says that the moment is unusual.
 
 import { readsOf } from "./reads.js";
-import { capital, counted, deedOf, describeUnobserved, listed, nameOf, quoted, reasonOf, replicas, versionsOf } from "./words.js";
+import {
+  capital,
+  counted,
+  deedOf,
+  describeUnobserved,
+  isGone,
+  listed,
+  nameOf,
+  quoted,
+  reasonOf,
+  replicas,
+  versionsOf,
+} from "./words.js";
 
 const DEEDS = {
   kill: "dies",
@@ -35,11 +47,10 @@ export function narrate(run, lies) {
     })),
     ...checkpoints(run),
     ...viewChanges(run),
-    ...run.deeds.map((deed) => ({
-      t: Math.max(deed.t, run.start),
-      text: describeDeed(run, deed, lies),
-      mark: deed.what,
-    })),
+    ...run.deeds
+      .map((deed) => ({ t: Math.max(deed.t, run.start), deed }))
+      .filter(({ t, deed }) => deed.what === "kill" || !isGone(run, deed.who, t))
+      .map(({ t, deed }) => ({ t, text: describeDeed(run, deed, lies), mark: deed.what })),
     ...endsOfDeeds(run),
     ...(verdict ? [{ t: verdict.t, text: `${verdict.what} is broken. ${verdict.text}`, mark: "verdict" }] : []),
   ];

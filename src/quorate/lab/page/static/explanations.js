@@ -65,7 +65,7 @@ function explainFlight(run, flight, now) {
     ["tentative", flight.tentative && "yes: it was sent before the commit"],
     ["digest", d],
     ["in vain", run.isInVain(flight, now) ? whyInVain(run, flight) : undefined],
-    ["on its way", timeOf(run, flight)],
+    ["on its way", timeOf(flight)],
   ];
   return { title: m, why, rule, facts: facts.filter(([, value]) => value !== undefined && value !== "") };
 }
@@ -76,9 +76,9 @@ function whyInVain(run, { to, arrival, flaw }) {
   return flaw ? "it is not authentic" : "the receiver found it wrong";
 }
 
-function timeOf(run, { isGuessed, took, arrival, t, from, to }) {
+function timeOf({ isGuessed, isUnreported, took, arrival, t }) {
   if (arrival === null) return "for ever: it is lost";
-  if (isGuessed && Math.max(from, to) < run.n) return "the receiver has not reported whether it arrived";
+  if (isUnreported) return "unknown: this picture has no report of its arrival";
   return isGuessed || took === null ? "nobody has measured it" : duration(took ?? arrival - t);
 }
 

@@ -36,12 +36,12 @@ function drawFlight(figure, flight) {
   const [x2, y2] = [along(x1, cx, dx), along(y1, cy, dy)];
   const age = place - landed;
   const group = figure.keep(`flight ${flight.id}`, "lines", () => buildLine(figure, flight));
-  set(group, {
-    class: `flight story-${flight.story} ${age < 0 ? "flying" : age < 0.8 ? "fresh" : "past"}${isLost ? " lost" : ""}`,
-  });
+  const fate = isLost ? " lost" : flight.isUnreported ? " unreported" : "";
+  set(group, { class: `flight story-${flight.story} ${age < 0 ? "flying" : age < 0.8 ? "fresh" : "past"}${fate}` });
   const d = `M${x1} ${y1}Q${x1 + cx * share} ${y1 + cy * share} ${x2} ${y2}`;
   for (const line of group.querySelectorAll("path")) set(line, { d });
   const isRefused = isLost || figure.run.isInVain(flight, figure.now);
+  if (flight.isUnreported && !isRefused && age >= 0) return; // a head on the lane would say that it has arrived
   const head = figure.keep(`head ${flight.id} ${isRefused}`, isRefused ? "crosses" : "heads", () =>
     isRefused
       ? shape("path", { d: "M-5 -5L5 5M-5 5L5 -5", class: "cross" })

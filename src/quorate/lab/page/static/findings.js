@@ -3,7 +3,7 @@
 import { verdictOf } from "./captions.js";
 import { $, button, element, refresh } from "./dom.js";
 import { termsIn } from "./glossary.js";
-import { capital, deedOf, waitOf } from "./words.js";
+import { capital, deedOf, isGone, waitOf } from "./words.js";
 
 const VIEW_CHANGE_TAKES = 4000; // microseconds
 
@@ -20,7 +20,7 @@ export function showFindings(run, evidence, now, actions) {
       ...entry,
       seen: entry.findings.filter(({ t }) => t <= now),
       sequels: entry.sequels.filter(({ t }) => t <= now),
-      isOver: entry.deed.until <= now,
+      isOver: entry.deed.until <= now || isGone(run, entry.deed.who, now),
       remedy: remedyOf(run, entry.lie, now),
     }));
   const isPrimed = run.flights.some(({ t, d }) => t <= now && run.labels.get(d)?.endsWith("′"));

@@ -17,6 +17,7 @@ const STEPS = {
 };
 
 const CAUSAL = ["VIEW-CHANGE", "NEW-VIEW", "PRE-PREPARE", "PREPARE", "COMMIT"]; // within one view
+const OF_CLIENTS = ["REQUEST", "REPLY"];
 const OF_ONE_SENDER = ["REQUEST", "PRE-PREPARE"];
 
 const REST = 4000;
@@ -128,7 +129,9 @@ function spread(group, begin) {
     const t = begin + (SPREAD * senders.indexOf(event.from)) / senders.length;
     const arrival = begin + FLIGHT + (SPREAD * (arrivals.indexOf(event) + 1)) / (arrivals.length + 1);
     const took = event.at?.length && !event.heard ? event.at[0] - event.t : null;
-    return [event, { ...event, t, took, at: event.at?.length ? [arrival] : event.at === null ? [t + FLIGHT] : [] }];
+    const at = event.at?.length ? [arrival] : event.at === null ? [t + FLIGHT] : [];
+    const isUnreported = event.at === null && !OF_CLIENTS.includes(event.m); // it is drawn, and counts for nothing
+    return [event, { ...event, t, took, at, isUnreported }];
   });
 }
 

@@ -37,9 +37,9 @@ function votesIn(run, { m, v, n, d, chosen }, voter) {
   return [{ kind: KINDS[m], number: n, digest: d ?? "" }];
 }
 
-// When the receiver took a message in. Null: it was lost or forged, or its receiver was dead.
-function receivedAt(run, { to, arrival, isForged }) {
-  return arrival === null || isForged || to >= run.n ? null : run.readAt(to, arrival);
+// When the receiver took a message in. Null: it was lost or forged, its receiver was dead, or nobody knows.
+function receivedAt(run, { to, arrival, isForged, isUnreported }) {
+  return arrival === null || isForged || isUnreported || to >= run.n ? null : run.readAt(to, arrival);
 }
 
 function ballotOf(run, kind, by, view, number) {

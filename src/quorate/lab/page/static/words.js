@@ -21,6 +21,11 @@ export function isKnown(run, node, now) {
   return run.isHonest(node, now) && !run.deedAt(node, "unobserved", now);
 }
 
+// The faults of a replica of a live cluster end with its process. A simulated one has them again when it starts again.
+export function isGone(run, node, now) {
+  return run.header.source === "live" && Boolean(run.deedAt(node, "kill", now));
+}
+
 export function describeUnobserved(replica) {
   return `Replica ${replica} runs, but is not observed: only what other replicas get from it is drawn.`;
 }
