@@ -24,13 +24,14 @@ from datetime import UTC, datetime
 from functools import cached_property
 from reprlib import recursive_repr
 from typing import Annotated, Any, ClassVar, Final, TypeVar, dataclass_transform, get_args, get_origin, get_type_hints
+from warnings import warn
 
 from quorate.objects import codec
 from quorate.objects.assignments import assigned_attributes
 from quorate.objects.containers import Log, Map
-from quorate.objects.fingerprints import LABEL, digests_with_helpers, fingerprint, names_of_quorate
+from quorate.objects.fingerprints import LABEL, digests_with_helpers, fingerprint, has_no_result, names_of_quorate
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
-from quorate.objects.instances import OpenScope, classes_in, layout_of, maker_of, module_of
+from quorate.objects.instances import OpenScope, classes_in, is_written_out, layout_of, maker_of, module_of
 from quorate.objects.methods import READS, Method
 from quorate.objects.surroundings import is_of_older_format, pretend
 
@@ -47,6 +48,9 @@ SPECIAL_METHODS: Final = frozenset(
     f"__{name}__" for name in ("bool", "call", "contains", "delitem", "getitem", "iter", "len", "setitem")
 )
 """They can be called from elsewhere although their names begin with `_`."""
+unassigned: Final[set[int]] = set()
+"""The ids of new objects that are watched for an assignment, which takes them out. It may set a field to its default,
+and then the fields do not show it."""
 
 
 @dataclass_transform(kw_only_default=True, field_specifiers=(dataclasses.field,))
@@ -61,6 +65,8 @@ def replicated(cls: type[_Class]) -> type[_Class]:
         raise TypeError(
             f"{cls.__name__} has an __init__; declare its fields in the class instead, for example `balance: int = 0`"
         )
+    if skipped := _constructor_of(cls):
+        warn(f"{skipped} never runs for a {cls.__name__}: give the fields defaults, or use a method", stacklevel=2)
     setattr(cls, _KIND, kind)
     cls.__init__ = _initialise  # type: ignore[method-assign]
     cls.__setattr__ = _setter_of(kind)  # type: ignore[method-assign]
@@ -68,6 +74,14 @@ def replicated(cls: type[_Class]) -> type[_Class]:
         if getattr(cls, name) is getattr(object, name):
             setattr(cls, name, function)
     return cls
+
+
+def _constructor_of(cls: type) -> str | None:
+    """The name of a constructor that the user wrote and the class inherits. It is no error, as stored versions of
+    classes have to load."""
+    function = getattr(cls, "__post_init__", None) or inspect.getattr_static(cls, "__init__")
+    is_users = is_written_out(function) and function.__module__ not in (__name__, "typing")
+    return function.__qualname__ if is_users else None
 
 
 def reads(method: _Function) -> _Function:
@@ -189,6 +203,11 @@ class Kind:
         return {name for function in self.upgrades.values() for name in names_of_quorate(function)}
 
     @cached_property
+    def upgrades_without_result(self) -> set[str]:
+        """Those of its `upgrades` that have no `return` with a value."""
+        return {target for target, function in self.upgrades.items() if has_no_result(function)}
+
+    @cached_property
     def classes(self) -> list[type]:
         """The classes that its values may be instances of: those of its annotations, and of its module."""
         methods = self.methods.values()
@@ -202,12 +221,12 @@ class Kind:
 
     @cached_property
     def constants(self) -> list[tuple[type, str, Any]]:
-        """Its values without an annotation that a method could change, each with its class and a copy. Watching them
+        """Its values that are no fields and that a method could change, each with its class and a copy. Watching them
         takes time, so a number or text counts only if the module assigns to an attribute of its name."""
         found, assigned = [], assigned_attributes([*self.cls.__mro__, *self._names.values()], self.cls.__module__)
         for base in self.cls.__mro__:
             for name, value in vars(base).items():
-                is_declared = name in self.fields or name in _annotations_of(base) or name.startswith("__")
+                is_declared = name in self.fields or name.startswith("__")
                 if not is_declared and (codec.may_change(value) or (name in assigned and _is_value(value))):
                     with suppress(Exception):  # its parts are any objects of the user's
                         found += [(base, name, copy)] if (copy := deepcopy(value)) == value else []
@@ -219,8 +238,10 @@ class Kind:
         for base, name, copy in changed:
             setattr(base, name, deepcopy(copy))
         for _, name, copy in changed:
-            hint = f"`{name}: {type(copy).__name__} = ...`"
-            raise TypeError(f"{self.cls.__name__}.{name} is no field, and would not be stored: annotate it, {hint}")
+            raise TypeError(
+                f"{self.cls.__name__}.{name} is no field, and would not be stored: annotate it, "
+                f"`{name}: {type(copy).__name__} = ...`, without `ClassVar`, and use it as `self.{name}`"
+            )
 
     def new_fields(self, names: Iterable[str] | None = None) -> dict[str, Any]:
         """The defaults of its fields, or of some."""
@@ -240,6 +261,7 @@ class Kind:
             self.migrations,
             self.code_of_migrations,
             self.used_by_migrations,
+            self.upgrades_without_result,
             self.containers,
             self.constants,
             [one.shape for one in self.types.values()],
@@ -334,6 +356,8 @@ def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
     def set_field(self: Any, name: str, value: Any) -> None:
         if name in (fields if type(self) is cls else kind_of(type(self)).defaults):
             self.__dict__[name] = value
+            if unassigned:
+                unassigned.discard(id(self))
         elif isinstance(getattr(cls, name, None), property):
             object.__setattr__(self, name, value)
         else:
@@ -344,6 +368,7 @@ def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
             set_field(self, name, value)
         else:
             own(self, name, value)
+            unassigned.discard(id(self))
         for extra in sorted(self.__dict__.keys() - kind_of(type(self)).defaults.keys()):
             set_field(self, extra, self.__dict__.pop(extra))
 

@@ -11,7 +11,7 @@ written once, and is one again when it is read.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from math import nan
 from typing import Any, Final
 
@@ -19,7 +19,7 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
-from quorate.objects.instances import Layout, Parts, Scope, StandIn, layout_of, parts_of, plain, stand_in
+from quorate.objects.instances import Layout, Parts, Scope, StandIn, has_names, layout_of, parts_of, plain, stand_in
 from quorate.objects.rows import encode
 from quorate.objects.validation import validate
 
@@ -82,10 +82,12 @@ def _write(value: Any, scope: Scope | None, room: int) -> tuple[bytes, _Writer]:
     return written, writer
 
 
-def read(written: bytes | msgspec.Raw, scope: Scope | None, mutables: list[Any] | None = None) -> Any:
-    """The value that was written. Without a *scope*, instances come without their classes (`instances.plain`).
-    *mutables* gets its mutable parts, in an order that does not depend on the scope."""
-    reader = _Reader(scope)
+def read(
+    written: bytes | msgspec.Raw, scope: Scope, mutables: list[Any] | None = None, *, is_plain: bool = False
+) -> Any:
+    """The value that was written. If it *is_plain*, records and enums come without their classes (`instances.plain`).
+    *mutables* gets its mutable parts, in an order that depends on neither that nor the scope."""
+    reader = _Reader(scope, is_plain=is_plain)
     value = reader.read(written)
     if mutables is not None:
         mutables += (part for part, _ in reader._mutables)
@@ -235,15 +237,16 @@ def _cannot_travel(value: Any) -> str:
     if hasattr(value, "__quorate_kind__"):
         return f"a {name} is a replicated object and cannot travel; use its name, and `quorate.open_object`"
     if isinstance(value, Iterable):
-        return f"a {name} cannot travel; make a list of it"
+        return f"a {name} cannot travel; make a {'dict' if isinstance(value, Mapping) else 'list'} of it"
     return f"a {name} cannot travel; use plain data, or a dataclass of it"
 
 
 class _Reader:
     """Turns what msgpack has read into the value."""
 
-    def __init__(self, scope: Scope | None, repeated_max: int | None = None) -> None:
+    def __init__(self, scope: Scope, repeated_max: int | None = None, *, is_plain: bool = False) -> None:
         self._scope = scope
+        self._is_plain = is_plain
         self._repeated_max = repeated_max
         self._mutables: list[tuple[Any, int]] = []
         """With the number of their parts."""
@@ -325,10 +328,10 @@ class _Reader:
         """Stand-ins for keys that a change of their class has made equal. They keep all entries until a migration."""
         if self._repeated_max is not None:
             raise ValueError
-        scope, mutables = self._scope, self._mutables
-        self._scope, self._mutables = Scope(), list(mutables)
+        before = self._scope, self._mutables, self._is_plain
+        self._scope, self._mutables, self._is_plain = Scope(), list(self._mutables), False
         stand_ins = read(keys, room)
-        self._scope, self._mutables = scope, mutables
+        self._scope, self._mutables, self._is_plain = before
         return stand_ins
 
     def _attributes(self, attributes: dict[str, Any], room: int) -> dict[str, Any]:
@@ -345,12 +348,12 @@ class _Reader:
         return value
 
     def _instance(self, parts: Parts, is_mutable: bool) -> Any:
-        if self._scope is None:
+        if self._is_plain and has_names(parts):
             return plain(parts)
         layout = self._scope.find(parts.name, parts.module)
         made = None if layout is None else layout.try_to_put_together(parts)
         if layout is None or made is None:
-            return stand_in(parts, is_mutable=bool(is_mutable))
+            return plain(parts) if self._is_plain else stand_in(parts, is_mutable=bool(is_mutable))
         if self._repeated_max is not None and layout.validate is not None:
             self.to_validate.append((layout, made))
         return made

@@ -14,7 +14,7 @@ from typing import Any, Final, Protocol
 from quorate.core.ports import Context
 from quorate.objects import calls, codec, timers
 from quorate.objects.calls import Call
-from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, Kind
+from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, Kind, unassigned
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.hints import ANY
 from quorate.objects.methods import Method
@@ -56,6 +56,8 @@ class _Used:
     is_new: bool
     as_it_was: bytes | None
     """None: it is stored whether it changes or not."""
+    is_unassigned: bool = False
+    """It is new, a method has opened it, and none of its fields was assigned to."""
 
 
 def method_of(served: Served, call: Call) -> tuple[StoredClass, Method]:
@@ -130,6 +132,8 @@ class Execution:
         try:
             result = method.write_result(method.run(target, bound), write)
         finally:
+            if len(self._used) > 1:
+                self._note_assignments()
             if self._with_constants:
                 self._refuse_changed_constants()
         if method.only_reads:
@@ -138,6 +142,11 @@ class Execution:
         else:
             self._store(None if stored.is_lenient else codec.Owners())
         return result
+
+    def _note_assignments(self) -> None:
+        for used in self._used.values():
+            used.is_unassigned &= id(used.loaded.instance) in unassigned
+            unassigned.discard(id(used.loaded.instance))
 
     def _refuse_changed_constants(self) -> None:
         with ExitStack() as each:  # all are put back, also after one has raised
@@ -183,7 +192,7 @@ class Execution:
         return self._rows.changes != self._changes
 
     def _store(self, owners: codec.Owners | None) -> None:
-        """Write the objects of a call. Another one than that of the call stays unmade while it is not changed."""
+        """Write the objects of a call. Another one than that of the call stays unmade while it is only read."""
         rows, all_used = self._rows, list(self._used.values())
         replacements = [used.loaded.take_replacements() for used in all_used]
         for used, entries in zip(all_used, replacements, strict=True):
@@ -194,7 +203,7 @@ class Execution:
             row, containers = used.loaded.row(owners), used.loaded.attached.values()
             for container in containers:
                 container.flush(owners)
-            if not used.is_new or row != used.as_it_was or any(containers):
+            if not used.is_unassigned or row != used.as_it_was or any(containers):
                 rows.put(used.loaded.key, row)
                 if used.is_new:
                     Names(rows, used.loaded.stored.name).add(used.name)
@@ -226,7 +235,13 @@ class Execution:
         """Another object."""
         self._refuse_in_migration()
         self._service.objects_opened += 1
-        return self._use(self._served.of_class(cls), name)
+        stored = self._served.of_class(cls)
+        is_first_use = stored.key_of(name) not in self._used
+        instance, used = self._use(stored, name), self._used[stored.key_of(name)]
+        if is_first_use and used.is_new:
+            used.is_unassigned = True
+            unassigned.add(id(instance))
+        return instance
 
     def name_of(self, instance: object) -> str:
         """The name of an object."""

@@ -71,6 +71,13 @@ def names_of_quorate(function: Callable[..., Any]) -> set[str]:
     return {node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value) == "quorate"}
 
 
+def has_no_result(function: Callable[..., Any]) -> bool:
+    """Whether the source of a function shows that it always returns None."""
+    definition = _definition_of(inspect.unwrap(function))
+    nodes = () if definition is None else ast.walk(definition)
+    return definition is not None and not any(isinstance(node, ast.Return) and node.value for node in nodes)
+
+
 def _definition_of(function: Any) -> ast.FunctionDef | None:
     """None: it was made without a file, as by `exec`."""
     with suppress(AttributeError, ImportError, KeyError, SyntaxError, TypeError):

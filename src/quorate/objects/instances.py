@@ -15,6 +15,7 @@ from copy import deepcopy
 from decimal import Decimal
 from enum import Enum, Flag
 from functools import cache, cached_property, partial, reduce
+from inspect import isbuiltin
 from operator import or_
 from pathlib import PurePath
 from types import MemberDescriptorType, ModuleType
@@ -30,6 +31,8 @@ _FILLED_BY: Final[dict[Any, Callable[[Any, Any], None]]] = {list: list.extend, d
 _NO_STATE: Final = frozenset({"__dict__", "__weakref__", "__orig_class__"})
 MEMBER: Final = "_name_"
 """The attribute with the name of an enum's member."""
+_IS_ITS_VALUE: Final = "_is_value_"
+"""The attribute of a member that equals its value, as those of a `StrEnum` do."""
 ITEMS: Final = "_fields"
 """The attribute with the names of a named tuple's items, so that a later version may order them otherwise."""
 _CACHED_HASH: Final = "_attrs_cached_hash"
@@ -98,7 +101,8 @@ class Layout:
     def take_apart(self, value: Any) -> Parts:
         """The parts of an instance. Equal ones have their attributes in equal order."""
         if self.base is Enum:
-            return Parts(self.name, self.module, {MEMBER: value._name_}, (value._value_,))
+            mark = {_IS_ITS_VALUE: True} if isinstance(value, _IMMUTABLE_BASES) else {}
+            return Parts(self.name, self.module, {MEMBER: value._name_} | mark, (value._value_,))
         found = getattr(value, "__dict__", {})
         if found is value:
             raise TypeError(f"a {self.name} is its own `__dict__`, and cannot travel: give it a `__getattr__` instead")
@@ -179,6 +183,7 @@ class Layout:
         if not self._methods.isdisjoint(attributes):
             raise TypeError
         if not attributes.keys() >= self._attributes.keys():
+            attributes = self._with_extras_as_fields(attributes)
             attributes = attributes | self._defaults(name for name in self._attributes if name not in attributes)
         if gained := self._private.keys() - (attributes.get(PRIVATE) or {}).keys():
             defaults = {name: make() for name, make in self._private.items() if name in gained}
@@ -194,6 +199,13 @@ class Layout:
             else:
                 vars(made)[name] = value  # without a `__dict__` this raises: the attribute would be lost
         return made
+
+    def _with_extras_as_fields(self, attributes: dict[str, Any]) -> dict[str, Any]:
+        """A model may have gained a field for what was one of its extras."""
+        extras = attributes.get(EXTRA) or {}
+        gained = {name: one for name, one in extras.items() if name in self.fields and name not in attributes}
+        others = {name: one for name, one in extras.items() if name not in gained}
+        return attributes | gained | {EXTRA: others} if gained else attributes
 
     def _member(self, name: str | None, value: Any) -> Any:
         """A member is found by its name, since a new one may renumber those of `auto()`."""
@@ -243,10 +255,9 @@ class Layout:
     def has_own_constructor(self) -> bool:
         """Whether the constructor may do more than set each field to its argument."""
         cls = self.cls
-        is_written_out = getattr(getattr(cls.__init__, "__code__", None), "co_filename", "<")[0] != "<"
         has_hooks = hasattr(cls, "__post_init__") or hasattr(cls, "__attrs_post_init__")
         converts = any(one.converter or one.validator for one in getattr(cls, "__attrs_attrs__", ()))
-        return is_written_out or has_hooks or converts
+        return is_written_out(cls.__init__) or has_hooks or converts
 
     @cached_property
     def validate(self) -> Callable[[Any], object] | None:
@@ -270,7 +281,8 @@ def _layout_of(cls: type[Any]) -> Layout | None:
     bases = (*_IMMUTABLE_BASES, *_FILLED_BY)
     compiled = next(one for one in cls.__mro__ if one in bases or not one.__flags__ & _PLAIN_CLASS)
     if compiled in bases:
-        return None if compiled is cls else Layout(cls, compiled)
+        is_made_in_c = any(isbuiltin(vars(one).get("__new__")) for one in cls.__mro__[: cls.__mro__.index(compiled)])
+        return None if compiled is cls or is_made_in_c else Layout(cls, compiled)  # as `time.struct_time` is
     is_record = _fields_of(cls) is not None and (compiled is object or issubclass(cls, msgspec.Struct))
     return Layout(cls, None) if is_record else None
 
@@ -291,6 +303,11 @@ def _caches_of(cls: type, members: dict[str, Any]) -> dict[str, Callable[[Any], 
 def defines_equality(cls: type) -> bool:
     """Whether its instances may equal others than themselves."""
     return any("__eq__" in vars(one) for one in cls.__mro__[:-1])
+
+
+def is_written_out(function: Any) -> bool:
+    """Whether a function stands in a file, and is neither compiled nor generated, as those of a dataclass are."""
+    return not getattr(getattr(function, "__code__", None), "co_filename", "<").startswith("<")
 
 
 def is_model(cls: type[Any]) -> bool:
@@ -406,6 +423,10 @@ class _UnknownValue(StandIn):
     def __repr__(self) -> str:
         return f"<{self.parts.name}>"
 
+    def __str__(self) -> str:
+        member = member_name(self)
+        return repr(self) if member is None else f"{self.parts.name.rpartition('.')[2]}.{member}"
+
 
 _STAND_INS: Final = {base: type("Unknown", (StandIn, base), {}) for base in _IMMUTABLE_BASES}
 
@@ -419,9 +440,10 @@ def member_name(value: Any) -> str | None:
 def stand_in(parts: Parts, *, is_mutable: bool = False) -> StandIn:
     """What stands in for an instance."""
     made: Any
+    attributes = parts.attributes or {}
     if not parts.base:
-        made = UnknownRecord(parts.attributes or {})
-    elif type(parts.base[0]) in _STAND_INS and MEMBER not in (parts.attributes or ()):  # a member is not its value
+        made = UnknownRecord(attributes)
+    elif type(parts.base[0]) in _STAND_INS and (MEMBER not in attributes or _IS_ITS_VALUE in attributes):
         made = _STAND_INS[type(parts.base[0])](parts.base[0])
     else:
         made = _UnknownValue()
@@ -432,24 +454,38 @@ def stand_in(parts: Parts, *, is_mutable: bool = False) -> StandIn:
 def parts_of(value: Any) -> Parts | None:
     """The parts of an instance or of its stand-in. None: it is neither."""
     if isinstance(value, StandIn):
-        hidden = {name: one for name, one in (value.parts.attributes or {}).items() if name in _OF_PYDANTIC}
-        return value.parts._replace(attributes=dict(value) | hidden) if isinstance(value, dict) else value.parts
+        return value.parts._replace(attributes=_attributes_of(value)) if isinstance(value, dict) else value.parts
     layout = layout_of(type(value))
     return None if layout is None else layout.take_apart(value)
+
+
+def _attributes_of(record: Any) -> dict[str, Any]:
+    """`plain` has hidden what pydantic keeps in a model, and put the extras among the fields."""
+    fields = dict(record)
+    hidden = {name: one for name, one in (record.parts.attributes or {}).items() if name in _OF_PYDANTIC}
+    if isinstance(hidden.get(EXTRA), dict) and EXTRA not in fields:
+        hidden[EXTRA] = {name: fields.pop(name) for name in hidden[EXTRA] if name in fields}
+    return fields | hidden
+
+
+def has_names(parts: Parts) -> bool:
+    """Whether it is a record, a named tuple or a member. A version may change their names, so a migration gets them
+    without their classes."""
+    return not parts.base or not {ITEMS, MEMBER}.isdisjoint(parts.attributes or ())
 
 
 def plain(parts: Parts) -> Any:
     """An instance without its class: the dictionary of a record, the value of an enum. That dictionary may be in a set,
     and becomes an instance again when it is stored. So do a named tuple and a member, which go by their names."""
-    has_names = not {ITEMS, MEMBER}.isdisjoint(parts.attributes or ())
-    if parts.base and has_names and type(parts.base[0]) in _STAND_INS:
+    if parts.base and has_names(parts) and type(parts.base[0]) in _STAND_INS:
         named: Any = _STAND_INS[type(parts.base[0])](parts.base[0])
         named.parts, named.is_mutable = parts, False
         return named
     if parts.base:
         return parts.base[0]
     fields = {name: value for name, value in (parts.attributes or {}).items() if name not in _OF_PYDANTIC}
-    made = stand_in(parts._replace(attributes=fields), is_mutable=True)
+    extras = (parts.attributes or {}).get(EXTRA)
+    made = stand_in(parts._replace(attributes=fields | (extras if isinstance(extras, dict) else {})), is_mutable=True)
     made.parts = parts
     return made
 

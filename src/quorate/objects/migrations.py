@@ -28,6 +28,8 @@ CATALOGUE: Final = b"\0classes"
 """The key of its row."""
 ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers: do that in an ordinary method"
 _FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call"})
+_VERSIONS_MAX: Final = 100
+"""A migration remembers so many of its versions. Whoever goes back to an older one has to name the migration."""
 _UNCLEAR: Final = (
     "{change}. If it is a correction, for objects that are not migrated yet, write "
     '`@quorate.migration("{name}")` above it. If it is a new migration, for all objects, give it any other name there'
@@ -82,6 +84,8 @@ class Migration(msgspec.Struct, array_like=True):
     kept_by: Declared | None = None
     """The last version that has it unchanged and still fits it. That one runs it where it raises in its own version,
     because the correction may lie in a class that it uses."""
+    contained_in: list[str] = []
+    """The latest versions that have it."""
 
 
 class History(msgspec.Struct, array_like=True):
@@ -179,15 +183,11 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
     for target, name in kind.migrations.items():
         earlier = [one for one in migrations if one.target == target]
         found = next((one for one in earlier if one.name == name), None)
-        title, has_label = _title_of(kind, target), hasattr(kind.upgrades[target], LABEL)
-        if found is None and earlier and shapes[target] == earlier[-1].after and not has_label:
+        if found is None and earlier and shapes[target] == earlier[-1].after and not _has_label(kind, target):
             found = earlier[-1]
-            objections.append(_UNCLEAR.format(change=f"{title} has changed, and the fields have not", name=found.name))
-        elif found is not None and found.is_abandoned:
-            objections.append(_ABANDONED.format(title=title))
-        elif found is not None and found.code != kind.code_of_migrations[target] and not has_label:
-            objections.append(_UNCLEAR.format(change=f"code that {title} uses has changed", name=found.name))
-        if found is None:
+        if found is not None:
+            objections += _doubts(found, history, kind, version)
+        else:
             migrations.append(found := Migration(target, name, history.shapes.get(target, 0), shapes[target]))
             found.replaced = history.declared
         if is_of_format_2 and not target:
@@ -206,8 +206,31 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
     return objections
 
 
+def _has_label(kind: Kind, target: str) -> bool:
+    return hasattr(kind.upgrades[target], LABEL)
+
+
+def _doubts(known: Migration, history: History, kind: Kind, version: str) -> list[str]:
+    """Why the migration of a version may be another one than the *known* one that it is taken for."""
+    title, replaced = _title_of(kind, known.target), history.declared and history.declared.version
+    if known.is_abandoned and known.name == kind.migrations[known.target]:
+        return [_ABANDONED.format(title=title)]
+    if _has_label(kind, known.target):
+        return []
+    if known.name != kind.migrations[known.target]:
+        change = f"{title} has changed, and the fields have not"
+    elif known.code != kind.code_of_migrations[known.target]:
+        change = f"code that {title} uses has changed"
+    elif known in history.migrations[: history.level] and {replaced, version}.isdisjoint(known.contained_in):
+        change = f"{title} has the code of an earlier migration"
+    else:
+        return []
+    return [_UNCLEAR.format(change=change, name=known.name)]
+
+
 def _note_version(migration: Migration, history: History, kind: Kind, version: str, *, is_new: bool) -> None:
     """Note that this version contains a migration. It *is_new* if the replaced version had not run it."""
+    migration.contained_in = [*(one for one in migration.contained_in if one != version), version][-_VERSIONS_MAX:]
     code = kind.code_of_migrations[migration.target]
     later = history.migrations[migration.level : history.level] if migration.version and not migration.target else []
     changes_types = any(one.before != one.after for one in later)

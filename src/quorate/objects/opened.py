@@ -6,10 +6,12 @@ It has the methods of the class, so type checkers and editors know them. It has 
 from __future__ import annotations
 
 import builtins
+import inspect
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from functools import cache, partial, wraps
+from types import FunctionType
 from typing import Any, Final, Generic, NamedTuple, NoReturn, ParamSpec, Protocol, TypeVar, cast, get_args, get_origin
 from weakref import WeakKeyDictionary
 
@@ -290,6 +292,7 @@ def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, 
         if not name.endswith("=")
     }
     names |= {name: property(_refuse_to_read(cls, name)) for name in kind.fields}
+    names |= {name: property(_refuse_to_run(cls, name)) for name in _other_descriptors(cls) if name not in names}
     if "__iter__" in remote:
         names["__iter__"] = wraps(remote["__iter__"])(lambda self: iter(remote["__iter__"](self)))
     names |= {"__repr__": _describe, "__str__": _describe, "__eq__": _is_the_same, "__hash__": _hash}
@@ -319,6 +322,25 @@ def _remote(method: Method) -> Callable[..., Any]:
 def _refuse_to_read(cls: type, name: str) -> Callable[[Any], NoReturn]:
     def refuse(self: Any) -> NoReturn:
         raise AttributeError(f"{cls.__name__}.{name} lives at the replicas: write a method that returns it")
+
+    return refuse
+
+
+def _other_descriptors(cls: type) -> Iterator[str]:
+    """The public methods that a decorator has turned into something that Quorate cannot call by name."""
+    for name in dir(cls):
+        made = type(inspect.getattr_static(cls, name, None))
+        is_known = made in (FunctionType, property, staticmethod, classmethod) or made.__module__.startswith("quorate.")
+        if name[0] != "_" and hasattr(made, "__get__") and not is_known:
+            yield name
+
+
+def _refuse_to_run(cls: type, name: str) -> Callable[[Any], NoReturn]:
+    def refuse(self: Any) -> NoReturn:
+        raise AttributeError(
+            f"{cls.__name__}.{name} is no plain method or property, so it would run in the client, and not atomically: "
+            "write a plain method that uses it"
+        )
 
     return refuse
 

@@ -22,7 +22,7 @@ from quorate.nesting import call_nested
 from quorate.objects import codec
 from quorate.objects.classes import Kind
 from quorate.objects.containers import Log, Map
-from quorate.objects.containers.base import Container, Contents, plain_value_of
+from quorate.objects.containers.base import Container, Contents
 from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit, type_of
 from quorate.objects.instances import Scope
@@ -259,7 +259,7 @@ class StoredClass:
     def read_plain(self, rows: Rows, key: bytes, row: bytes, mutables: list[Any]) -> dict[str, Any]:
         """The fields of a row without their classes, as `upgrade` gets them in `old`."""
         if has_types(row):
-            old: dict[str, Any] = codec.read(_read_row(row)[2], None, mutables)
+            old: dict[str, Any] = codec.read(_read_row(row)[2], self.scope, mutables, is_plain=True)
         else:
             old = msgspec.msgpack.decode(row) | dict.fromkeys(self.history.containers_of_format_2)
             old.pop(SHAPE, None)
@@ -373,7 +373,9 @@ class StoredClass:
         gets no surroundings: its result must follow from the old value alone."""
         contents, before = self._contents[name], surround(None)
         try:
-            value = call_nested(self.kind.upgrades[name], plain_value_of(entry))
+            value = call_nested(self.kind.upgrades[name], contents.read_plain(entry))
         finally:
             surround(before)
+        if value is None and name in self.kind.upgrades_without_result:
+            raise TypeError(f"`upgrade_{name}` has no `return`: let it return the new entry")
         return Entry(msgspec.Raw(contents.write(value)), stamp=(self.level, contents.value.shape))

@@ -68,7 +68,7 @@ def _upgrade(
     changed = ChangedRows(rows)  # the containers of `old` stay as they were meanwhile
     loaded = writer.assemble(changed, key, Fields(given, {}, {}))
     defaults = [name for name in kind.fields if name not in given and name not in kind.containers]
-    run = partial(call_nested, kind.upgrades[""], loaded.instance, old)
+    run = partial(_call_upgrade, kind.upgrades[""], loaded.instance, old, may_return=is_of_format_2)
 
     for name in _left_alone_by(run, loaded.instance, defaults, () if is_of_format_2 else fields.misfits):
         if name in fields.values:
@@ -80,6 +80,11 @@ def _upgrade(
     row = loaded.stored_alone()
     changed.pass_on()
     return row, kind.containers
+
+
+def _call_upgrade(upgrade: Callable[..., Any], instance: Any, old: _Old, *, may_return: bool) -> None:
+    if isinstance(call_nested(upgrade, instance, old), dict) and not may_return:
+        raise TypeError("what `upgrade` returns would be lost: let it set the fields of `self`")
 
 
 def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str], misfits: Collection[str]) -> list[str]:

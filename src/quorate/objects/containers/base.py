@@ -56,7 +56,7 @@ class Contents:
         if self.migrate is not None:
             entry = self.migrate(entry)
         if self.is_plain:
-            return plain_value_of(entry)
+            return self.read_plain(entry)
         if entry.stamp is None:
             value = self.value.read_format_2(entry.value)
         else:
@@ -88,10 +88,11 @@ class Contents:
             raise TypeError(f"an entry of {self.title} cannot be stored: {error}") from None
         return written
 
-
-def plain_value_of(entry: Entry) -> Any:
-    """The value of an entry, without the classes of its instances."""
-    return msgspec.msgpack.decode(entry.value) if entry.stamp is None else codec.read(entry.value, None)
+    def read_plain(self, entry: Entry) -> Any:
+        """The value of an entry, without the classes of its records and enums."""
+        if entry.stamp is None:
+            return msgspec.msgpack.decode(entry.value)
+        return codec.read(entry.value, self.scope, is_plain=True)
 
 
 _ANYTHING: Final = Contents("a container", ANY, ANY, OpenScope())
