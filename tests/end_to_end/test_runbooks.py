@@ -338,3 +338,63 @@ def test_status_says_who_has_kept_an_old_folder(operator: Operator, tmp_path: Pa
         printed = operator.run(f"quorate status {folder}", code=1)
         assert ("runs from an old folder" in printed) == is_the_replicas
         assert ("cluster.toml is of another cluster" in printed) != is_the_replicas
+
+
+STOCK = """
+import quorate
+
+class Stock(quorate.TableService):
+    def __init__(self):
+        for thing in (b"apples", b"pears"):
+            self.table.put(thing, 5)
+
+    def execute(self, operation, context):
+        self.table.delete(operation)
+        return b" ".join(self.table)
+
+    def only_reads(self, operation):
+        return False
+"""
+
+
+def test_a_row_of_the_constructor_stays_deleted(operator: Operator, tmp_path: Path) -> None:
+    """Wherever a new service gets a whole state: in the conformance kit, at a restart, a backup and a restore."""
+    operator.replica_count = 1
+    (tmp_path / "stock.py").write_text(STOCK)
+    kit = "from quorate.services.conformance import assert_conforms as check"
+    operator.run(f"""python -c '{kit}; check("stock:Stock", [b"apples", b"plums"] * 20)'""")
+    create_cluster(tmp_path / "shop", [("127.0.0.1", free_ports(1)[0])], "stock:Stock", SETTINGS)
+    restore = "quorate backup shop/replica-0 file && quorate restore file shop --replace"
+    for before, operation in (("true", b"apples"), ("true", b"plums"), (restore, b"plums")):
+        operator.run(before)
+        operator.start("shop/")
+        with quorate.connect_sync(tmp_path / "shop" / "client") as cluster:
+            assert {cluster.invoke(operation, 30) for _ in range(40)} == {b"pears"}
+        operator.kill()
+
+
+ODDITIES = {
+    "classes": "echo '# another version' >> bank.py",
+    "clients": r"""printf '[[clients]]\nname = "odd"\npublic_key = "%064d"\n' 1 >> shop/replica-0/cluster.toml""",
+    "format": "sed -i 's/^state_format = .*/state_format = 2/' shop/replica-0/cluster.toml",
+}
+
+
+@pytest.mark.parametrize("oddity", ODDITIES)
+def test_the_first_folder_does_not_decide_how_the_history_began(operator: Operator, tmp_path: Path, oddity) -> None:
+    settings = replace(SETTINGS, checkpoint_interval=128)
+    create_cluster(tmp_path / "shop", [("127.0.0.1", port) for port in free_ports(4)], "bank", settings)
+    (tmp_path / "bank.py").write_text(BANK)
+    (tmp_path / "use.py").write_text(USE)
+    operator.run(f"cp -a shop/client app && {ODDITIES[oddity]}")
+    operator.run("quorate replica shop/replica-0")
+    operator.wait_for("app", ["normal", *["unreachable"] * 3])
+    (tmp_path / "bank.py").write_text(BANK)
+    for number in (1, 2, 3):
+        operator.run(f"quorate replica shop/replica-{number}")
+    operator.run("python -B use.py")
+    operator.kill()
+
+    assert "shop/replica-0: it" in operator.run("quorate backup shop/replica-* file")
+    found = json.loads(operator.run("quorate verify file --keys app --json"))
+    assert (found["clients"], found["class_version"]) == (1, version_of(BANK.encode()))

@@ -4,11 +4,12 @@ that any of them has prepared (`tail`)."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path as FilePath
-from typing import BinaryIO, NamedTuple
+from typing import BinaryIO, NamedTuple, TypeVar
 
+from quorate.auth.certificates import AUTHORITY_FILE
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes
 from quorate.backup.certificate import Epochs, Voucher, public_part
@@ -35,9 +36,12 @@ from quorate.runtime.history import first_version_of
 from quorate.runtime.lifetime import LOCK_FILE, has_started, hold_folder
 from quorate.runtime.results_file import RESULTS_FILE
 from quorate.runtime.skipped import Batch, read_skipped
+from quorate.services.emptying import emptied
 from quorate.services.loading import load_service
 from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
+
+_Value = TypeVar("_Value")
 
 
 class _Kept(NamedTuple):
@@ -196,7 +200,7 @@ def _compared(own: _Kept, kept: Sequence[_Kept], remarks: list[str]) -> _Kept:
 
 
 def _with_usual_settings(kept: Sequence[_Kept], remarks: list[str]) -> list[_Kept]:
-    """Give all folders the configuration that the most have: the batches will be executed under it, as they were when
+    """Give all folders the configuration that most have: the batches will be executed under it, as they were when
     clients were told their results. A file that was edited after its replica ran has no say."""
     unchanged, refusals = [], []
     for one in kept:
@@ -208,16 +212,36 @@ def _with_usual_settings(kept: Sequence[_Kept], remarks: list[str]) -> list[_Kep
     if not unchanged:
         raise refusals[0]
     counts = Counter(map(_what_results_depend_on, unchanged))
-    usual = max(unchanged, key=lambda one: counts[_what_results_depend_on(one)])
+    usual = max(unchanged, key=lambda one: (counts[_what_results_depend_on(one)], unchanged.count(one)))
     for one in kept:
         if _what_results_depend_on(one.replica.configuration) != _what_results_depend_on(usual):
-            remarks.append(f"{one.replica.path}: its cluster.toml has other settings than the backup")
+            remarks.append(f"{one.replica.path}: its cluster.toml has other settings or members than the backup")
     return [one._replace(replica=one.replica._replace(configuration=usual)) for one in kept]
 
 
 def _what_results_depend_on(configuration: ClusterConfiguration) -> tuple[object, ...]:
     fixed = (getattr(configuration.settings, name) for name, kind in SETTING_CLASSES.items() if kind == "fixed")
-    return configuration.service, *fixed
+    keys = (member.public_key for member in configuration.replicas)
+    beginning = configuration.state_format, configuration.restored, frozenset(configuration.clients)
+    return configuration.service, *fixed, *keys, *beginning
+
+
+def _usual(what: str, values: Mapping[FilePath, _Value], remarks: list[str]) -> _Value:
+    """What most folders say. No single one decides, as its replica may have been the faulty one."""
+    ((usual, _),) = Counter(values.values()).most_common(1)
+    remarks += (f"{folder}: it has another {what} than the backup" for folder in values if values[folder] != usual)
+    return usual
+
+
+def _supplement(tail: Tail, owner: _Kept, kept: Sequence[_Kept], remarks: list[str]) -> Supplement:
+    configuration = owner.replica.configuration
+    voters = [one for one in kept if one.has_its_votes] or [owner]
+    versions = {one.replica.path: _first_version(one) for one in voters}
+    # A replica that began with a checkpoint may name any first version, and that checkpoint has the one in force.
+    first_version = _usual("first version of the classes", versions, [] if owner.stable else remarks)
+    authorities = {one.replica.path: authorities_in(one.replica.path, configuration) for one in voters}
+    sources = classes.sources_of(configuration.service)
+    return Supplement(tail, sources, first_version, _usual(AUTHORITY_FILE, authorities, remarks))
 
 
 def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> Result:
@@ -231,12 +255,8 @@ def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> R
     frames = tuple(certificate[signer] for signer in signers)
     description = describe(public_part(configuration), base.target, base.service_digest, frames)
     tail = _tail_of(base.target.sequence_number, kept)
-    supplement = Supplement(
-        tail,
-        classes.sources_of(configuration.service),
-        _first_version(owner),
-        authorities_in(owner.replica.path, configuration),
-    )
+    remarks = [*_lost_ends(base.target.sequence_number, tail, kept), *_disputed(base.target.sequence_number, kept)]
+    supplement = _supplement(tail, owner, kept, remarks)
     file.seek(0)
     file.truncate()
     writer = BackupWriter(file, description, base.tables, supplement, [one.replica.key_pair for one in kept])
@@ -247,8 +267,7 @@ def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> R
     except BackupRefused as error:
         raise _UnusableState(str(error)) from None
     writer.end()
-    remarks = (*_lost_ends(base.target.sequence_number, tail, kept), *_disputed(base.target.sequence_number, kept))
-    return Result(base.target, signers, [], writer.written, remarks, owner.replica.path)
+    return Result(base.target, signers, [], writer.written, tuple(remarks), owner.replica.path)
 
 
 def _first_version(kept: _Kept) -> str | None:
@@ -271,7 +290,7 @@ def _base_of(kept: _Kept) -> _Base:
     if record is None:
         raise _UnusableState(f"its stable checkpoint {number} is not among its records")
     try:
-        service.install(number, StateLog(storage_of(replica), owner_of(replica)).load(number).leaves)
+        emptied(service).install(number, StateLog(storage_of(replica), owner_of(replica)).load(number).leaves)
     except (StorageDamaged, OSError) as error:
         raise _UnusableState(str(error)) from None
     return _Base(service, Target(number, record.digest), record.service_digest, decode_snapshot(record.tables))

@@ -27,6 +27,7 @@ from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import NodeKind, Path
 from quorate.runtime.service_exits import WithoutExits
+from quorate.services.emptying import emptied
 
 
 class State(NamedTuple):
@@ -82,7 +83,7 @@ class Executor:
         self._core.tables.restore(state.tables)
         self._service_name = configuration.service
         self._number = state.sequence_number
-        service.install(self._number, state.leaves)
+        emptied(service).install(self._number, state.leaves)
         state.leaves.clear()  # the service needs the memory now
 
     @property

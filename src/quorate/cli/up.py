@@ -262,8 +262,9 @@ def _why_empty(cluster: ClusterFolder) -> str | None:
 
 def _refuse_to_choose_an_incarnation(cluster: ClusterFolder) -> None:
     """The members disagree on it. An interrupted renewal leaves them so, but so does one old or damaged file. So only
-    a cluster that has nothing on disk is started empty."""
-    if not any((folder / STORAGE_FOLDER).exists() for folder in cluster.replicas()):
+    a cluster that lives in memory is started empty."""
+    has_storage = any((folder / STORAGE_FOLDER).exists() for folder in cluster.replicas())
+    if cluster.configuration.settings.durability == "memory" and not has_storage:
         return
     members: dict[str, list[str]] = {}
     for folder, _, _ in cluster.members():
@@ -272,8 +273,8 @@ def _refuse_to_choose_an_incarnation(cluster: ClusterFolder) -> None:
     found = "; ".join(f"{incarnation} at {', '.join(names)}" for incarnation, names in members.items())
     raise ConfigurationError(
         f"the members in {cluster.path} are of different incarnations ({found}): copy the {CLUSTER_FILE} that names "
-        f"the folder in the replicas' `{STORAGE_FOLDER}` over the others. If a restore was not ended, do it again. To "
-        "start empty, give --fresh"
+        f"the folder in the replicas' `{STORAGE_FOLDER}` over the others. If a restore was not ended, do the restore "
+        "again. To start empty, give --fresh"
     )
 
 

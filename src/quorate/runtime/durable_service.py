@@ -11,6 +11,7 @@ from quorate.core.ports import Service
 from quorate.errors import require
 from quorate.messages.tree import DIGEST_SIZE, EMPTY, NodeKind, Path, kind_of_node
 from quorate.runtime.changed_leaves import changed_leaves_of
+from quorate.services.emptying import emptied
 
 NODES_A_CALL: Final = 32
 """One call of `digest` looks at so many nodes of the tree. That takes about a millisecond."""
@@ -55,8 +56,8 @@ class KeptService:
         return self._inner
 
     def begin(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
-        """Fill the inner service, which is empty, with *leaves*. They are on disk as this version."""
-        self._inner.install(sequence_number, leaves)
+        """Fill the inner service, which is new, with *leaves*. They are on disk as this version."""
+        emptied(self._inner).install(sequence_number, leaves)
         self._version = self._frozen = sequence_number
         self._changed.begin(sequence_number, leaves)
 

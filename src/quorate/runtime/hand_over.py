@@ -19,6 +19,7 @@ from quorate.core.replica import Replica
 from quorate.messages.records import Forget, Record
 from quorate.messages.tree import Path
 from quorate.runtime.changed_leaves import SearchedLeaves
+from quorate.services.emptying import emptied
 from quorate.services.objects import ObjectsService
 from quorate.storage.memory import MemoryJournal
 
@@ -64,7 +65,7 @@ def _leaves_of(service: Service, sequence_number: int, root: bytes) -> dict[Path
 
 
 def take_over(service: Service) -> list[Record] | None:
-    """Fill the empty *service* with the state that was handed over, and return the records. None: nothing was."""
+    """Fill the new *service* with the state that was handed over, and return the records. None: nothing was."""
     descriptor = os.environ.pop(DESCRIPTOR, None)
     if descriptor is None:
         return None
@@ -74,5 +75,5 @@ def take_over(service: Service) -> list[Record] | None:
     if isinstance(service, ObjectsService):
         service.first_version = memory.first_version
     if memory.stable:
-        service.install(memory.stable, dict(memory.leaves))
+        emptied(service).install(memory.stable, dict(memory.leaves))
     return memory.records

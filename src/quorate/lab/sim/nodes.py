@@ -21,6 +21,7 @@ from quorate.lab.sim.plan import ClockPlan
 from quorate.lab.sim.rules import STATE_EVERY, Rules
 from quorate.lab.sim.signature_cache import Remembering
 from quorate.messages.records import Record, RecoveryRecord
+from quorate.services.emptying import emptied
 
 
 class Behaviour(Protocol):
@@ -172,6 +173,7 @@ class ReplicaNode:
         if contents.damage is not None:
             self._befalls(f"state rot ({contents.damage})")
         if contents.state is not None:
+            emptied(self.service.service)
             self.service.install(*contents.state)
         return contents.records
 

@@ -60,6 +60,7 @@ from quorate.lab.sim.timeliness import Timeliness
 from quorate.lab.sim.workload import ClientNode, Operations, Source, name_of_client
 from quorate.messages.records import Record
 from quorate.net.framing import frame_bytes_max_of
+from quorate.services.emptying import emptied
 from quorate.services.loading import load_service
 
 CHECK_EVERY: Final = 50_000
@@ -341,7 +342,7 @@ class World:
         """The process inside a traitor. It begins with what is on the disk, and keeps nothing."""
         service, contents = self._new_service(), node.disk.read()
         if contents.state is not None:
-            service.install(*contents.state)
+            emptied(service).install(*contents.state)
         life = (node.address, self._cluster.configuration, service, node.authenticator, contents.records)
         return Replica(*life, entropy=entropy)
 

@@ -10,6 +10,7 @@ from quorate.core.ports import Service
 from quorate.messages.tree import Path
 from quorate.services.conformance.plan import Finding, Plan, Transcript, new_service
 from quorate.services.conformance.walk import BadNode, leaves_of
+from quorate.services.emptying import emptied
 
 _QUERIED = 64
 """At each checkpoint so many of the last operations are asked as queries."""
@@ -121,11 +122,11 @@ class Trial:
         """Fresh instances that install a checkpoint go on just as the service did."""
         chosen = {self._held[place].index: self._held[place] for place in (0, len(self._held) // 2, -1)}
         for held in chosen.values():
-            other = self._installed(new_service(self._plan.service), held, held.leaves)
+            other = self._installed(emptied(new_service(self._plan.service)), held, held.leaves)
             self._waver(other, held)
             self._follow(other, held)
         earlier, later = self._held[0], self._held[-1]
-        laggard = self._installed(new_service(self._plan.service), earlier, earlier.leaves)
+        laggard = self._installed(emptied(new_service(self._plan.service)), earlier, earlier.leaves)
         self._installed(laggard, later, _difference(earlier.leaves, later.leaves))
 
     def _installed(self, service: Service, held: _Held, leaves: dict[Path, bytes]) -> Service:
