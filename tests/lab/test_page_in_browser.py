@@ -143,8 +143,8 @@ def test_the_finding_is_the_lie_that_was_chosen(page: Page, link: str, lie: str,
 def test_a_lie_without_an_occasion_leads_to_a_run_that_has_one(page: Page, link: str) -> None:
     open_at(page, link, "/break/4-1-2/lie,0,60000,omit-prepared")
     page.locator("#time").fill("999")
-    expect(page.locator("#findings")).to_contain_text("It shows only when a view change makes the liar the primary.")
-    page.get_by_role("button", name="Show me such a run").click()
+    expect(page.locator("#findings")).to_contain_text("look for it when a view change makes the liar the primary.")
+    page.get_by_role("button", name="Show me a run with evidence").click()
     page.get_by_role("button", name="Show me when").click()
     expect(page.locator("#findings")).to_contain_text("refused its NEW-VIEW")
 

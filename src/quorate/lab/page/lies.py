@@ -51,7 +51,8 @@ LEADS: Final[dict[str, Lie]] = {
     ),
     "wrong-time": Lie(
         "puts a wrong time into its proposals.",
-        "The backups compare it with their own clocks, and do not vote for a time that lies ahead.",
+        "The backups compare it with their own clocks. They do not vote for a time that lies ahead, and change the "
+        "view if it stays far ahead or behind.",
         "wrongTime",
     ),
     "slow-primary": Lie(
@@ -311,7 +312,7 @@ NEED_OTHERS: Final = frozenset(
 
 
 def describe_lies() -> list[dict[str, object]]:
-    """All lies, for the page. `occasion` says when one shows, and `scene` is an experiment in which it does."""
+    """All lies, for the page. `occasion` hints where to look, and `scene` is an experiment in which one shows."""
     found: list[dict[str, object]] = []
     for group, lies in GROUPS.items():
         for name, lie in lies.items():

@@ -1,4 +1,7 @@
-"""When each lie shows, and an experiment that gives it that occasion."""
+"""A hint where to look for each lie, and an experiment that gives it that occasion.
+
+A lie may show elsewhere too, so a hint names one occasion and rules out no other.
+"""
 
 from __future__ import annotations
 
@@ -12,10 +15,11 @@ BEGIN: Final = 63_000
 PRIMARY, NEXT_PRIMARY, BACKUP, SECOND_CLIENT = 0, 1, 2, 5
 PRIMARY_STANDS_STILL: Final = Deed(BEGIN, "pause", PRIMARY, until=BEGIN + 170_000)
 BACKUP_FALLS_BEHIND: Final = Deed(BEGIN, "cut", BACKUP, until=BEGIN + 37_000)
+AT_CHECKPOINTS: Final = ("lying-checkpoint", "two-faced-checkpoints", "withhold-checkpoints", "replay-signed")
 
 NEED_RECOVERIES: Final = {
     "withhold-nulls": (
-        "It needs a replica that recovers while the liar leads and no client asks.",
+        "Hint: look for it when a replica recovers while the liar leads and no client asks.",
         # Seven replicas, since the one that recovers counts as faulty too.
         Experiment(
             replicas=7,
@@ -24,7 +28,7 @@ NEED_RECOVERIES: Final = {
         ),
     ),
     "steal-sessions": (
-        "It needs the old keys of an earlier liar that has recovered.",
+        "Hint: look for it after an earlier liar has recovered, whose old keys it can use.",
         Experiment(
             deeds=(
                 Deed(BEGIN // 2, "lie", 3, how="mute"),
@@ -34,7 +38,7 @@ NEED_RECOVERIES: Final = {
         ),
     ),
     "past-view-changes": (
-        "It needs an earlier liar that took part in a view change and has recovered, and then another view change.",
+        "Hint: look for it in a view change, after an earlier liar has taken part in one and has recovered.",
         # The first liar is the primary of view 1, so its recovery leads to view 2. The second one begins view 3.
         Experiment(
             deeds=(
@@ -50,7 +54,7 @@ NEED_RECOVERIES: Final = {
 
 
 def occasion_of(name: str, is_of_primary: bool) -> tuple[str, Experiment]:
-    """A sentence that says when the lie shows, and an experiment for it."""
+    """A hint where to look for the lie, if it has a special occasion, and an experiment in which it shows."""
     attack = ATTACKS[name]
 
     def lie(who: int) -> Deed:
@@ -59,19 +63,24 @@ def occasion_of(name: str, is_of_primary: bool) -> tuple[str, Experiment]:
     if name in NEED_RECOVERIES:
         return NEED_RECOVERIES[name]
     if name == "stale-answers":
-        return "It shows only when clients read without ordering.", Experiment(deeds=(lie(BACKUP),), variant="reads")
+        reads = Experiment(deeds=(lie(BACKUP),), variant="reads")
+        return "Hint: look for it when clients read without ordering.", reads
     if name == "forge-certificates":
         early = Deed(BEGIN // 2, "lie", BACKUP, how=name)  # it collects the votes that it will misuse
         signed = Experiment(deeds=(early, PRIMARY_STANDS_STILL), variant="signed")
-        return "It shows only in a view change, in a cluster that signs all messages.", signed
+        return "Hint: look for it in a view change, in a cluster that signs all messages.", signed
     if attack.nudge is Nudge.VIEW_CHANGE and attack.role is Role.NEXT_PRIMARY:
         deeds = (lie(NEXT_PRIMARY), PRIMARY_STANDS_STILL)
-        return "It shows only when a view change makes the liar the primary.", Experiment(deeds=deeds)
+        if name == "inflate-timeouts":
+            return "Hint: look for it when another replica asks for a view change.", Experiment(deeds=deeds)
+        return "Hint: look for it when a view change makes the liar the primary.", Experiment(deeds=deeds)
     if attack.nudge is Nudge.VIEW_CHANGE:
-        return "It shows only in a view change.", Experiment(deeds=(lie(BACKUP), PRIMARY_STANDS_STILL))
+        return "Hint: look for it in a view change.", Experiment(deeds=(lie(BACKUP), PRIMARY_STANDS_STILL))
+    hint = "Hint: look for it when the replicas take a checkpoint." if name in AT_CHECKPOINTS else ""
     if attack.nudge is Nudge.LAG:
-        return "It shows when a replica has fallen behind.", Experiment(deeds=(lie(NEXT_PRIMARY), BACKUP_FALLS_BEHIND))
+        lag = Experiment(deeds=(lie(NEXT_PRIMARY), BACKUP_FALLS_BEHIND))
+        return hint or "Hint: look for it when a replica has fallen behind.", lag
     if is_of_primary:
-        return "It shows only while the liar is the primary.", Experiment(deeds=(lie(PRIMARY),))
+        return "Hint: look for it while the liar is the primary.", Experiment(deeds=(lie(PRIMARY),))
     who = SECOND_CLIENT if attack.kind is Kind.CLIENT else BACKUP
-    return "The liar chooses by chance when and how it lies.", Experiment(deeds=(lie(who),))
+    return hint, Experiment(deeds=(lie(who),))

@@ -52,7 +52,7 @@ function liesFor(run, node, now, lies, offer) {
     const matching = [...lies.values()].filter(
       (lie) => lie.group === group && `${lie.does} ${lie.name}`.toLowerCase().includes(wanted),
     );
-    const heading = GROUPS[group] + (group === "leads" && !isPrimary ? " (they show when it is the primary)" : "");
+    const heading = GROUPS[group] + (group === "leads" && !isPrimary ? " (best tried on the primary)" : "");
     const offers = matching.map((lie) => offer(`It ${lie.does}`, { what: "lie", how: lie.name }));
     return offers.length ? [element("h3", {}, heading), ...offers] : [];
   });

@@ -6,8 +6,8 @@ const FLOOD = 60,
   TIMES = 4;
 const OLD = 10000; // microseconds
 
-const requestsOf = ({ mine }) =>
-  mine.filter(({ m, opens, isForged, arrival }) => m === "REQUEST" && !opens && !isForged && arrival !== null);
+const isRequest = ({ m, opens, isForged }) => m === "REQUEST" && !opens && !isForged;
+const requestsOf = ({ mine }) => mine.filter(isRequest);
 
 function cut(text = []) {
   const plain = text
@@ -54,11 +54,13 @@ export function inOthersNames({ run, mine }) {
 
 export function avoidsPrimary(suspect) {
   const { run } = suspect;
-  const asks = requestsOf(suspect);
+  const asks = suspect.sent.filter(isRequest);
+  // A client that has not heard of a view change asks an earlier primary.
+  const hasLed = (replica, t) => [...run.views.begun].some(([view, at]) => at <= t && run.views.primaryOf(view) === replica);
   for (const { m, t, from, to, r } of run.messages) {
     if (m !== "REQUEST" || from >= run.n || to !== run.views.primaryAt(t)) continue;
     const hearers = asks.filter((ask) => ask.r[0] === r[0] && ask.t < t).map((ask) => ask.to);
-    if (hearers.length && !hearers.includes(to))
+    if (!hearers.includes(to) && hearers.some((hearer) => !hasLed(hearer, t)))
       return {
         t,
         text: `It sent ${run.names.get(r[0])} to ${replicas(hearers)}, but not to the primary. Replica ${from} passed it on.`,
@@ -71,7 +73,12 @@ export function oldRequest(suspect) {
   const { run } = suspect;
   const executedAt = (request) =>
     run.steps.find(({ e, r, isHonest }) => e === "executed" && isHonest && r.includes(request))?.t;
-  const old = requestsOf(suspect).find(({ t, r }) => t > executedAt(r[0]) + OLD);
+  // Any client asks again as long as it lacks replies.
+  const isAnswered = (request, t) => {
+    const replies = run.messages.filter(({ m, r, arrival }) => m === "REPLY" && r[0] === request && (arrival ?? t) < t);
+    return new Set(replies.filter(({ isHonest }) => isHonest).map(({ from }) => from)).size >= run.quorum;
+  };
+  const old = requestsOf(suspect).find(({ t, r }) => t > executedAt(r[0]) + OLD && isAnswered(r[0], t));
   return (
     old && {
       t: old.arrival,

@@ -4,6 +4,7 @@ import { duration, quoted, replicas, versionsOf } from "./words.js";
 
 const SECOND = 1e6;
 const LATE = 5; // times as long as usual
+const IDLE = 10000; // microseconds in which any primary that is free to propose does so
 const TWO = "the primary told others something else";
 
 const IMPATIENT = [
@@ -12,8 +13,7 @@ const IMPATIENT = [
   "no NEW-VIEW came in time",
 ];
 
-const proposalsOf = ({ mine }) =>
-  mine.filter(({ m, as, arrival }) => m === "PRE-PREPARE" && as === undefined && arrival !== null);
+const proposalsOf = ({ mine }) => mine.filter(({ m, as }) => m === "PRE-PREPARE" && as === undefined);
 const roundsOf = ({ run, who }) => run.rounds.filter(({ view }) => run.views.primaryOf(view) === who);
 
 // What the backups made of a proposal.
@@ -27,7 +27,8 @@ function fateOf(run, { v, n, d }) {
 export function twoProposals(suspect) {
   for (const { view, number, proposals, times, end } of roundsOf(suspect)) {
     const rival = proposals.find(({ digest }) => digest !== proposals[0].digest);
-    if (!rival || rival.t < suspect.since) continue;
+    const hasArrived = ({ t, to }) => suspect.mine.some((message) => message.t === t && message.to === to);
+    if (!rival || !hasArrived(rival)) continue;
     const told = proposals.filter(({ t }) => t <= rival.t);
     const isOpen = told.some(({ to, digest }) => to === rival.to && digest !== rival.digest);
     const votes = suspect.run.messages.filter(
@@ -63,7 +64,7 @@ export function sameRequestTwice(suspect) {
     const again = r?.find(
       (request, place) => run.names.has(request) && (r.indexOf(request) < place || executed(request, t)),
     );
-    if (again && !(run.decided.get(n)?.t < t))
+    if (again && !(run.decided.get(n)?.t < t) && !suspect.alibi.covers(t))
       return {
         t: arrival,
         text: `Its proposal for number ${n} orders ${run.names.get(again)} a second time. Replicas see that by the request's timestamp, and execute it once.`,
@@ -103,32 +104,41 @@ export function wrongTime(suspect) {
   const { run } = suspect;
   const first = run.messages.find(({ time, isHonest }) => time !== undefined && isHonest);
   const lead = ({ time, t }) => time - t - (first.time - first.t);
-  const found = first && proposalsOf(suspect).find((proposal) => lead(proposal) > SECOND);
+  // A proposal that is sent again still has the time of its first sending.
+  const isFresh = ({ t, d }) => !run.messages.some((other) => other.m === "PRE-PREPARE" && other.d === d && other.t < t);
+  const found = first && proposalsOf(suspect).find((proposal) => Math.abs(lead(proposal)) > SECOND && isFresh(proposal));
   if (!found) return null;
-  const ahead = lead(found) > 86400 * 366 * SECOND ? "years" : `${Math.round(lead(found) / SECOND)} s`;
+  const error = Math.abs(lead(found));
+  const amount = error > 86400 * 366 * SECOND ? "years" : `${Math.round(error / SECOND)} s`;
   return {
     t: found.arrival,
-    text: `The time of day in its proposal for number ${found.n} is ${ahead} ahead of the backups' clocks.${fateOf(run, found)}`,
+    text: `The time of day in its proposal for number ${found.n} is ${amount} ${lead(found) > 0 ? "ahead of" : "behind"} the backups' clocks.${fateOf(run, found)}`,
   };
 }
 
 // A request that reached it, and that it had still not proposed when the backups gave up.
 export function ignoredRequest(suspect) {
   const { run, who, since } = suspect;
-  const gaveUp = run.steps.find(
-    ({ e, t, view, isHonest }) => e === "view-change" && isHonest && t > since && run.views.primaryOf(view - 1) === who,
-  );
-  const wasAway = run.deeds.some((deed) => deed.what !== "lie" && run.victimOf(deed) === who && deed.t <= gaveUp?.t);
-  if (!gaveUp || wasAway || !IMPATIENT.includes(gaveUp.reason)) return null;
+  for (const step of run.steps) {
+    const { e, t, view, reason, isHonest } = step;
+    const isAgainst = e === "view-change" && isHonest && t > since && run.views.primaryOf(view - 1) === who;
+    const found = isAgainst && IMPATIENT.includes(reason) && ignoredUntil(suspect, step);
+    if (found) return found;
+  }
+  return null;
+}
+
+function ignoredUntil({ run, who, since, alibi }, gaveUp) {
   const proposals = run.messages.filter(({ m, t }) => m === "PRE-PREPARE" && t <= gaveUp.t);
   const isProposed = (request) => proposals.some(({ r }) => r?.includes(request));
   const ignored = run.flights.find(
     ({ m, to, arrival, r, isHonest }) =>
       m === "REQUEST" && to === who && isHonest && arrival && arrival < gaveUp.t && !isProposed(r[0]),
   );
-  if (!ignored) return null;
+  if (!ignored || alibi.covers(ignored.arrival)) return null;
+  if (alibi.timeToPropose(gaveUp.view - 1, Math.max(since, ignored.arrival), gaveUp.t) < IDLE) return null;
   const others = new Set(proposals.filter(({ t, from }) => from === who && t > ignored.arrival).map(({ n }) => n)).size;
-  const turn = run.views.begun.get(gaveUp.view - 1) ?? run.viewChanges.get(gaveUp.view - 1)?.t ?? 0;
+  const turn = alibi.ledSince(gaveUp.view - 1);
   const waited = gaveUp.t - Math.max(ignored.arrival, turn); // as a backup it had no numbers to give
   const meanwhile = others > 1 ? `, although it made ${others} other proposals` : "";
   return {
@@ -138,13 +148,13 @@ export function ignoredRequest(suspect) {
 }
 
 export function slowProposal(suspect) {
-  const { run, who, since } = suspect;
+  const { run, since, alibi } = suspect;
   const wait = ({ times }) => times.propose - times.request;
   const before = run.rounds.filter(({ times }) => times.request !== undefined && times.propose < since).map(wait);
   const usual = before.sort((a, b) => a - b)[before.length >> 1];
   const late = roundsOf(suspect).find(
-    (round) =>
-      round.times.request > since && run.views.primaryAt(round.times.request) === who && wait(round) > LATE * usual,
+    ({ view, times: { request, propose } }) =>
+      request > since && run.views.at(request) === view && alibi.timeToPropose(view, request, propose) > LATE * usual,
   );
   return (
     late && {
@@ -155,14 +165,18 @@ export function slowProposal(suspect) {
 }
 
 // Its votes and proposals go to some replicas, and never to others.
-export function leavesOut({ run, who, mine }) {
-  const votes = mine.filter(({ m }) => ["PRE-PREPARE", "PREPARE", "COMMIT"].includes(m));
-  const [first] = votes;
+export function leavesOut({ run, who, sent, mine, alibi }) {
+  const isVote = ({ m, as }) => ["PRE-PREPARE", "PREPARE", "COMMIT"].includes(m) && as === undefined;
+  // A vote that is sent again goes only to whoever has missed it.
+  const isFresh = ({ m, v, n, t }) =>
+    !run.messages.some((other) => other.from === who && other.m === m && other.v === v && other.n === n && other.t < t);
+  const votes = sent.filter(isVote);
+  const first = mine.find((vote) => isVote(vote) && !alibi.covers(vote.t) && isFresh(vote));
   const left = [...Array(run.n).keys()].filter((replica) => replica !== who && !votes.some(({ to }) => to === replica));
   if (!first || !left.length) return null;
   const told = votes.filter(({ n, d, t }) => n === first.n && d === first.d && t === first.t).map(({ to }) => to);
   return {
-    t: (first.arrival ?? first.t) + 2000,
+    t: first.arrival + 2000,
     text: `It sent its vote for ${quoted(run, first.d)} at number ${first.n} to ${replicas(told)}, but not to ${replicas(left)}.`,
   };
 }

@@ -20,7 +20,7 @@ export function stolenKey({ run, mine }) {
 }
 
 export function oldViewChange({ run, mine }) {
-  const old = mine.find(({ m, t, as, arrival }) => m === "VIEW-CHANGE" && arrival !== null && hasRecovered(run, as, t));
+  const old = mine.find(({ m, t, as }) => m === "VIEW-CHANGE" && hasRecovered(run, as, t));
   const isSentAnew = ({ m, from, v, t }) => m === "VIEW-CHANGE" && from === old.as && v === old.v && t <= old.t;
   if (!old || old.prepared.length || run.messages.some((each) => isSentAnew(each) && !each.prepared.length)) return null;
   return {
@@ -30,12 +30,11 @@ export function oldViewChange({ run, mine }) {
 }
 
 // A recovery ends only at a later checkpoint. If no client asks, the primary has to fill the numbers up to there.
-export function lateNull({ run, who, since, mine }) {
+export function lateNull({ run, since, mine, alibi }) {
   for (const { t, n, v, r } of mine.filter(({ m }) => m === "PRE-PREPARE")) {
     const free = Math.max(since, run.decided.get(n - 1)?.t, run.views.begun.get(v));
     const recovery = run.deeds.find((deed) => deed.what === "recover" && deed.t <= free && !(deed.until <= t));
-    const wasAway = run.deeds.some((deed) => deed.what !== "lie" && run.victimOf(deed) === who && deed.t <= t);
-    if (r?.length === 0 && recovery && !wasAway && t > free + LATE)
+    if (r?.length === 0 && recovery && alibi.timeToPropose(v, free, t) > LATE)
       return {
         t,
         text: `Replica ${recovery.who} recovers, and needs empty proposals to reach a later checkpoint. The one for number ${n} was held back for ${duration(t - free)}.`,

@@ -1,5 +1,6 @@
 // Signs that are refusals: what honest replicas have thrown away, and by which rule.
 
+import { Alibi } from "./alibis.js";
 import { capital, replicas } from "./words.js";
 
 const SAME_MESSAGE = 5000; // refusals that are so close, in microseconds, are of one message
@@ -59,10 +60,17 @@ export const refusedDelivery = refusalOf("BATCHES", "STATE-PIECES");
 export const refusedRequest = refusalOf("REQUEST");
 export const refusedRead = refusalOf("READ");
 
-export const notAuthentic = (suspect) => firstRefusal(suspect, ({ reason }) => reason === "not authentic");
+// After an absence of either side, keys may be out of date and the receiver may be behind.
+const areInStep = ({ run, alibi }, { by, t }) => !alibi.covers(t) && !new Alibi(run, by).covers(t);
+
+export const notAuthentic = (suspect) =>
+  firstRefusal(suspect, (step) => step.reason === "not authentic" && areInStep(suspect, step));
 
 export const refusedNumber = (suspect) =>
-  firstRefusal(suspect, ({ type, reason }) => type === "PrePrepare" && reason === "above the high watermark");
+  firstRefusal(
+    suspect,
+    (step) => step.type === "PrePrepare" && step.reason === "above the high watermark" && areInStep(suspect, step),
+  );
 
 // Such a request is refused under its key, not under the number of the replica that has the key.
 export function refusedOwnRequest(suspect) {

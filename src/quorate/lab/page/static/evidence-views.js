@@ -1,22 +1,19 @@
 // Signs in view changes: what a liar asks for, what it claims about the past, and how it begins a view.
 
+import { Alibi } from "./alibis.js";
 import { refusedNewView } from "./evidence-refusals.js";
 import { proposedIn } from "./rounds.js";
 import { capital, duration, quoted, reasonOf, replicas } from "./words.js";
 
 const FLOOD = 3;
-const AT_ONCE = 2000; // microseconds
 
-const viewChangesOf = ({ mine }) =>
-  mine.filter(({ m, as, arrival }) => m === "VIEW-CHANGE" && as === undefined && arrival !== null);
+const viewChangesOf = ({ mine }) => mine.filter(({ m, as }) => m === "VIEW-CHANGE" && as === undefined);
 
-// Honest replicas left a view in which it was the primary, while nothing else was wrong with it.
-export function replaced({ run, who, since }) {
-  const isUp = (t) => !run.deeds.some((deed) => deed.what !== "lie" && run.victimOf(deed) === who && deed.t <= t);
-  const against = run.steps.filter(
-    ({ e, t, view, isHonest }) =>
-      e === "view-change" && isHonest && t >= since && run.views.primaryOf(view - 1) === who && isUp(t),
-  );
+// Honest replicas left a view in which it was the primary, while nothing else was wrong with it or with them.
+export function replaced({ run, since, alibi }) {
+  const against = run.steps
+    .filter(({ e, t, view, isHonest }) => e === "view-change" && isHonest && t >= since && alibi.ledSince(view - 1) <= t)
+    .filter(({ t, by }) => ![alibi, new Alibi(run, by)].some((each) => each.covers(t)));
   if (!against.length) return null;
   const [first] = against,
     all = against.filter(({ view, reason }) => view === first.view && reason === first.reason);
@@ -27,8 +24,10 @@ export function replaced({ run, who, since }) {
 }
 
 export function lonelyViewChanges(suspect) {
-  const { run } = suspect;
-  const lonely = viewChangesOf(suspect).filter(({ v, arrival }) => !(run.viewChanges.get(v)?.t <= arrival));
+  const { run, alibi } = suspect;
+  const lonely = viewChangesOf(suspect).filter(
+    ({ t, v, arrival }) => !(run.viewChanges.get(v)?.t <= arrival) && !alibi.hadLeftFor(v, t) && !alibi.covers(t),
+  );
   const times = [...new Set(lonely.map(({ t }) => t))];
   if (times.length < FLOOD) return null;
   return {
@@ -55,18 +54,21 @@ export function twoViews(suspect) {
   );
 }
 
+// It backs a call that it has heard, although the rules give it no reason to leave its view.
 export function eagerViewChange(suspect) {
-  const { run } = suspect;
-  const delay = ({ t, v }) => t - run.viewChanges.get(v)?.t;
-  const found = viewChangesOf(suspect).find(
-    (message) => delay(message) > 0 && delay(message) < AT_ONCE && !message.prepared.length,
-  );
-  return (
-    found && {
-      t: found.arrival,
-      text: `It joined the call for view ${found.v} after ${duration(delay(found))}, with an empty VIEW-CHANGE. That still counts towards the quorum of ${run.quorum}.`,
-    }
-  );
+  const { run, who, alibi } = suspect;
+  for (const { t, v, arrival, prepared } of viewChangesOf(suspect)) {
+    if (prepared.length || alibi.hadLeftFor(v, t)) continue;
+    const call = run.messages.findLast(
+      (other) => other.m === "VIEW-CHANGE" && other.v === v && other.to === who && (other.arrival ?? Infinity) <= t,
+    );
+    if (call)
+      return {
+        t: arrival,
+        text: `It joined the call for view ${v} with an empty VIEW-CHANGE, ${duration(t - call.arrival)} after that of replica ${call.as ?? call.from} reached it. That still counts towards the quorum of ${run.quorum}.`,
+      };
+  }
+  return null;
 }
 
 export function falseClaim(suspect) {
@@ -94,35 +96,37 @@ export function hiddenClaim(suspect) {
     const commit = run.messages.find(
       (vote) => vote.m === "COMMIT" && vote.from === who && vote.t < t && isHidden(vote.n),
     );
-    if (commit)
+    if (commit && !suspect.alibi.covers(commit.t, t))
       return { t: arrival, text: `Its VIEW-CHANGE leaves out number ${commit.n}, although it had sent COMMIT for it.` };
   }
   return null;
 }
 
-export function withheldNewView({ run, who, since, mine }) {
+export function withheldNewView(suspect) {
+  const { run, since, sent, alibi } = suspect;
   for (const view of run.viewChanges.keys()) {
     const gaveUp = run.steps.find(
       ({ e, view: next, reason, isHonest }) =>
         e === "view-change" && isHonest && next === view + 1 && reason === "no NEW-VIEW came in time",
     );
-    const told = mine.filter(({ m, v, t }) => m === "NEW-VIEW" && v === view && t < gaveUp?.t).map(({ to }) => to);
-    if (run.views.primaryOf(view) !== who || !(gaveUp?.t > since) || told.includes(gaveUp.by)) continue;
+    const told = sent.filter(({ m, v, t }) => m === "NEW-VIEW" && v === view && t < gaveUp?.t).map(({ to }) => to);
+    const begun = alibi.ledSince(view);
+    if (!(since <= begun && begun < gaveUp?.t) || alibi.covers(begun, gaveUp.t) || told.includes(gaveUp.by)) continue;
     const whom = told.length ? `only to ${replicas(told)}` : "to nobody";
     return {
       t: gaveUp.t,
       text: `It sent its NEW-VIEW for view ${view} ${whom}. Replica ${gaveUp.by} waited in vain, and asked for view ${view + 1}.`,
     };
   }
-  return passedOnNewView({ run, who, since, mine });
+  return passedOnNewView(suspect);
 }
 
 // The view began all the same, because backups pass a NEW-VIEW on.
-function passedOnNewView({ run, who, since, mine }) {
+function passedOnNewView({ run, who, since, sent, alibi }) {
   for (const { e, t, by, view, isHonest } of run.steps) {
     if (e !== "entered-view" || !isHonest || by === who || run.views.primaryOf(view) !== who) continue;
-    if (!(run.viewChanges.get(view)?.t >= since)) continue;
-    const told = mine.filter(({ m, v, t: sent }) => m === "NEW-VIEW" && v === view && sent < t).map(({ to }) => to);
+    if (alibi.ledSince(view) < since || alibi.covers(alibi.ledSince(view), t)) continue;
+    const told = sent.filter(({ m, v, t: left }) => m === "NEW-VIEW" && v === view && left < t).map(({ to }) => to);
     if (told.length && !told.includes(by))
       return {
         t,

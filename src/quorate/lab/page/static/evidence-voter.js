@@ -7,10 +7,7 @@ const VOTES = ["PREPARE", "COMMIT"];
 const OLD = 10000; // microseconds
 const MANY = 8;
 
-const own = ({ mine }, ...kinds) =>
-  mine.filter(({ m, as, arrival }) => kinds.includes(m) && as === undefined && arrival !== null);
-const isUp = (run, who, t) =>
-  !["kill", "cut", "pause", "recover", "unobserved"].some((what) => run.deedAt(who, what, t));
+const own = ({ mine }, ...kinds) => mine.filter(({ m, as }) => kinds.includes(m) && as === undefined);
 const isAbout = (a, b) => a.m === b.m && a.v === b.v && a.n === b.n;
 
 // ---------------------------------------------------------------------------------------------------------- votes
@@ -89,11 +86,11 @@ export function borrowedKey({ mine, run }) {
   );
 }
 
-export function silence({ run, who, since, mine }) {
+export function silence({ run, who, since, sent, alibi }) {
   const round = run.rounds.find(
-    ({ times, end }) => times.propose >= since && times.reply !== undefined && isUp(run, who, end),
+    (each) => each.times.propose >= since && each.times.reply !== undefined && alibi.couldVote(each),
   );
-  if (!round || mine.some(({ t }) => t > since && t <= round.end)) return null;
+  if (!round || sent.some(({ t }) => t > since && t <= round.end)) return null;
   const hasVoted = ({ m, n, as, from }) => VOTES.includes(m) && n === round.number && (as ?? from) === who;
   if (run.messages.some(hasVoted)) return null; // in an earlier view, or by a liar that has its key
   return {
@@ -103,22 +100,31 @@ export function silence({ run, who, since, mine }) {
 }
 
 // It keeps silent while too few others vote, on a proposal or for a view.
-export function missingVote({ run, who, since, mine }) {
-  if (mine.some(({ t }) => t > since)) return null;
+export function missingVote({ run, who, since, sent, alibi }) {
+  if (sent.some(({ t }) => t > since)) return null;
+  // `due` is when the rules would have made it vote. A poll without that was none in which it had a say.
   const polls = [
-    ...run.rounds.flatMap(({ view, number, isCarried, end }) => [
-      { t: end, view, number, what: `vote for number ${number}`, kinds: ["PRE-PREPARE", "PREPARE"], isCarried },
-      { t: end, view, number, what: `COMMIT for number ${number}`, kinds: ["COMMIT"] },
-    ]),
+    ...run.rounds.flatMap((round) => {
+      const { view, number, end: t } = round;
+      const proposed = alibi.couldVote(round) ? round.times.propose : undefined;
+      const prepared = alibi.step("prepared", { view, sequence_number: number })?.t;
+      return [
+        { t, view, number, what: `vote for number ${number}`, kinds: ["PRE-PREPARE", "PREPARE"], due: proposed },
+        { t, view, number, what: `COMMIT for number ${number}`, kinds: ["COMMIT"], due: prepared },
+      ];
+    }),
     ...[...run.viewChanges.values()].map(({ view, t }) => ({
       t: t + OLD,
       view,
       what: `VIEW-CHANGE for view ${view}`,
       kinds: ["VIEW-CHANGE"],
+      due: alibi.step("view-change", { view })?.t,
     })),
-  ];
-  for (const { t, view, number, what, kinds, isCarried } of polls.sort((a, b) => a.t - b.t)) {
-    if (isCarried || t < since || t + OLD > run.end || !isUp(run, who, t) || run.faultyAt(t).length <= run.f) continue;
+  ].filter(({ due }) => due !== undefined);
+  for (const poll of polls.sort((a, b) => a.t - b.t)) {
+    const { view, number, what, kinds, due } = poll,
+      t = Math.max(poll.t, due);
+    if (t < since || t + OLD > run.end || alibi.covers(due, t) || run.faultyAt(t).length <= run.f) continue;
     const votes = run.messages.filter(({ m, v, n }) => kinds.includes(m) && v === view && n === number);
     const voters = new Set(votes.map(({ as, from }) => as ?? from));
     if (voters.size && voters.size < run.quorum && !voters.has(who))
@@ -128,11 +134,11 @@ export function missingVote({ run, who, since, mine }) {
 }
 
 export function falseDecision({ run, mine }) {
-  for (const { t, arrival, to, decided = [] } of mine) {
+  for (const { arrival, to, decided = [] } of mine) {
     const [number] = decided.find(([n, digest]) => run.decided.has(n) && run.decided.get(n).digest !== digest) ?? [];
     if (number !== undefined)
       return {
-        t: arrival ?? t,
+        t: arrival,
         text: `It told replica ${to} that something else was committed at number ${number}. That is believed only from f + 1 = ${run.weak} replicas.`,
       };
   }
@@ -143,7 +149,7 @@ export function falseDecision({ run, mine }) {
 export function replayed({ run, mine }) {
   for (const message of mine) {
     const { m, t, arrival, as, to, n, d } = message;
-    if (as === undefined || as === to || !VOTES.includes(m) || arrival === null) continue;
+    if (as === undefined || as === to || !VOTES.includes(m)) continue;
     const original = run.messages.find((other) => other.from === as && isAbout(other, message) && other.d === d);
     if (t > original?.t + OLD)
       return {
@@ -154,9 +160,12 @@ export function replayed({ run, mine }) {
   return null;
 }
 
-export function forgets({ run, who, since }) {
+export function forgets({ run, who, since, alibi }) {
   const done = run.steps.filter(({ e, by }) => (e === "executed" || e === "state-fetched") && by === who);
-  const place = done.findIndex((step, at) => step.t > since && step.sequence_number <= done[at - 1]?.sequence_number);
+  const place = done.findIndex(
+    ({ t, sequence_number: number }, at) =>
+      t > since && number <= done[at - 1]?.sequence_number && !alibi.covers(done[at - 1].t, t),
+  );
   if (place < 0) return null;
   return {
     t: done[place].t,
@@ -168,10 +177,10 @@ export function forgets({ run, who, since }) {
 
 // For each checkpoint that became stable while it lied: the honest replicas' step, and what the liar said.
 function checkpointsOf(suspect) {
-  const { run, who, since, mine } = suspect;
-  const said = mine.filter(({ m, as }) => m === "CHECKPOINT" && as === undefined); // also those that a cut link lost
+  const { run, since, sent } = suspect;
+  const said = sent.filter(({ m, as }) => m === "CHECKPOINT" && as === undefined); // also those that a cut link lost
   return [...run.checkpoints.values()]
-    .filter(({ t }) => t > since + 3000 && isUp(run, who, t))
+    .filter(({ t }) => t > since + 3000)
     .map(({ number }) =>
       run.steps.find(({ e, sequence_number, isHonest }) => e === "stable" && isHonest && sequence_number === number),
     )
@@ -187,14 +196,21 @@ function checkpointsOf(suspect) {
 
 export function wrongState(suspect) {
   for (const { t, number, digest, said } of checkpointsOf(suspect)) {
-    const wrong = said.find(({ d }) => d !== digest);
+    const wrong = said.find(({ d, arrival }) => d !== digest && arrival !== null);
     if (wrong)
       return {
-        t: Math.max(t, wrong.arrival ?? wrong.t),
+        t: Math.max(t, wrong.arrival),
         text: `Its CHECKPOINT for number ${number} has digest ${wrong.d}. A quorum reports ${digest}.`,
       };
   }
   return null;
+}
+
+// When it had the state of a number while it lied, and could have told of it until then. Null: it had no such occasion.
+function owedAt({ since, alibi }, number, until) {
+  const executed = alibi.step("executed", { sequence_number: number })?.t;
+  const t = Math.max(executed, until);
+  return executed >= since && !alibi.covers(Math.min(executed, until), t) ? t : null;
 }
 
 export function unevenState(suspect) {
@@ -202,9 +218,10 @@ export function unevenState(suspect) {
   for (const { t, by, number, digest, said } of checkpointsOf(suspect)) {
     const told = said.filter(({ d }) => d === digest).map(({ to }) => to);
     const rest = [...Array(run.n).keys()].filter((replica) => replica !== who && !told.includes(replica));
-    if (told.length && rest.length)
+    const owed = owedAt(suspect, number, t);
+    if (told.length && rest.length && owed !== null)
       return {
-        t,
+        t: owed,
         text: `It sent its true CHECKPOINT for number ${number} to ${replicas(told)}, but not to ${replicas(rest)}. Replica ${by} had a quorum of equal ones.`,
       };
   }
@@ -212,22 +229,24 @@ export function unevenState(suspect) {
 }
 
 export function noState(suspect) {
-  const found = checkpointsOf(suspect).find(({ said }) => !said.length);
-  return (
-    found && { t: found.t, text: `It sent no CHECKPOINT for number ${found.number}. That became stable without it.` }
-  );
+  for (const { t, number, said } of checkpointsOf(suspect)) {
+    const owed = owedAt(suspect, number, t);
+    if (!said.length && owed !== null)
+      return { t: owed, text: `It sent no CHECKPOINT for number ${number}. That became stable without it.` };
+  }
+  return null;
 }
 
 // -------------------------------------------------------------------------------------------------------- replies
 
-// The results that clients accepted while it lied, and its vote in each.
+// The results that clients accepted while it lied, its vote in each, and their sequence numbers.
 function acceptedOf({ run, who, since }) {
   const ballots = run.rounds
-    .filter(({ times, end }) => times.propose >= since && isUp(run, who, end))
-    .flatMap((round) => round.ballots);
+    .filter(({ times }) => times.propose >= since)
+    .flatMap(({ ballots: all, number }) => all.map((ballot) => [ballot, number]));
   return ballots
-    .filter(({ kind, step }) => kind === "reply" && step)
-    .map((ballot) => [ballot, ballot.votes.find(({ from }) => from === who)]);
+    .filter(([{ kind, step }]) => kind === "reply" && step)
+    .map(([ballot, number]) => [ballot, ballot.votes.find(({ from }) => from === who), number]);
 }
 
 export function wrongReply(suspect) {
@@ -245,19 +264,22 @@ export function noReply(suspect) {
   const { run, who } = suspect;
   const hasReplied = ({ request }) =>
     run.messages.some(({ m, from, r }) => m === "REPLY" && from === who && r[0] === request);
-  const [ballot] = acceptedOf(suspect).find(([each]) => !hasReplied(each)) ?? [];
-  return (
-    ballot && {
-      t: ballot.step.t,
-      text: `It did not reply to ${run.names.get(ballot.request)}. The ${ballot.needed} equal replies of others were enough for ${nameOf(run, ballot.by)}.`,
-    }
-  );
+  for (const [ballot, , number] of acceptedOf(suspect)) {
+    const t = owedAt(suspect, number, ballot.step.t);
+    if (t !== null && !hasReplied(ballot))
+      return {
+        t,
+        text: `It did not reply to ${run.names.get(ballot.request)}. The ${ballot.needed} equal replies of others were enough for ${nameOf(run, ballot.by)}.`,
+      };
+  }
+  return null;
 }
 
 export function staleRead(suspect) {
   const { run } = suspect;
   const enough = Math.max(1, Math.min(run.quorum, run.n - run.liars.size)); // beyond f liars, no quorum is honest
-  for (const { nonce, d, to, arrival } of own(suspect, "READ-REPLY")) {
+  for (const { t, nonce, d, to, arrival } of own(suspect, "READ-REPLY")) {
+    if (suspect.alibi.covers(t)) continue;
     const others = run.messages.filter((answer) => answer.nonce === nonce && answer.to === to && answer.isHonest);
     if (others.length >= enough && others.every((answer) => answer.d === others[0].d && answer.d !== d))
       return {
@@ -274,15 +296,15 @@ export function hugeMessage({ mine }) {
   const large = mine.find(({ size }) => size);
   return (
     large && {
-      t: large.arrival ?? large.t,
+      t: large.arrival,
       text: `It sent replica ${large.to} ${Math.round(large.size / 1000).toLocaleString("en")} kB in one message. The others keep only what they need.`,
     }
   );
 }
 
 // It sends a kind of message far more often than any honest replica.
-function tooOften({ run, since, mine }, kind) {
-  const sent = mine.filter(({ m }) => m === kind);
+function tooOften({ run, since, mine, alibi }, kind) {
+  const sent = mine.filter(({ m, t }) => m === kind && !alibi.covers(t)); // whoever catches up has much to ask
   const usual = run.messages.filter(({ m, t, isHonest }) => m === kind && isHonest && t >= since);
   const place = sent.findIndex(({ t }, at) => at >= MANY * run.n && at > usual.filter((other) => other.t <= t).length);
   return place < 0 ? null : { t: sent[place].t, count: place + 1 };
@@ -293,7 +315,7 @@ export function manyStatuses(suspect) {
   return (
     found && {
       t: found.t,
-      text: `It has sent ${found.count} STATUS messages, more than all honest replicas together. They answer only up to an allowance.`,
+      text: `It has sent at least ${found.count} STATUS messages, more than all honest replicas together. They answer only up to an allowance.`,
     }
   );
 }
@@ -303,7 +325,7 @@ export function manyRecoveries(suspect) {
   return (
     found && {
       t: found.t,
-      text: `It has sent ${found.count} NEW-KEY messages, as a replica does once when it recovers. Recoveries have to be far apart.`,
+      text: `It has sent at least ${found.count} NEW-KEY messages, as a replica does once when it recovers. Recoveries have to be far apart.`,
     }
   );
 }

@@ -1,6 +1,8 @@
 // Who lies, and how do the others know? Each lie names its signs (lies.py). Each sign is a function that looks for it in a
 // run, and returns when it was seen and a sentence, or nothing. So a lie is never shown with the evidence of another.
+// A sign may miss something, so finding none proves nothing.
 
+import { Alibi } from "./alibis.js";
 import * as ofClients from "./evidence-client.js";
 import * as ofPrimaries from "./evidence-primary.js";
 import * as ofRecoveries from "./evidence-recovery.js";
@@ -19,8 +21,10 @@ export function findEvidence(run, { lies, ordinary }) {
     .filter(({ what }) => what === "lie")
     .map((deed) => {
       const { who, t: since } = deed;
-      const mine = run.messages.filter(({ from, t }) => from === who && t >= since && !(t >= deed.until));
-      const suspect = { run, who, since, mine, ordinary };
+      // The others know only of what arrives, which is `mine`. To say that it left something out takes all that it `sent`.
+      const sent = run.messages.filter(({ from, t }) => from === who && t >= since && !(t >= deed.until));
+      const mine = sent.filter(({ arrival }) => arrival !== null);
+      const suspect = { run, who, since, sent, mine, ordinary, alibi: new Alibi(run, who) };
       const isInTime = (finding) => finding && !(finding.t > deed.until);
       const signs = new Set(deed.how.flatMap((name) => lies.get(name)?.signs ?? []));
       // Columns of equal width distort time, so what is measured in them is no evidence.

@@ -3,7 +3,7 @@
 import { verdictOf } from "./captions.js";
 import { $, button, element, refresh } from "./dom.js";
 import { termsIn } from "./glossary.js";
-import { capital, deedOf, isGone, waitOf } from "./words.js";
+import { capital, deedOf, isGone, listed, waitOf } from "./words.js";
 
 const VIEW_CHANGE_TAKES = 4000; // microseconds
 
@@ -31,7 +31,8 @@ export function showFindings(run, evidence, now, actions) {
     ...(verdict ? [judgement(verdict, now, actions)] : []),
     ...waits.map((text) => element("p", { className: "waits" }, text)),
     ...(liars.length ? [element("h2", {}, "Who lies, and how do the others know?")] : []),
-    ...liars.map((liar) => describeLiar(run, liar, actions)),
+    ...describePast(run, liars.filter(({ isOver }) => isOver)),
+    ...liars.filter(({ isOver }) => !isOver).map((liar) => describeLiar(run, liar, actions)),
     ...(terms.length ? [glossary(terms)] : []),
   ]);
 }
@@ -65,10 +66,18 @@ function judgement({ t, what, text }, now, { goTo }) {
   );
 }
 
+// One line for each former liar, however many lies it has told.
+function describePast(run, past) {
+  return [...new Set(past.map(({ name }) => name))].map((name) => {
+    const lies = [...new Set(past.filter((each) => each.name === name).flatMap(({ deed }) => deed.how))];
+    const ended = lies.length > 1 ? "those lies have ended" : "that lie has ended";
+    const end = run.header.source === "live" ? ended : "has been restarted with an honest program";
+    return element("div", {}, `${name} lied earlier (${listed(lies.map((lie) => `“${lie}”`))}), and ${end}.`);
+  });
+}
+
 function describeLiar(run, liar, actions) {
-  const { name, lie, deed, remedy, isOver } = liar;
-  const end = run.header.source === "live" ? "that lie has ended" : "has been restarted with an honest program";
-  if (isOver) return element("div", {}, `${name} lied earlier, and ${end}.`);
+  const { name, lie, deed, remedy } = liar;
   return element(
     "div",
     {},
@@ -82,17 +91,15 @@ function describeLiar(run, liar, actions) {
 function itemsOf(run, { lie, deed, findings, seen, sequels }, { goTo, showScene }) {
   if (seen.length) return [...seen, ...sequels].sort((a, b) => a.t - b.t).map(({ text }) => [text]);
   if (findings.length) return [["The evidence is still to come. ", button("Show me when", () => goTo(findings[0].t))]];
-  if (run.header.source === "live") {
-    const occasion = hadItsTurn(run, lie, deed) ? "" : (lie?.occasion ?? "");
-    return [[`What is shown here holds no evidence of it, but it is only a part of what happened. ${occasion}`]];
-  }
-  const why = hadItsTurn(run, lie, deed)
-    ? "It was the primary, but this run holds no evidence of the lie. "
-    : `This run holds no evidence of it. ${lie?.occasion ?? ""} `;
-  return [lie && showScene ? [why, button("Show me such a run", () => showScene(lie))] : [why]];
+  // The signs may miss something, so this says what the page has found, and not what the run holds.
+  const hint = hadItsTurn(run, lie, deed) ? "" : (lie?.occasion ?? "");
+  const part = run.header.source === "live" ? " It sees only a part of what happened." : "";
+  const why = `The page has found no step to point at.${part} ${hint} `;
+  const hasScene = lie && showScene && run.header.source !== "live";
+  return [hasScene ? [why, button("Show me a run with evidence", () => showScene(lie))] : [why]];
 }
 
-// Whether a lie that only a primary can tell has had that occasion.
+// Whether a lie that only a primary can tell has had that occasion, so that the hint would not help.
 function hadItsTurn({ views }, lie, { who, t }) {
   const tookOver = [...views.begun].some(([view, begun]) => begun > t && views.primaryOf(view) === who);
   if (!lie || lie.needs_recovery) return false;
