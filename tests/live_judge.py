@@ -123,6 +123,11 @@ def _(judge, now, needed):
     return needed == judge.quorum
 
 
+@live_claim(r"Replica (\d+) starts again\.")
+def _(judge, now, replica):
+    return judge.is_down(replica, now - 1) and not judge.is_down(replica, now)
+
+
 @live_claim(r"Replica (\d+) stops lying\.")
 def _(judge, now, replica):
     return not judge.is_honest(replica, now - 1) and judge.is_honest(replica, now)

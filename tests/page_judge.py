@@ -157,6 +157,21 @@ class Judge:
     def came(self, kinds, now, to):
         return [m for kind in kinds for m in self.sent[kind] if m["to"] == to and any(t <= now for t in m["at"])]
 
+    def calls_at(self, primary, now):
+        """Whose VIEW-CHANGE for the view that is wanted a replica has had in its hands."""
+
+        def is_read(message, arrival):
+            is_forged = (arrival, message["from"], primary, message["m"]) in self.forged
+            pauses = (deed for deed in self.deeds if (deed["what"], deed.get("who")) == ("pause", primary))
+            read = max([arrival, *(d.get("until", 1e18) for d in pauses if d["t"] <= arrival)])
+            deaths = (deed["t"] for deed in self.deeds if (deed["what"], deed.get("who")) == ("kill", primary))
+            is_gone = self.is_down(primary, arrival) or any(arrival < t <= read for t in deaths)
+            return read <= now and not is_forged and not is_gone
+
+        calls = [m for m in self.about["VIEW-CHANGE", (self.leaver[1], None)] if m["t"] <= now]
+        came = [m for m in calls if m["to"] == primary and m["at"] and is_read(m, m["at"][0])]
+        return {m.get("as", m["from"]) for m in calls if m["from"] == primary or m in came}
+
     def view_of(self, replica, now):
         """The view that a replica has entered or asked for last, and whether it has entered it."""
         if self.header["source"] == "live":  # it may have lied or started again, so the last word counts
@@ -548,7 +563,13 @@ def _(judge, now, needed, askers):
 
 @claim(r"A quorum has asked for it, and it is the turn of replica (\d+)\.")
 def _(judge, now, primary):
-    return len(judge.askers) >= judge.quorum and primary == judge.leaver[1] % judge.n
+    return len(judge.calls_at(primary, now)) >= judge.quorum and primary == judge.leaver[1] % judge.n
+
+
+@claim(r"A quorum has asked for it, but its primary, replica (\d+), has got only (\d+) of the (\d+) VIEW-[^.]*\.")
+def _(judge, now, primary, got, needed):
+    is_short = len(judge.calls_at(primary, now)) == got < needed == judge.quorum <= len(judge.askers)
+    return is_short and primary == judge.leaver[1] % judge.n
 
 
 @claim(r"It does not vote until it enters a view\.")
@@ -608,7 +629,7 @@ def _(judge, now):
 
 @claim(r"Replica (\d+) starts again, with what it has on its disk\.")
 def _(judge, now, replica):
-    return judge.is_down(replica, now - 1) and not judge.is_down(replica, now)
+    return judge.header["source"] == "sim" and judge.is_down(replica, now - 1) and not judge.is_down(replica, now)
 
 
 @claim(r"Replica (\d+) goes on, and reads what has arrived meanwhile\.")

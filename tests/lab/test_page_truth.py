@@ -34,6 +34,9 @@ PLAY = """async (text) => {
   };
   lab.take(text.trim().split("\\n").map((line) => JSON.parse(line)), { tell });
 }"""
+COVERED = """(crosses) => crosses.map((cross) => cross.getBoundingClientRect()).map((a) =>
+  [...document.querySelectorAll(".token")].map((token) => token.getBoundingClientRect())
+    .some((b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom))"""
 
 
 @pytest.fixture(scope="module")
@@ -221,7 +224,7 @@ def test_a_recording_names_the_replicas_that_an_attacker_took_over(page, link):
 def test_a_false_answer_to_a_read_gets_a_verdict(page, link):
     play(page, link, Experiment(end=570_000, deeds=lies("stale-answers", 1, 2, 3), variant="reads"), 1)
     assert "accepts a false answer to a read" in text_of(page, "#findings")
-    assert "no evidence" not in text_of(page, "#findings")
+    assert "found no step" not in text_of(page, "#findings")
     page.evaluate("lab.goTo(lab.run.falseRead.t)")
     assert page.locator('[data-kind="READ"]').count() >= 4
     assert page.locator('[data-kind="READ-REPLY"].story-1').count() >= 3
@@ -236,10 +239,7 @@ def test_no_label_covers_the_cross_of_a_refused_new_view(page, link):
     deeds, end, _ = HARD["a second NEW-VIEW"]
     play(page, link, Experiment(end=end, deeds=deeds), 1)
     page.evaluate("lab.goTo(221000)")
-    covered = """(crosses) => crosses.map((cross) => cross.getBoundingClientRect()).map((a) =>
-      [...document.querySelectorAll(".token")].map((token) => token.getBoundingClientRect())
-        .some((b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom))"""
-    assert page.locator("#figure .cross").evaluate_all(covered) == [False, False]
+    assert page.locator("#figure .cross").evaluate_all(COVERED) == [False, False]
 
 
 @pytest.mark.parametrize("name", long_except(STAGED, ("view-change-flood", "too-few-senders", "steal-sessions")))
@@ -588,3 +588,75 @@ def test_a_dead_replica_does_not_lie(page, script):
     script.request(range(3))
     play_live(page, script.episode())
     assert "Replica 3 lies" not in page.evaluate("lab.player.told.map(({ text }) => text).join(' ')")
+
+
+def test_a_view_change_counts_only_where_it_has_arrived(page, link):
+    deeds = (*lies("omit-f-backups", 0), Deed(30_000, "cut", 3))
+    play(page, link, Experiment(end=320_000, deeds=deeds), 1)
+    assert "its primary, replica 1, has got only" in text_of(page, "#findings")
+
+
+def test_the_sequence_number_goes_on_during_a_long_view_change(page, script):
+    script.request()
+    script.leave_view(3, range(4))
+    script.wait()
+    script.request(range(3))
+    script.request(range(3))
+    for by in (1, 2):
+        script.leave_view(by, range(4))
+    script.begin_view()
+    assert play_live(page, script.episode())["position"].endswith("sequence number 3")
+    page.evaluate("lab.goTo(lab.run.start)")
+    assert text_of(page, "#position").endswith("sequence number 1")
+
+
+def test_votes_that_arrive_after_the_first_view_change_are_drawn_as_arrived(page, script):
+    script.states[0] = {"lies": ("equivocate",), "has_lied": True}
+    script.wait()
+    for backup, digest in ((1, "aa"), (2, "bb"), (3, "bb")):
+        slot = {"v": 0, "n": 1, "d": digest}
+        script.note(0, "msg", m="PRE-PREPARE", to=backup, r=[f"{digest}.7.1"], **slot)
+        script.note(backup, "got", m="PRE-PREPARE", **slot)
+        script.send(backup, (0, 1, 3) if backup == 3 else range(4), "PREPARE", **slot)
+    script.leave_view(1, range(4))
+    script.note(2, "got", m="PREPARE", **slot, **{"as": 3})
+    script.wait()
+    play_live(page, script.episode())
+    assert page.evaluate("lab.run.flights.filter((m) => m.isUnreported || m.arrival === null).length") == 0
+
+
+def test_no_label_covers_the_cross_of_a_refused_proposal(page, script):
+    proposal = {"m": "PRE-PREPARE", "v": 0, "n": 1, "d": "a1"}
+    script.note(0, "msg", to=1, r=["ab.7.1"], **proposal, **{"as": 0})
+    script.note(1, "got", **proposal, **{"as": 0, "from": 0, "refused": "not authentic"})
+    script.request()
+    play_live(page, script.episode())
+    page.evaluate("lab.goTo(lab.run.rounds[0].times.prepare)")
+    assert page.locator("#figure .cross").evaluate_all(COVERED) == [False]
+    assert page.locator("#figure .token").count() == 3
+
+
+def test_a_replica_that_starts_without_its_votes_is_faulty_throughout(page, script, tmp_path):
+    recorder = LiveRecorder(tmp_path / "run.jsonl", script.live)
+    script.request()
+    script.states[3] = FAULTS["kill"]
+    script.wait(2)
+    script.states[3] = {"view": None}
+    script.note(3, "step", e="recovering")
+    script.request(range(3))
+    recorder.end()
+    play_live(page, [json.loads(line) for line in (tmp_path / "run.jsonl").read_text().splitlines()])
+    assert page.evaluate("lab.run.faultyAt(lab.run.deeds.find(({ what }) => what === 'kill').until)") == [3]
+    assert "disk" not in page.evaluate("JSON.stringify(lab.player.told)")
+
+
+def test_past_lies_of_one_replica_are_named_in_one_line(page, script):
+    script.leave_view(3, range(4))
+    for how in (("wrong-replies",), ("mute",), ()):
+        script.states[0] = {"lies": how, "has_lied": True}
+        script.wait(2)
+    script.change_view()
+    page.evaluate(PLAY, "\n".join(map(json.dumps, script.episode())))
+    page.evaluate("lab.goTo(lab.run.end)")
+    assert text_of(page, "#findings").count("lied earlier") == 1
+    assert "(“wrong-replies” and “mute”)" in text_of(page, "#findings")

@@ -59,7 +59,7 @@ class Interventions:
             already = ", ".join(map(str, sorted(faulty - {deed.who})))
             raise ConfigurationError(
                 f"replica {already} is faulty already, and this cluster survives {self._quorums.faults}. "
-                "A replica that has lied stays faulty until it is restarted. "
+                "A replica that has lied counts as faulty until its process is restarted. "
                 "Break more of them in the simulated cluster, under “Break it”"
             )
         attack = find_attack(deed.how if deed.what == "lie" else deed.what)

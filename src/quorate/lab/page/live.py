@@ -23,7 +23,7 @@ from quorate.lab.attack.callers import now
 from quorate.lab.attack.control import NoAnswer, Told, Watch, ask, is_held
 from quorate.lab.attack.members import Laboratory, load_laboratory
 from quorate.lab.page.interventions import Interventions, decode_deed
-from quorate.lab.page.live_episodes import MARGIN, Episode, Episodes
+from quorate.lab.page.live_episodes import MARGIN, Episode, Episodes, is_of_view_change
 from quorate.lab.page.live_fates import join
 from quorate.lab.page.live_history import SETTLED, SILENT, Highest, Place, with_changes
 from quorate.lab.page.routes import LINES
@@ -278,7 +278,7 @@ class LiveCluster:
         events = self._lines_of(episodes)
         start = events[0]["t"] if events else now()
         until = episodes[-1].moment if episodes else after
-        shown = [{**line} for line in with_changes(events, self._changes_for(events), start, {})] if events else []
+        shown = self._with_numbers(with_changes(events, self._changes_for(events), start, {})) if events else []
         for event in shown:
             event["t"] -= start
             if event.get("at"):
@@ -319,7 +319,7 @@ class LiveCluster:
             episodes = self._episodes().all_after(after)
             lines = self._lines_of(episodes)
             until = episodes[-1].moment if episodes else after
-            return Seen(self._header(lines), self._changes(), lines, until, self._settled())
+            return Seen(self._header(lines), self._changes(), self._with_numbers(lines), until, self._settled())
 
     def catch_up(self) -> None:
         """Wait until the replicas have told all that has happened so far. Not for long: they may never do so."""
@@ -353,6 +353,16 @@ class LiveCluster:
         for place in self._places:
             place.history.note_contacts(messages, place.heard_at)
         return lines
+
+    def _with_numbers(self, lines: Sequence[Line]) -> list[Line]:
+        """Copies of these lines. Those of a view change, and faults during one, say which number had been executed."""
+        has_change = any(map(is_of_view_change, lines))
+        return [
+            {**line, "before": self._numbers.at(line["t"])}
+            if is_of_view_change(line) or (has_change and line["k"] in ("do", "over"))
+            else {**line}
+            for line in lines
+        ]
 
     def _header(self, events: Sequence[Line]) -> Line:
         sizes = ("live", len(self._places), self._interval, self._has_values)

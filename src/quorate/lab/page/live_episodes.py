@@ -140,7 +140,7 @@ class Episodes:
     def _view_change(self, steps: list[Line], after: int) -> Episode:
         moment, honest = self._moment_of(steps), list(filter(self._is_honest, steps))
         start, until = min(step["t"] for step in steps) - MARGIN, moment + MARGIN
-        events = [event for event in self._events if start <= event["t"] <= until and _is_of_view_change(event)]
+        events = [event for event in self._events if start <= event["t"] <= until and is_of_view_change(event)]
         has_begun = any(step["e"] == "entered-view" for step in honest)
         is_urgent = has_begun or len({step["by"] for step in honest}) >= self._quorums.weak
         events = [*self._contested(after, moment), *events]
@@ -149,11 +149,12 @@ class Episodes:
     def _contested(self, after: int, until: int) -> list[Line]:
         """The votes and steps of the last number for which honest replicas got different proposals.
 
-        A view change follows at once, so that number never becomes an episode of its own."""
-        events = [event for event in self._events if after < event["t"] < until]
+        A view change follows at once, so that number never becomes an episode of its own. Its votes are still on
+        their way when the first replica leaves the view, so what follows *until* belongs to it too."""
+        events = [event for event in self._events if after < event["t"] < until + SETTLED]
         digests: defaultdict[tuple[int, int], set[str]] = defaultdict(set)
         for event in events:
-            is_taken = event["k"] == "got" and "refused" not in event
+            is_taken = event["k"] == "got" and "refused" not in event and event["t"] < until
             if is_taken and event["m"] == "PRE-PREPARE" and self._is_honest(event):
                 digests[event["v"], event["n"]].add(event["d"])
         slot = max((slot for slot in digests if len(digests[slot]) > 1), default=None)
@@ -169,6 +170,7 @@ def _slot_of(event: Line) -> tuple[int | None, int | None]:
     return event.get("v", event.get("view")), event.get("n", event.get("sequence_number"))
 
 
-def _is_of_view_change(event: Line) -> bool:
+def is_of_view_change(event: Line) -> bool:
+    """Whether an event or a line of a run file is a message or a step of a view change."""
     is_step = event.get("e") in MOVES or event.get("type") in ("ViewChange", "NewView")
     return is_step or event.get("m") in ("VIEW-CHANGE", "NEW-VIEW")

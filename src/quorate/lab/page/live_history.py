@@ -105,14 +105,17 @@ class History:
         self, found: Mapping[str, tuple[str, ...]], before: int, moment: int, events: Sequence[Line] = ()
     ) -> None:
         """It has these faults now, each with its lies. It answered last at `before`, and has seen `events` since."""
+        started = moment
         for what, trouble in list(self.troubles.items()):
             if found.get(what) != trouble.how:
                 trouble.until = before if what in found else moment  # one lie may follow another
                 trouble.narrow(events)
                 self._past.append(self.troubles.pop(what))
+                if what in SILENT:
+                    started = trouble.until
         for what, how in found.items():
             if what not in self.troubles:
-                since = moment if what == "recover" else before or moment  # it was dead before it recovered
+                since = started if what == "recover" else before or moment  # a process recovers from its start on
                 self.troubles[what] = Trouble(what, since, how)
                 self.troubles[what].narrow(events)
 

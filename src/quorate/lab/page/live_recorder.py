@@ -94,5 +94,5 @@ class LiveRecorder:
 
 
 def _identity(line: Line) -> tuple[object, ...]:
-    """What tells a line from all others, whatever becomes known of its arrival."""
-    return tuple(str(value) for key, value in line.items() if key != "at")
+    """What tells a line from all others, whatever becomes known of its arrival and of the numbers before it."""
+    return tuple(str(value) for key, value in line.items() if key not in ("at", "before"))

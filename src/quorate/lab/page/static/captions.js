@@ -108,8 +108,10 @@ function* endsOfDeeds(run) {
     const isStillAway = [what, "kill", "pause"].some((each) => run.deedAt(victim, each, t));
     if (what === "recover" && !run.isHonest(victim, t)) continue;
     if (what === "lie" && run.header.source !== "live") continue; // a recovery ends it, which has its own sentence
-    if (what in ENDS && victim < run.n && t > deed.t && t <= run.end && !isStillAway)
-      yield { t, text: `Replica ${victim} ${ENDS[what]}.`, mark: what };
+    // A simulated replica has a disk. One of a live cluster may keep everything in memory.
+    const end = what === "kill" && run.header.source === "live" ? "starts again" : ENDS[what];
+    if (end && victim < run.n && t > deed.t && t <= run.end && !isStillAway)
+      yield { t, text: `Replica ${victim} ${end}.`, mark: what };
   }
 }
 

@@ -13,9 +13,9 @@ const BEND = 26,
 export function drawFlights(figure) {
   const { run, now, since, room } = figure;
   const shown = run.flights.filter(({ m, t, arrival }) => t <= now && (arrival ?? t) >= since && figure.shows(m));
-  // A proposal often arrives along with a refused NEW-VIEW. Its label must not cover the cross.
-  for (const { to, arrival } of shown.filter((flight) => flight.refusedAt <= now))
-    room.take(CROSS, CROSS, [[figure.x(arrival) - CROSS / 2, figure.y(to) - CROSS / 2]]);
+  // A proposal often arrives along with a message that is refused. Its label must not cover the cross.
+  for (const { to, arrival } of shown.filter((flight) => run.isInVain(flight, now)))
+    room.block(figure.x(arrival), figure.y(to), CROSS);
   for (const flight of shown) drawFlight(figure, flight);
 }
 
@@ -100,6 +100,7 @@ function drawToken(figure, flight, text, x, y) {
       [centred, top],
       [centred, top + HEIGHT],
       [before, top],
+      [x + CROSS, top],
     ],
     width / 2,
   );

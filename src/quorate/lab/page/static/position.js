@@ -7,8 +7,11 @@ const CHIPS = 3;
 
 export function showPosition(run, now) {
   const view = run.views.at(now),
-    round = run.roundAt(now);
-  const number = round?.number ?? numberBefore(run, now);
+    last = run.roundAt(now);
+  // A view change of a live cluster may take long, and the numbers that are executed meanwhile are not drawn.
+  const told = run.progress.findLast(({ t }) => t <= now);
+  const round = last && told?.t > last.end && told.before > last.number ? null : last;
+  const number = round?.number ?? Math.max(numberBefore(run, now), told?.before ?? 0);
   const proposed = [...new Set(round?.proposals.filter(({ t }) => t <= now).map(({ digest }) => digest))];
   const chips = proposed.slice(0, CHIPS).map((digest) => [run.storyOf(number, digest), run.labelOfDigest(digest)]);
   const fact = (name, value, ...more) => element("span", {}, `${name} `, element("b", {}, String(value)), ...more);
@@ -35,7 +38,7 @@ function numberBefore(run, now) {
 export function showMeter(run, now) {
   const all = run.faultyAt(now).length;
   const former = run.faultyAt(now).filter((node) => !run.troublesOf(node, now).length);
-  const why = former.length ? ` (${replicas(former)} lied: faulty until restarted)` : "";
+  const why = former.length ? ` (${replicas(former)} lied: counts until its process is restarted)` : "";
   const unobserved = run.unobservedAt(now);
   const faulty = `${all} faulty${why}${unobserved.length ? `, and ${replicas(unobserved)} not observed` : ""}`;
   const liars = run.liarsAt(now).length;

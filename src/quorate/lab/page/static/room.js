@@ -9,6 +9,11 @@ export class Room {
     Object.assign(this, { width, height, taken: [] });
   }
 
+  // Keeps labels away from a mark that stands here in any case.
+  block(x, y, size) {
+    this.taken.push({ x: x - size / 2, y: y - size / 2, right: x + size / 2, bottom: y + size / 2 });
+  }
+
   // The first free one of these places, each [left, top]. A label may move by `slack` to stay inside. Null: none is free.
   take(width, height, places, slack = 0) {
     for (const [wanted, y] of places) {

@@ -33,6 +33,7 @@ export class Run {
     this.end = events.at(-1)?.t ?? 0;
     this.deeds = readDeeds(events);
     this.says = ofKind("say");
+    this.progress = events.filter(({ before }) => before !== undefined);
     this.verdicts = ofKind("verdict");
     this.liars = new Set(this.deeds.filter(({ what, who }) => what === "lie" && who < n).map(({ who }) => who));
     this.isSafe = this.deeds.every(({ t }) => this.liarsAt(t).length <= f); // PBFT's guarantees hold for all of this run

@@ -120,9 +120,16 @@ function stateOfView(run, view, now) {
   const earlier = run.views.moves.filter((move) => move.isReported && move.view === view && move.t <= now);
   const askers = new Set([...calls.map(({ as, from }) => as ?? from), ...earlier.map(({ by }) => by)]);
   const areAllKnown = askers.size && run.unobservedAt(now).every((replica) => askers.has(replica));
-  return askers.size < run.quorum
-    ? `That takes ${run.quorum} VIEW-CHANGEs${areAllKnown ? `, and only ${replicas(askers)} sent one` : ""}.`
-    : `A quorum has asked for it, and it is the turn of replica ${run.views.primaryOf(view)}.`;
+  if (askers.size < run.quorum)
+    return `That takes ${run.quorum} VIEW-CHANGEs${areAllKnown ? `, and only ${replicas(askers)} sent one` : ""}.`;
+  const primary = run.views.primaryOf(view);
+  const isRead = ({ to, arrival, isForged, isUnreported }) =>
+    to === primary && arrival !== null && !isForged && !isUnreported && (run.readAt(to, arrival) ?? Infinity) <= now;
+  const got = new Set(calls.filter((call) => call.from === primary || isRead(call)).map(({ as, from }) => as ?? from));
+  if (got.size >= run.quorum) return `A quorum has asked for it, and it is the turn of replica ${primary}.`;
+  // The primary of a live cluster may have got more than is drawn.
+  if (run.header.source === "live") return `That takes ${run.quorum} VIEW-CHANGEs.`;
+  return `A quorum has asked for it, but its primary, replica ${primary}, has got only ${got.size} of the ${run.quorum} VIEW-CHANGEs that it needs.`;
 }
 
 // What a replica is at present: its role in the newest view, or the view that it is in instead.
