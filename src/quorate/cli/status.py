@@ -203,7 +203,7 @@ def _turns(replica: Mapping[str, Any]) -> list[str]:
     if replica["lies"]:
         turns.append(f"is a traitor now: {', '.join(replica['lies'])}")
     elif replica["has_lied"]:
-        turns.append("was a traitor, follows the rules again, and counts as faulty until `quorate up --lab --fresh`")
+        turns.append("was a traitor, follows the rules again, and counts as faulty until it is restarted")
     if replica["failure"]:
         turns.append(f"was stopped by its own lies: {replica['failure']}")
     if replica["deaf_to"]:
