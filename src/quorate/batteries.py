@@ -463,7 +463,8 @@ class Queue(Generic[T]):
         if item_id is None:
             return None
         item, tries = self.waiting.pop(item_id)
-        number = self._next_number() if self.retried.pop(item_id, False) or tries else item_id
+        is_restored = item_id < quorate.next_token(0)  # then the lost history may have delivered it
+        number = self._next_number() if self.retried.pop(item_id, False) or tries or is_restored else item_id
         taken = self.hidden[number] = Taken(number, item, tries + 1, until, item_id)
         self.timers[number] = quorate.call_at(until, self._bring_back, number)
         return taken

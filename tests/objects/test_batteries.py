@@ -140,5 +140,6 @@ def test_no_number_of_an_item_comes_again_after_a_restore(replica_of: Callable[.
     assert queue.put("old") == 1
     replica.service.raise_token_floor(1000)
     assert queue.put("new") == 1001
-    assert [queue.take(60).item, queue.take(60).item] == ["old", "new"]
-    assert [queue.done(2), queue.done(1), queue.size()] == [False, True, 1]
+    old, new = queue.take(60), queue.take(60)
+    assert [(old.item, old.id), (new.item, new.number)] == [("old", 1), ("new", 1001)]
+    assert [queue.done(2), queue.done(1), queue.done(old.number), queue.size()] == [False, False, True, 1]
