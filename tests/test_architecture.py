@@ -25,6 +25,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "generals": {"wording"},
     "native": set(),
     "folder_sync": set(),
+    "own_command": set(),
     "service_import": set(),
     "objects": {"core", "errors", "nesting"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
@@ -43,11 +44,12 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis.engine": {"config", "core", "errors", "messages", "native", "nesting", "redis.rdb", "state"},
     "client": {"auth", "config", "core", "errors", "folder", "messages", "native", "net", "objects", "service_import"},
     "runtime": {
+        "own_command",
         *("auth", "compiled_replica", "config", "core", "errors", "folder", "messages", "native", "net", "services"),
         *("folder_sync", "storage"),
     },
     "compiled_replica": {"config", "core", "messages", "native"},
-    "local": {"errors"},
+    "local": {"errors", "own_command"},
     "monitor": {"config", "core", "runtime"},
     # The laboratory. `lab.sim` and `runtime` drive the same core, and never meet.
     "lab": set(),
@@ -97,6 +99,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("folder_sync", "services", "storage"),
     },
     "cli": {
+        "own_command",
         *("auth", "backup", "client", "config", "core", "errors", "folder", "gateways", "generals", "local"),
         *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
         *(

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
+from pathlib import Path
+
 import pytest
 
 from quorate import native
@@ -97,3 +101,20 @@ def test_an_exception_hands_over_at_each_start(tmp_path, monkeypatch, helpers):
         assert client.invoke(b"INCR n", 60) == b":2\r\n"
     told = helpers.quorate("status", str(tmp_path / "cluster")).stdout
     assert "runs without its native extension: the process crashed with it (OverflowError" in " ".join(told.split())
+
+
+def test_the_new_process_starts_as_the_first_one_did(tmp_path):
+    """With a file that is named as a standard module, and a passphrase that can be read only once."""
+    (tmp_path / "treacherous.py").write_text(SERVICE)
+    addresses, settings = [(LOOPBACK, free_ports(1)[0])], Settings(durability="sync")
+    create_cluster(tmp_path / "cluster", addresses, "treacherous:Treacherous", settings, "secret")
+    (tmp_path / "secrets.py").write_text("API_KEY = 'none'")
+    command = (
+        f"exec {Path(sys.executable).with_name('quorate')} replica cluster/replica-0 --passphrase-file <(echo secret)"
+    )
+    with subprocess.Popen(["bash", "-c", command], cwd=tmp_path) as process:
+        try:
+            with connect_sync(tmp_path / "cluster", passphrase="secret", wait_seconds=30) as client:
+                assert client.invoke(b"panic", 30) == b"+PONG\r\n"
+        finally:
+            process.kill()

@@ -35,6 +35,7 @@ from quorate.local.parent import environment_of_child
 from quorate.local.processes import Child, Children
 from quorate.local.stopping import until_stopped
 from quorate.monitor.health import NORMAL
+from quorate.own_command import own_command
 from quorate.runtime.inspection import CONNECTED
 
 BAD: Final = 1
@@ -188,7 +189,7 @@ async def _run_in_namespaces(attack: Attack, terms: Terms) -> Verdict:
     reason = namespaces.why_not()
     if reason is not None:
         return Verdict(attack=attack.name, kind=attack.kind.value, row=attack.row, skipped=reason)
-    command = [*namespaces.entering(), sys.executable, "-m", "quorate", "attack", "--all", attack.name, "--json"]
+    command = [*namespaces.entering(), *own_command(), "attack", "--all", attack.name, "--json"]
     command += ["--inside-namespaces", "--seconds", str(terms.seconds), "--seed", str(terms.seed)]
     process = await create_subprocess_exec(*command, stdout=PIPE, env=environment_of_child(), start_new_session=True)
     try:

@@ -37,6 +37,7 @@ from quorate.lab.chaos.workload import callers_of_registers
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.stopping import until_stopped
 from quorate.messages.protocol import REPLICAS_MAX
+from quorate.own_command import own_command
 from quorate.services.registry import DEFAULT_SERVICE, describe
 
 BAD: Final = 1
@@ -155,7 +156,7 @@ def _enter_namespaces(terms: Terms, output: Path | None, as_json: bool) -> None:
     arguments += ["--default-settings"] if terms.has_default_settings else []
     arguments += ["--output", str(output)] if output is not None else []
     arguments += ["--json"] if as_json else []
-    command = [*namespaces.entering(), sys.executable, "-m", "quorate", "chaos", *arguments]
+    command = [*namespaces.entering(), *own_command(), "chaos", *arguments]
     sys.stdout.flush()
     os.execvp(command[0], command)
 

@@ -6,7 +6,7 @@ import os
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import click
 
@@ -15,10 +15,13 @@ from quorate.auth.keyfile import (
     PASSPHRASE_VARIABLE,
     given_passphrase,
     passphrase_of_environment,
+    read_passphrase,
 )
 from quorate.errors import ConfigurationError
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
+_READ_VARIABLE: Final = "QUORATE_PASSPHRASE_PIPE"
+"""Names a pipe whose passphrase is in the environment. A replica that starts itself again would find the pipe empty."""
 
 
 def passphrase_option(command: _Command) -> _Command:
@@ -35,8 +38,13 @@ def passphrase_option(command: _Command) -> _Command:
 
 
 def _note(context: click.Context, parameter: click.Parameter, path: Path | None) -> None:
-    if path is not None:
+    if path is None:
+        return
+    if not path.is_fifo():
         os.environ[PASSPHRASE_FILE_VARIABLE] = str(path.absolute())
+    elif os.environ.get(_READ_VARIABLE) != str(path):
+        os.environ.pop(PASSPHRASE_FILE_VARIABLE, None)
+        os.environ |= {PASSPHRASE_VARIABLE: read_passphrase(path), _READ_VARIABLE: str(path)}
 
 
 def ask_passphrase(path: Path) -> str:

@@ -26,7 +26,7 @@ _OTHER_TRANSPORT: Final = (
 _REMEDIES: Final = {
     Refusal.CLUSTER.text: (
         "this client's cluster.toml is of another cluster, or older than the cluster's last new start: "
-        "copy it from a replica's folder, all members have the same"
+        "copy it from a replica's folder, all members have the same, and restart this client or gateway"
     ),
     Refusal.VERSION.text: (
         "this client's cluster.toml has another format than the replicas': copy it from a replica's folder, all "

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import signal
-import sys
 from asyncio.subprocess import DEVNULL, Process, create_subprocess_exec
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final
 
 from quorate.local.parent import environment_of_child
+from quorate.own_command import own_command
 
 STOP_SECONDS: Final = 5.0
 """How long a process may take to stop by itself."""
@@ -68,7 +68,7 @@ class Children:
         It gets a session of its own: Ctrl-C reaches this process alone, which then stops the others in order.
         """
         starting = create_subprocess_exec(
-            *(*inside, sys.executable, "-m", "quorate", *arguments),
+            *(*inside, *own_command(), *arguments),
             stdin=DEVNULL,
             stdout=output,  # errors and logs go to standard error, by default this process's own
             stderr=errors,

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from quorate.errors import ConfigurationError
+from quorate.own_command import own_command
 from quorate.storage.log_file import rename_durably
 
 LOCK_FILE: Final = "lock"
@@ -54,7 +55,7 @@ def hold_folder(folder: Path) -> Iterator[None]:
 def begin_anew() -> NoReturn:
     """Replace this process by a new one with the same arguments. The program is read from disk again, and nothing
     that ran before is left in memory."""
-    os.execv(sys.executable, [sys.executable, "-m", "quorate", *sys.argv[1:]])
+    os.execv(sys.executable, [*own_command(), *sys.argv[1:]])
 
 
 def is_running(folder: Path) -> bool:
