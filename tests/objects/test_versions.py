@@ -13,6 +13,7 @@ from quorate.errors import NotReady
 from quorate.lab.sim.disk import leaves_of
 from quorate.objects.calls import Call, decode_answer, encode, encode_all
 from quorate.objects.classes import OF_SERVICE, SWITCH, VERSION
+from quorate.runtime.inspection import _versions_of
 from quorate.services.loading import load_service
 from quorate.services.versions import folder_of, stage, staged, version_of
 
@@ -170,3 +171,11 @@ def load_version(machine: Machine) -> None:
     """The version that was edited is none."""
     machine.service._versions._known.clear()
     machine.service._versions.kinds(machine.first)
+
+
+def test_a_version_that_was_not_staged_is_not_offered_and_is_kept_once_it_is_used(machine: Machine) -> None:
+    """`quorate upgrade` goes by what replicas offer. This file is untried here, and the next edit loses it."""
+    machine.path.write_text(SECOND)
+    assert _versions_of(machine.name) == [machine.first]
+    machine.service._versions.kinds(second := version_of(SECOND.encode()))
+    assert _versions_of(machine.name) == sorted([machine.first, second])

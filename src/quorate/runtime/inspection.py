@@ -29,7 +29,7 @@ from quorate.runtime.ports import Clock, Link
 from quorate.runtime.reception import Refusals
 from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
-from quorate.services.versions import staged
+from quorate.services.versions import kept_versions
 
 WITHOUT_VOTES: Final = frozenset({"lost-votes", "recovering"})
 CONNECTED: Final = "connected"
@@ -143,10 +143,10 @@ def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
 
 
 def _versions_of(service: str) -> list[str]:
-    """The versions of the replicated classes that this machine has."""
+    """The versions of the replicated classes that this machine has kept. A file that was only put here is untried."""
     path = source_of(service)
     try:
-        return [] if path is None else staged(path)
+        return [] if path is None else kept_versions(path)
     except OSError:
         return []
 

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 from types import ModuleType
@@ -112,10 +113,14 @@ def last_used(module: Path, started_ns: int, is_later: Callable[[str], bool]) ->
     return (edited[:1] or before[-1:] or at_start or [version for _, version in known] or [present])[0]
 
 
+def kept_versions(module: Path) -> list[str]:
+    """The versions that outlast an edit of the module."""
+    return sorted(path.stem for path in folder_of(module).glob("*.py"))
+
+
 def staged(module: Path) -> list[str]:
     """The versions that are kept, and the present one."""
-    kept = {path.stem for path in folder_of(module).glob("*.py")}
-    return sorted(kept | {version_of(whole_source(module))})
+    return sorted({*kept_versions(module), version_of(whole_source(module))})
 
 
 class Versions:
@@ -138,6 +143,9 @@ class Versions:
         it, or cannot use it."""
         if version not in self._known:
             self._known[version] = self._load(version)
+            if version not in kept_versions(self._path):  # it was found in the module's own file
+                with suppress(OSError):
+                    stage(self._path)
         modules, kinds = self._known[version]
         modules.use()
         return kinds
