@@ -302,12 +302,24 @@ def test_a_runbook_that_is_pasted_again_restores_no_old_file(operator: Operator,
     operator.replica_count = 1
     create_cluster(tmp_path / "shop", [("127.0.0.1", free_ports(1)[0])], "redis", SETTINGS)
     lines = [line for line in commands_of(page, heading) if EACH not in line and "app/" not in line]
-    pasted = "\n".join([*lines, "true"]).replace("cp -a replica-*", "cp -a shop/replica-*")
+    pasted = "\n".join([*lines, "true"]).replace("cp -aL replica-*", "cp -aL shop/replica-*")
     for count in (1, 2, 3):
         operator.start("shop/")
         assert operator.redis("shop/client", "INCR n") == [b":%d\r\n" % count]
         operator.kill()
         operator.run(pasted)
+
+
+def test_a_rescued_folder_outlasts_the_restore_if_its_storage_is_a_link(operator: Operator, tmp_path: Path) -> None:
+    operator.replica_count = 1
+    create_cluster(tmp_path / "shop", [("127.0.0.1", free_ports(1)[0])], "redis", SETTINGS)
+    operator.run("mkdir disk && ln -s $PWD/disk shop/replica-0/storage")
+    operator.start("shop/")
+    operator.redis("shop/client", "INCR n")
+    operator.kill()
+    for line in commands_of("trouble.md", "More than *f* replicas lost their files")[:3]:
+        operator.run(line.replace(" replica-*", " shop/replica-*"))
+    assert "all that was acknowledged" in operator.run("quorate backup rescued/replica-* again.backup")
 
 
 @pytest.mark.parametrize("member", ["client", "replica-0"])
