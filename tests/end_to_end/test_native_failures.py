@@ -78,7 +78,7 @@ def in_python(helpers, directory, reason):
 )
 def test_all_replicas_panic_at_one_operation(tmp_path, monkeypatch, helpers, settings, operation):
     _, processes = start(tmp_path, monkeypatch, helpers, **settings)
-    with connect_sync(tmp_path / "cluster") as client:
+    with connect_sync(tmp_path / "cluster", wait_seconds=30) as client:
         for number in range(1, 14):  # some are in a stable checkpoint, and some behind it
             assert client.invoke(b"RPUSH list %d" % number, 60) == b":%d\r\n" % number
         assert client.invoke(operation, 60) == b"+PONG\r\n"
@@ -90,7 +90,7 @@ def test_all_replicas_panic_at_one_operation(tmp_path, monkeypatch, helpers, set
 def test_an_exception_hands_over_at_each_start(tmp_path, monkeypatch, helpers):
     """The operation is in the log, so it comes again. Only a primary reads the number, and a replica alone is one."""
     folder, (process,) = start(tmp_path, monkeypatch, helpers, count=1, durability="sync", checkpoint_interval=128)
-    with connect_sync(tmp_path / "cluster") as client:
+    with connect_sync(tmp_path / "cluster", wait_seconds=30) as client:
         assert client.invoke(b"INCR n", 60) == b":1\r\n"
         assert client.invoke(b"overflow", 60) == b"+OK\r\n"
         helpers.eventually(lambda: in_python(helpers, tmp_path / "cluster", "OverflowError"), "Python", 40)

@@ -89,7 +89,7 @@ class Operator:
         self.helpers.eventually(have_them, f"replicas that are {modes or 'normal'}", 90)
 
     def redis(self, client: str, *commands: str) -> list[bytes]:
-        with quorate.connect_sync(self.place / client) as cluster:
+        with quorate.connect_sync(self.place / client, wait_seconds=30) as cluster:
             return [cluster.invoke(redis_operation(command.encode().split()), 60) for command in commands]
 
 
@@ -224,7 +224,7 @@ class Account:
 WITH_A_FEE = BANK.replace("+= amount", "+= amount - 1")
 USE = """
 import bank, quorate
-with quorate.connect_sync("app") as cluster:
+with quorate.connect_sync("app", wait_seconds=30) as cluster:
     print(cluster.open(bank.Account, "a").deposit(100), cluster.open(quorate.Lock, "job").acquire(0).token)
 """
 
@@ -380,7 +380,7 @@ def test_a_row_of_the_constructor_stays_deleted(operator: Operator, tmp_path: Pa
     for before, operation in (("true", b"apples"), ("true", b"plums"), (restore, b"plums")):
         operator.run(before)
         operator.start("shop/")
-        with quorate.connect_sync(tmp_path / "shop" / "client") as cluster:
+        with quorate.connect_sync(tmp_path / "shop" / "client", wait_seconds=30) as cluster:
             assert {cluster.invoke(operation, 30) for _ in range(40)} == {b"pears"}
         operator.kill()
 

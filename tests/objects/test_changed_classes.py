@@ -329,8 +329,8 @@ def make_a_record_of(bank, place, record, key):
 @pytest.mark.parametrize("place", DICTIONARIES)
 @pytest.mark.parametrize("constructor", CONSTRUCTORS)
 def test_a_dictionary_does_not_get_past_a_constructor(bank, place, constructor):
-    if constructor == "attrs":
-        pytest.importorskip("attrs")
+    if constructor in ("attrs", "pydantic"):
+        pytest.importorskip(constructor)
     with pytest.raises(TypeError, match=r"call the constructor, `Pay\(...\)`"):
         make_a_record_of(bank, place, *CONSTRUCTORS[constructor])
 
