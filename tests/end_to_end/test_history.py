@@ -107,6 +107,22 @@ def test_a_class_that_is_edited_does_not_change_the_past(up, helpers) -> None:
     assert call("pay_in(2)") == 292
 
 
+def test_replicas_start_and_are_backed_up_beside_a_class_file_that_cannot_be_imported(up, helpers) -> None:
+    Path("bank.py").write_text(BANK)
+    cluster = up("bank")
+    assert call("deposit(200)") == 200
+    cluster.end()
+
+    Path("bank.py").write_text(BANK + "def (")
+    assert helpers.quorate("backup", "c/replica-0", "c/replica-1", "file").returncode == 0
+    for number in range(4):
+        helpers.quorate_in_background("replica", f"c/replica-{number}")
+    helpers.eventually(lambda: helpers.status(Path("c"))["healthy"], "the start", 60)
+
+    Path("bank.py").write_text(BANK)
+    assert call("deposit(1)") == 201
+
+
 def test_a_slow_batch_that_ends_after_skip_is_not_acknowledged_and_then_lost(up, helpers) -> None:
     def executing():
         notes = [read_notes(path, load_configuration(path).incarnation) for path in Path("c").glob("replica-*")]

@@ -37,7 +37,7 @@ from quorate.runtime.lifetime import LOCK_FILE, has_started, hold_folder
 from quorate.runtime.results_file import RESULTS_FILE
 from quorate.runtime.skipped import Batch, read_skipped
 from quorate.services.emptying import emptied
-from quorate.services.loading import load_service
+from quorate.services.loading import resume_service
 from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
 
@@ -280,7 +280,7 @@ def _first_version(kept: _Kept) -> str | None:
 def _base_of(kept: _Kept) -> _Base:
     """A replica's stable checkpoint. Before the first one it is the state with which the cluster began."""
     replica, number = kept.replica, kept.stable
-    service = load_service(replica.configuration.service, replica.configuration.settings)
+    service = resume_service(replica.configuration.service, replica.configuration.settings)
     if not number:
         if replica.configuration.restored:
             raise _UnusableState("the state with which this incarnation began is not here")

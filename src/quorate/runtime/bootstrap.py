@@ -42,8 +42,6 @@ from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.results_file import ResultsFile
 from quorate.runtime.schedule import Schedule, may_be_spared
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
-from quorate.services.loading import source_of
-from quorate.services.versions import stage
 
 NORMAL: Final = "normal"
 RECOVERING: Final = "recovering"
@@ -119,7 +117,6 @@ class Assembly:
         self.service: Final = WatchedService(found.service, self.telemetry, attempts.words)
         replica = self.replica = self._replica(attempts, fittings.tracing)
         self.results: Final = self._note_results()
-        self._keep_classes()
         roster = self.roster = Roster()
         refusals = Refusals(self.telemetry.refused)
         self.switchboard: Final = switchboard_if_compiled()
@@ -153,16 +150,6 @@ class Assembly:
         results = ResultsFile(storage_of(self.folder), window, self.found.conditions.periods, stored)
         self.replica.core.replay = results.replay
         return results
-
-    def _keep_classes(self) -> None:
-        """Keep the source of the replicated classes, as the state may need this version after the file has changed."""
-        path = source_of(self.folder.configuration.service)
-        try:
-            if path is not None:
-                stage(path)
-        except OSError as error:
-            reason = f"{error.strerror}; without a copy, do not change {path} while the state needs this version"
-            self.telemetry.say(logging.WARNING, "classes-not-kept", {"why": reason})
 
     def _driver(self, fittings: Fittings) -> Outlet:
         """What carries out the effects of the rules."""

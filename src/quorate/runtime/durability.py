@@ -24,11 +24,11 @@ from quorate.runtime.disk_writer import Keeper, PythonKeeper
 from quorate.runtime.driver import Driver, Outlet, PatientDriver
 from quorate.runtime.durable_service import KeptService
 from quorate.runtime.hand_over import take_over
-from quorate.runtime.history import record_conditions
+from quorate.runtime.history import keep_classes, record_conditions
 from quorate.runtime.lifetime import has_started, mark_started
 from quorate.runtime.open_links import Roster
 from quorate.runtime.results_file import RESULTS_FILE
-from quorate.services.loading import load_service
+from quorate.services.loading import load_service, resume_service
 from quorate.storage.compiled_votes import CompiledJournal
 from quorate.storage.conditions import Conditions, read_conditions
 from quorate.storage.log_file import Owner
@@ -83,10 +83,12 @@ def find(folder: ReplicaFolder) -> Found:
     """Read what the replica left, and get ready to go on. Raises ConfigurationError."""
     configuration = folder.configuration
     frame_bytes_max_of(configuration)  # settings that cannot run are never recorded, as some could not be taken back
-    service = load_service(configuration.service, configuration.settings)
     was_started = has_started(folder.path, configuration.incarnation)
+    load = resume_service if was_started or configuration.restored else load_service
+    service = load(configuration.service, configuration.settings)
     if configuration.settings.durability == "memory":
         check_settings(folder)
+        keep_classes(service)
         _put_aside(storage_of(folder))
         lost = "it was started before in this incarnation and its votes were in memory" if was_started else None
         lost = NOT_RESTORED if configuration.restored else lost

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 
 from quorate.core.ports import Service
@@ -16,7 +16,7 @@ from quorate.runtime.lifetime import LOCK_FILE, has_started
 from quorate.runtime.results_file import highest_noted
 from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
-from quorate.services.versions import last_used, stage, staged
+from quorate.services.versions import last_used, staged
 from quorate.storage.conditions import CONDITIONS_FILE, Conditions, Period, read_conditions, write_conditions
 from quorate.storage.log_file import Owner
 from quorate.storage.votes import VOTES_FILE
@@ -40,14 +40,22 @@ def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[
     return version if batches or version in staged(path) else None
 
 
+def keep_classes(service: Service) -> None:
+    """Keep the source with which a service of replicated classes starts, or warn."""
+    try:
+        if isinstance(service, ObjectsService):
+            service.keep_classes()
+    except OSError as error:
+        why = f"{error.filename}: {error.strerror}; without a copy, do not edit the classes while the state needs them"
+        logging.getLogger("quorate").warning("classes-not-kept", extra={"fields": {"why": why}})
+
+
 def _use_first_version(service: Service, name: str, version: str | None) -> str | None:
     """Let a service of replicated classes begin with *version*, or the present one. Returns which that is."""
-    path = source_of(name)
-    if path is None or not isinstance(service, ObjectsService):
+    if source_of(name) is None or not isinstance(service, ObjectsService):
         return None
     service.first_version = version or service.first_version
-    with suppress(OSError):  # `runtime.bootstrap` tries again, and warns
-        stage(path)
+    keep_classes(service)
     return service.first_version
 
 

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import importlib
+import logging
 import traceback
 from collections.abc import Callable
+from contextlib import suppress
+from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
 from pathlib import Path
 from types import ModuleType
@@ -18,7 +21,7 @@ from quorate.service_import import import_service, search_current_folder
 from quorate.services.objects import ObjectsService, service_of
 from quorate.services.registry import BUILT_IN, describe
 from quorate.services.sources import files_of, imported_by_name, syntax_errors
-from quorate.services.versions import Versions
+from quorate.services.versions import Versions, fallback_versions
 
 _KNOWN: Final = (
     f"known are {', '.join(sorted(BUILT_IN))} and your own: `module` for its replicated classes, or `module:Class`"
@@ -70,6 +73,24 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
     return cast(Service, service)
 
 
+def resume_service(name: str, settings: Settings) -> Service:
+    """The same for a cluster that has run before. That needs only the versions of its classes that it has kept, so a
+    bad edit of their file does not stop it."""
+    try:
+        return load_service(name, settings)
+    except ConfigurationError as error:
+        if (path := source_of(name)) is None or not path.is_file():
+            raise
+        for version in fallback_versions(path):
+            with suppress(NotReady, ConfigurationError):
+                versions = Versions(name, path, _kinds_of, kept=version)
+                service = service_of(name, versions.kinds(version), versions)()
+                fields = {"why": str(error), "meanwhile": "the version that is in force goes on from its kept copy"}
+                logging.getLogger("quorate").warning("classes-unusable", extra={"fields": fields})
+                return service
+        raise
+
+
 def try_version(name: str, path: Path) -> None:
     """Raise ConfigurationError unless a replica can both start with the version on disk, and change to it."""
     load_service(name)
@@ -93,9 +114,17 @@ def source_of(name: str) -> Path | None:
         return None
     try:
         spec = find_spec(name)
-    except (ImportError, ValueError):
-        return None
+    except (Exception, SystemExit):  # noqa: BLE001 - it imports the packages above, which may raise anything
+        spec = _find_without_importing(name)
     return None if spec is None or spec.origin is None else Path(spec.origin)
+
+
+def _find_without_importing(name: str) -> ModuleSpec | None:
+    package, _, last = name.rpartition(".")
+    if not package:
+        return PathFinder.find_spec(last) if last.isidentifier() else None
+    above = _find_without_importing(package)
+    return above and PathFinder.find_spec(last, list(above.submodule_search_locations or ()))
 
 
 def _module(name: str, module_name: str) -> ModuleType:

@@ -73,6 +73,9 @@ class Versions(Protocol):
     def kinds(self, version: str) -> dict[str, Kind]:
         """The classes of a version, whose modules are used from now on. Raises NotReady if it is not here."""
 
+    def keep_present(self) -> None:
+        """Let the present version outlast an edit of its files. Raises OSError."""
+
 
 class ObjectsService(TableService, format_2.NoLaterFeatures):
     """Replicated objects of the given classes."""
@@ -102,6 +105,11 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             host, raised = DirectHost(self.token_floor), partial(self._raised, index=0, has_types=True)
             self._direct = DirectCalls(self.table, self.stored_checksums, host, self.go_on, raised)
             self.execute = self._direct.execute  # type: ignore[method-assign]
+
+    def keep_classes(self) -> None:
+        """Keep the source of the classes, as the state may need it after the file has changed. Raises OSError."""
+        if self._versions is not None:
+            self._versions.keep_present()
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """Run the calls of an operation in their order. If one raises, none of them has changed anything."""

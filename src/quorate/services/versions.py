@@ -54,9 +54,9 @@ def folder_of(module: Path) -> Path:
     return before if before is not None and before.is_dir() else module.with_suffix(".versions")
 
 
-def stage(module: Path) -> str:
-    """Keep the present source of a module. It is on disk when this returns. Returns its version."""
-    source = whole_source(module)
+def stage(module: Path, source: bytes | None = None) -> str:
+    """Keep a *source* of a module, or the present one. It is on disk when this returns. Returns its version."""
+    source = whole_source(module) if source is None else source
     version = version_of(source)
     imports = folder_of(module) / f"{version}{IMPORTS}"
     if not is_whole(source) and not imports.exists():
@@ -118,25 +118,41 @@ def kept_versions(module: Path) -> list[str]:
     return sorted(path.stem for path in folder_of(module).glob("*.py"))
 
 
+def fallback_versions(module: Path) -> list[str]:
+    """The kept versions, newest first, if the module has been edited since. Otherwise an edit is not what fails."""
+    kept = sorted(folder_of(module).glob("*.py"), key=lambda path: path.stat().st_mtime_ns, reverse=True)
+    versions = [path.stem for path in kept]
+    return [] if version_of(whole_source(module)) in versions else versions
+
+
 def staged(module: Path) -> list[str]:
     """The versions that are kept, and the present one."""
     return sorted({*kept_versions(module), version_of(whole_source(module))})
 
 
 class Versions:
-    """The versions of one module, as a replica uses them."""
+    """The versions of one module, as a replica uses them. It starts with the files on disk, or a *kept* version."""
 
-    def __init__(self, name: str, path: Path, kinds_of: Callable[[ModuleType], dict[str, Kind]]) -> None:
+    def __init__(
+        self, name: str, path: Path, kinds_of: Callable[[ModuleType], dict[str, Kind]], kept: str | None = None
+    ) -> None:
         self._name = name
         self._path = path
         self._kinds_of = kinds_of
-        source = whole_source(path)
-        self.present: Final = version_of(source)
-        """The version that was on disk when the replica started."""
+        self._source = source = whole_source(path)
+        self.present: Final = kept or version_of(source)
+        """The version with which the replica started."""
         self._taken = taken_names(root_of(path))  # once, so that it does not depend on the versions that came before
-        modules = Modules(KeptFiles(name, path, source, self._taken, is_sealed=is_whole(source)))
-        modules.adopt()
-        self._known = {self.present: (modules, self._kinds_in(modules))}
+        self._known: dict[str, tuple[Modules, dict[str, Kind]]] = {}
+        if kept is None:
+            modules = Modules(KeptFiles(name, path, source, self._taken, is_sealed=is_whole(source)))
+            modules.adopt()
+            self._known[self.present] = modules, self._kinds_in(modules)
+
+    def keep_present(self) -> None:
+        """Keep the source with which the replica started, whatever its files say by now. Raises OSError."""
+        if version_of(self._source) == self.present:
+            stage(self._path, self._source)
 
     def kinds(self, version: str) -> dict[str, Kind]:
         """The classes of a version, whose modules are used from now on. Raises NotReady if this machine does not have
