@@ -13,12 +13,13 @@ from quorate.cli.versions import path_of
 from quorate.errors import ConfigurationError
 from quorate.objects.classes import kinds_in
 from quorate.objects.determinism import Finding, examine_files, replicated_classes
+from quorate.objects.outline import module_in
 from quorate.objects.samples import sample_call
 from quorate.service_import import import_service
 from quorate.services.conformance import check as run_twice
 from quorate.services.loading import load_service
 from quorate.services.registry import BUILT_IN
-from quorate.services.sources import files_of, imported_by_name, name_of, path_below_root, root_of, syntax_errors
+from quorate.services.sources import files_of, imported_by_name, path_below_root, root_of, syntax_errors
 
 _CALLS: Final = 200
 
@@ -80,7 +81,7 @@ def _examine(path: Path) -> tuple[dict[str, bytes], list[Finding]]:
             raise ConfigurationError(f"{name}, line {error.lineno}: {error.msg}")
         raise ConfigurationError(f"{name} is no Python source: {error}; save it as UTF-8")
     broken = [
-        Finding(errors[file].lineno or 1, name_of(file), f"cannot be imported ({errors[file].msg})", "mend it", file)
+        Finding(errors[file].lineno or 1, module_in(file), f"cannot be imported ({errors[file].msg})", "mend it", file)
         for file in sorted(errors.keys() & imported_by_name(files))
     ]
     files = {file: source for file, source in files.items() if file not in errors}
@@ -94,14 +95,14 @@ def _not_served(module: str, path: Path) -> list[Finding]:
     modules = [file for file in sorted(path.parent.glob("*.py")) if file.is_file()]
     files = {file.relative_to(root_of(path)).as_posix(): file.read_bytes() for file in modules} | files_of(path)
     errors = syntax_errors(files)
-    files = {file: files[file] for file in files if file not in errors and name_of(file).startswith(f"{module}.")}
+    files = {file: files[file] for file in files if file not in errors and module_in(file).startswith(f"{module}.")}
     classes = [value for value in vars(import_service(module)).values() if isinstance(value, type)]
     served = {(base.__module__, base.__name__) for cls in classes for base in cls.__mro__}
     remedy = f"write `from {{}} import {{}}` in {path_below_root(path)}"
     return [
-        Finding(cls.lineno, cls.name, "is not served", remedy.format(name_of(home.file), cls.name), home.file)
+        Finding(cls.lineno, cls.name, "is not served", remedy.format(module_in(home.file), cls.name), home.file)
         for home, cls in replicated_classes(files)
-        if (name_of(home.file), cls.name) not in served
+        if (module_in(home.file), cls.name) not in served
     ]
 
 

@@ -9,7 +9,8 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from quorate.services.sources import FILES_MAX, imports_of, is_users, name_of, root_of, split
+from quorate.objects.outline import module_in
+from quorate.services.sources import FILES_MAX, imports_of, is_users, root_of, split
 
 _SEARCHED_AT_START: Final = tuple(Path(os.path.abspath(entry)) for entry in sys.path)
 
@@ -25,7 +26,7 @@ class KeptFiles:
     def __init__(self, name: str, path: Path, source: bytes, taken: Set[str], *, is_sealed: bool) -> None:
         own, others = split(source)
         root = root_of(path)
-        files = {name_of(one): (root / one, text) for one, text in others.items()}
+        files = {module_in(one): (root / one, text) for one, text in others.items()}
         if any(one.startswith(f"{name}.") for one in files):  # it was a package, whatever it is on disk now
             path = root.joinpath(*name.split("."), "__init__.py")
         files = {one: files[one] for one in files if one.partition(".")[0] not in taken} | {name: (path, own)}
@@ -80,7 +81,7 @@ class KeptFiles:
 
     def _is_at(self, name: str, origin: str) -> bool:
         """Whether a file of the user's has this name when it is imported from the root."""
-        return name_of(Path(origin).relative_to(self.root).as_posix()) == name
+        return module_in(Path(origin).relative_to(self.root).as_posix()) == name
 
 
 def file_of(name: str) -> str:

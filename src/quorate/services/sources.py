@@ -23,6 +23,8 @@ from importlib.machinery import PathFinder, SourceFileLoader
 from pathlib import Path, PurePosixPath
 from typing import Final
 
+from quorate.objects.outline import module_in
+
 _MARK: Final = b"\n# Quorate keeps the modules that this version imports here: "
 _PACKAGE: Final = "__init__.py"
 _LIBRARIES: Final = ("site-packages", "dist-packages")
@@ -64,7 +66,7 @@ def syntax_errors(files: dict[str, bytes]) -> dict[str, SyntaxError]:
     for path, source in files.items():
         try:
             with warnings.catch_warnings(action="ignore"):
-                SourceFileLoader(name_of(path), path).source_to_code(source, path)
+                SourceFileLoader(module_in(path), path).source_to_code(source, path)
         except SyntaxError as error:
             errors[path] = error
         except (ValueError, RecursionError) as error:
@@ -75,7 +77,7 @@ def syntax_errors(files: dict[str, bytes]) -> dict[str, SyntaxError]:
 def imported_by_name(files: dict[str, bytes]) -> set[str]:
     """Those of a version's files that an `import` statement names. Others may be kept only because a string does."""
     names = {name for path, source in files.items() for name in imports_of(path, source)}
-    return {path for path in files if name_of(path) in names}
+    return {path for path in files if module_in(path) in names}
 
 
 def join(own: bytes, others: dict[str, bytes]) -> bytes:
@@ -146,15 +148,10 @@ def root_of(module: Path) -> Path:
     return next((folder for folder in folders if folder in searched), folders[0])
 
 
-def name_of(path: str) -> str:
-    """The name of the module in a file below the root."""
-    return path.removesuffix(f"/{_PACKAGE}").removesuffix(".py").replace("/", ".")
-
-
 def is_users(path: str, root: Path, first: str) -> bool:
     """Whether a file below the root is the user's. Among libraries only the package of the service, *first*, is."""
-    top = name_of(path).partition(".")[0]
-    return top != "quorate" and (root.name not in _LIBRARIES or top == name_of(first).partition(".")[0])
+    top = module_in(path).partition(".")[0]
+    return top != "quorate" and (root.name not in _LIBRARIES or top == module_in(first).partition(".")[0])
 
 
 def _files_of(name: str, root: Path, first: str) -> list[str]:
