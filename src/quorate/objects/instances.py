@@ -460,7 +460,8 @@ def parts_of(value: Any) -> Parts | None:
 
 
 def _attributes_of(record: Any) -> dict[str, Any]:
-    """`plain` has hidden what pydantic keeps in a model, and put the extras among the fields."""
+    """The attributes to store for a dictionary that `plain` made. That left out pydantic's private attributes and
+    mixed a model's extra fields with the others, and this undoes both."""
     fields = dict(record)
     hidden = {name: one for name, one in (record.parts.attributes or {}).items() if name in _OF_PYDANTIC}
     if isinstance(hidden.get(EXTRA), dict) and EXTRA not in fields:
@@ -469,8 +470,8 @@ def _attributes_of(record: Any) -> dict[str, Any]:
 
 
 def has_names(parts: Parts) -> bool:
-    """Whether it is a record, a named tuple or a member. A version may change their names, so a migration gets them
-    without their classes."""
+    """Whether the value is stored by names: those of a record's fields, of a named tuple's items, or of an enum's
+    member. A new version may change these names, so a migration gets such a value without its class."""
     return not parts.base or not {ITEMS, MEMBER}.isdisjoint(parts.attributes or ())
 
 

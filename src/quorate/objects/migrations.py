@@ -211,7 +211,7 @@ def _has_label(kind: Kind, target: str) -> bool:
 
 
 def _doubts(known: Migration, history: History, kind: Kind, version: str) -> list[str]:
-    """Why the migration of a version may be another one than the *known* one that it is taken for."""
+    """The reasons to refuse an upgrade whose migration could be either the *known* one, corrected, or a new one."""
     title, replaced = _title_of(kind, known.target), history.declared and history.declared.version
     if known.is_abandoned and known.name == kind.migrations[known.target]:
         return [_ABANDONED.format(title=title)]

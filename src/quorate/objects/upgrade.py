@@ -105,7 +105,7 @@ def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str], m
 
 @contextmanager
 def _unreadable(cls: type, name: str) -> Iterator[None]:
-    """Let reading a field raise until it is set. Its default would be taken for the stored value."""
+    """Make reading a field raise until it is set, or a migration would take its default for the stored value."""
     default, is_inherited = getattr(cls, name), name not in vars(cls)
     setattr(cls, name, _Unreadable(name, default))
     try:

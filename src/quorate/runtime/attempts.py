@@ -186,7 +186,7 @@ class Executing:
         return done
 
     def _count_death(self) -> bool:
-        """If a batch was being executed when the process ended, count a death in that batch. Returns whether so."""
+        """Return whether the last process ended during a batch. If so, count that against the batch."""
         present = self._map[_PRESENT_AT:_DONE_AT]
         if present == _NOTHING:
             return False
