@@ -659,5 +659,5 @@ def _(judge, now, replica):
 def _(judge, now, replica, letter, verb):
     who = replica if letter is None else judge.n + ord(letter) - 65
     what = {"dies": "kill", "loses": "cut", "stands": "pause", "lies": "lie"}[verb]
-    deeds = [deed for deed in judge.deeds if deed["what"] == what and deed["t"] <= now]
+    deeds = [deed for deed in judge.deeds if deed["what"] == what and deed["t"] <= now <= (deed.get("until") or now)]
     return any(deed.get("who") == who or all(who in link for link in deed.get("links", [()])) for deed in deeds)

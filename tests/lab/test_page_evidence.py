@@ -15,7 +15,8 @@ from samples import long_except
 LIES = {lie["name"]: lie for lie in describe_lies()}
 OF_REPLICAS = [name for name, lie in LIES.items() if lie["group"] != "client"]
 FIND = """async ([text, accused]) => {
-  const { findEvidence } = await import("./evidence.js"), { Run, parseLines } = await import("./run.js");
+  const { findEvidence } = await import("./evidence.js"), { Run } = await import("./run.js");
+  const { parseLines } = await import("./lines.js");
   const { ordinary } = await (await (await import("./api.js")).ask("/about")).json();
   const [header, ...events] = parseLines(text);
   const find = (...more) =>

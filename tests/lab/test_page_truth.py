@@ -32,7 +32,7 @@ PLAY = """async (text) => {
     lab.narrate("");
     showFindings(lab.run, evidence, now, {});
   };
-  lab.take(text.trim().split("\\n").map((line) => JSON.parse(line)), { tell });
+  lab.take((await import("./lines.js")).parseLines(text), { tell });
 }"""
 COVERED = """(crosses) => crosses.map((cross) => cross.getBoundingClientRect()).map((a) =>
   [...document.querySelectorAll(".token")].map((token) => token.getBoundingClientRect())
@@ -175,6 +175,29 @@ def test_what_would_puzzle_a_reader_of_the_paper_is_explained(page, link, name):
     assert words in " ".join([text_of(page, "#findings"), *(caption["text"] for caption in seen["told"])])
 
 
+@pytest.mark.parametrize("what", ["kill", "cut", "pause"])
+def test_a_fault_that_is_over_before_the_first_request_is_not_told(page, link, what):
+    _, seen = play(page, link, Experiment(seed=7, clients=2, end=60_000, deeds=(Deed(1_000, what, 2, 8_000),)), 2)
+    assert not [caption for caption in seen["told"] if caption.get("mark") == what and "again" not in caption["text"]]
+
+
+def test_a_large_number_is_shown_with_all_its_digits(page, link):
+    _, seen = play(page, link, Experiment(clients=2, end=140_000, deeds=lies("wrong-numbers", 0, at=50_000)), 2)
+    assert f"sequence number {2**63 - 1}" in " ".join(caption["text"] for caption in seen["told"])
+
+
+def test_each_lie_of_one_liar_is_shown_with_its_own_evidence(page, link):
+    header, *lines = map(json.loads, run_file(Experiment(end=90_000, deeds=lies("mute", 2))).splitlines())
+    next(line for line in lines if line.get("what") == "lie")["how"].insert(0, "wrong-checkpoint")
+    open_at(page, link, "/watch")
+    page.evaluate(PLAY, "\n".join(map(json.dumps, [header, *lines])))
+    _, seen = judge_the_page(page, 2)
+    first, second = seen["sights"][-1]["liars"]
+    assert LIES["wrong-checkpoint"]["does"] in first
+    assert "It sent nothing" not in first
+    assert "It sent nothing" in second
+
+
 @pytest.mark.parametrize("size", [WIDE, NARROW], ids=("wide", "narrow"))
 def test_a_ballot_stands_where_its_deciding_vote_arrives(page, link, size):
     page.set_viewport_size(size)
@@ -262,7 +285,8 @@ def test_a_lie_is_shown_truly_and_with_its_own_evidence(page, link, name):
 )
 def test_no_sign_of_any_lie_is_found_in_an_honest_node(page, link, fault):
     find = """async (text) => {
-      const { findEvidence } = await import("./evidence.js"), { Run, parseLines } = await import("./run.js");
+      const { findEvidence } = await import("./evidence.js"), { Run } = await import("./run.js");
+      const { parseLines } = await import("./lines.js");
       const { ordinary } = await (await (await import("./api.js")).ask("/about")).json();
       const [header, ...events] = parseLines(text);
       return [0, 1, 2, 3, 5].flatMap((who) => {

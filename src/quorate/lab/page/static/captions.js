@@ -50,6 +50,7 @@ export function narrate(run, lies) {
     ...run.deeds
       .map((deed) => ({ t: Math.max(deed.t, run.start), deed }))
       .filter(({ t, deed }) => deed.what === "kill" || !isGone(run, deed.who, t))
+      .filter(({ deed }) => !(deed.until <= run.start)) // it was over before anything that is drawn
       .map(({ t, deed }) => ({ t, text: describeDeed(run, deed, lies), mark: deed.what })),
     ...endsOfDeeds(run),
     ...(verdict ? [{ t: verdict.t, text: `${verdict.what} is broken. ${verdict.text}`, mark: "verdict" }] : []),
@@ -97,8 +98,9 @@ function describeDeed(run, deed, lies) {
   const name = capital(nameOf(run, victim));
   const isPast = deed.t <= run.start && run.header.source === "live";
   if (deed.what !== "lie") return `${name} ${isPast ? "is out of service" : DEEDS[deed.what]}.`;
-  const lie = lies.get(deed.how[0]);
-  return `${name} ${isPast ? "lies" : "lies from now on"}: ${lie ? deedOf(lie) : `${deed.how.join(", ")}.`}`;
+  const lie = deed.how.length === 1 && lies.get(deed.how[0]);
+  const how = lie ? deedOf(lie) : `${listed(deed.how.map((each) => `“${each}”`))}.`;
+  return `${name} ${isPast ? "lies" : "lies from now on"}: ${how}`;
 }
 
 function* endsOfDeeds(run) {

@@ -15,23 +15,25 @@ const SIGNS = { ...ofClients, ...ofPrimaries, ...ofRecoveries, ...ofRefusals, ..
 const SHOWN = 2;
 const DURATION = /\d (µs|ms|s)\b/;
 
-// By liar: its lie, the findings in the order of their times, and what became of it as the primary.
+// For each lie of each liar: the findings in the order of their times, and what became of the liar as the primary.
 export function findEvidence(run, { lies, ordinary }) {
   return run.deeds
     .filter(({ what }) => what === "lie")
-    .map((deed) => {
+    .flatMap((deed) => {
       const { who, t: since } = deed;
       // The others know only of what arrives, which is `mine`. To say that it left something out takes all that it `sent`.
       const sent = run.messages.filter(({ from, t }) => from === who && t >= since && !(t >= deed.until));
       const mine = sent.filter(({ arrival }) => arrival !== null);
       const suspect = { run, who, since, sent, mine, ordinary, alibi: new Alibi(run, who) };
       const isInTime = (finding) => finding && !(finding.t > deed.until);
-      const signs = new Set(deed.how.flatMap((name) => lies.get(name)?.signs ?? []));
       // Columns of equal width distort time, so what is measured in them is no evidence.
       const isSound = (finding) => isInTime(finding) && !(run.header.isInPhases && DURATION.test(finding.text));
-      const found = [...signs].map((sign) => SIGNS[sign](suspect)).filter(isSound);
-      const findings = found.slice(0, SHOWN).sort((a, b) => a.t - b.t);
       const sequels = [ofViews.relented(suspect), ofViews.replaced(suspect)].filter(isInTime).sort((a, b) => a.t - b.t);
-      return { deed, lie: lies.get(deed.how[0]), name: capital(nameOf(run, who)), findings, sequels };
+      return deed.how.map((how) => {
+        const lie = lies.get(how);
+        const found = (lie?.signs ?? []).map((sign) => SIGNS[sign](suspect)).filter(isSound);
+        const findings = found.slice(0, SHOWN).sort((a, b) => a.t - b.t);
+        return { deed, how, lie, name: capital(nameOf(run, who)), findings, sequels };
+      });
     });
 }

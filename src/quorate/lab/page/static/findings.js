@@ -69,7 +69,7 @@ function judgement({ t, what, text }, now, { goTo }) {
 // One line for each former liar, however many lies it has told.
 function describePast(run, past) {
   return [...new Set(past.map(({ name }) => name))].map((name) => {
-    const lies = [...new Set(past.filter((each) => each.name === name).flatMap(({ deed }) => deed.how))];
+    const lies = [...new Set(past.filter((each) => each.name === name).map(({ how }) => how))];
     const ended = lies.length > 1 ? "those lies have ended" : "that lie has ended";
     const end = run.header.source === "live" ? ended : "has been restarted with an honest program";
     return element("div", {}, `${name} lied earlier (${listed(lies.map((lie) => `“${lie}”`))}), and ${end}.`);
@@ -77,12 +77,12 @@ function describePast(run, past) {
 }
 
 function describeLiar(run, liar, actions) {
-  const { name, lie, deed, remedy } = liar;
+  const { name, how, lie, remedy } = liar;
   return element(
     "div",
     {},
     element("span", { className: "liar" }, `${name} lies. `),
-    lie ? `${capital(deedOf(lie))} ` : `${deed.how.join(", ")}. `,
+    lie ? `${capital(deedOf(lie))} ` : `${how}. `,
     element("span", { className: "known" }, remedy),
     element("ul", {}, ...itemsOf(run, liar, actions).map((parts) => element("li", {}, ...parts))),
   );

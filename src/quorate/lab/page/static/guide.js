@@ -4,9 +4,9 @@ import { ask } from "./api.js";
 import { say, title } from "./display.js";
 import { $, element, refill } from "./dom.js";
 import { Generals } from "./generals.js";
+import { parseLines } from "./lines.js";
 import { isCalm } from "./player.js";
 import { drawQuorums, showQuorums } from "./quorums.js";
-import { parseLines } from "./run.js";
 import { STOPS } from "./tour.js";
 import { unbroken } from "./words.js";
 

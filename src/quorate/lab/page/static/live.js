@@ -6,11 +6,12 @@ import { say, title } from "./display.js";
 import { $, button, refill } from "./dom.js";
 import { findEvidence } from "./evidence.js";
 import { showFindings } from "./findings.js";
+import { parseLines } from "./lines.js";
 import { notify } from "./notice.js";
 import { Numbering } from "./numbering.js";
 import { inPhases } from "./phases.js";
 import { isCalm } from "./player.js";
-import { parseLines, Run } from "./run.js";
+import { Run } from "./run.js";
 import { describeUnobserved, replicas } from "./words.js";
 
 // In milliseconds: how often the cluster is asked, and how long the end of an episode stays before the next one.

@@ -17,13 +17,6 @@ const SHOWN = new Set([...VOTES, ...READS, "REQUEST", "REPLY", "CHECKPOINT", "VI
 // A message that is refused for such a reason arrives, but the rules never hear of it.
 export const isTurnedAway = ({ reason }) => reason === "not authentic" || reason === "of another sender";
 
-export function parseLines(text) {
-  return text
-    .split("\n")
-    .filter(Boolean)
-    .map((line) => JSON.parse(line));
-}
-
 export class Run {
   constructor([header, ...events], numbering = new Numbering()) {
     if (header?.k !== "run" || header.v !== 1) throw new Error("This is no run file of version 1.");

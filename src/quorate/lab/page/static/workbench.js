@@ -7,10 +7,11 @@ import { $, button, element, refill } from "./dom.js";
 import { findEvidence } from "./evidence.js";
 import { decode, encode, FIRST } from "./experiment.js";
 import { showFindings } from "./findings.js";
+import { parseLines } from "./lines.js";
 import { notify } from "./notice.js";
 import { inPhases } from "./phases.js";
 import { isCalm } from "./player.js";
-import { parseLines, Run } from "./run.js";
+import { Run } from "./run.js";
 
 // How long experiments run, in microseconds of their own time.
 const END = 400000,
