@@ -20,7 +20,7 @@ from quorate.objects.hints import ANY
 from quorate.objects.methods import Method
 from quorate.objects.migrations import ONLY_IN_METHODS
 from quorate.objects.names import Names
-from quorate.objects.outdated import mark_outdated
+from quorate.objects.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.rows import ChangedRows, next_number
 from quorate.objects.served import Served
 from quorate.objects.stored import Loaded, StoredClass
@@ -104,8 +104,8 @@ class Execution:
         if call.method == DELETE:
             return write(self._delete(stored, call.name))
         if call.method == FIELDS:
-            return write(self._fields(stored, call.name, has_types))
-        return self._run(stored, call.name, method, bound, write)
+            return write(as_one_call(self._fields, stored, call.name, has_types))
+        return as_one_call(self._run, stored, call.name, method, bound, write)
 
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""
@@ -124,7 +124,7 @@ class Execution:
         except Exception as error:
             mark_outdated(error)
             raise
-        self._run(stored, timer.name, method, arguments, lambda _: b"")
+        as_one_call(self._run, stored, timer.name, method, arguments, lambda _: b"")
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
         self._used, self._changes, self._timer_arguments = {}, self._rows.changes, []
@@ -169,12 +169,12 @@ class Execution:
         try:
             return stored.load(self._rows, key, self._migrate(stored, key, row) if stored.missed_by(row) else row)
         except Exception as error:
-            mark_outdated(error)
+            fail_call(error)
             raise
 
     def _migrate(self, stored: StoredClass, key: bytes, row: bytes) -> bytes:
         _ = self._context.sequence_number  # a query has none, and is ordered instead: a migration runs once
-        rows, self._is_migrating = ChangedRows(self._rows), True  # the caller may catch what it raises
+        rows, self._is_migrating = ChangedRows(self._rows), True
         try:
             row = migrate(stored, rows, key, row)
         finally:

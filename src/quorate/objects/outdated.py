@@ -1,22 +1,60 @@
 """Marks the exceptions that come from reading or migrating data of an earlier version.
 
-A timer whose method raises is dropped. One that fails on such data is tried again, because a corrected version can read
-it. The mark is a note on the exception, so a caller sees it too.
+Such an exception ends the whole call, whoever catches it. A `KeyError` of a migration would otherwise pass for a
+missing entry, which the method then overwrites. A timer whose method raises is dropped, but one that fails on such data
+is tried again, because a corrected version can read it. The mark is a note on the exception, so a caller sees it too.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable
+from typing import Final, ParamSpec, TypeVar
 
+_Parameters = ParamSpec("_Parameters")
+_Result = TypeVar("_Result")
 _NOTE: Final = "What an earlier version has stored could not be brought up to date. It is kept: correct the class."
+
+_failures: Final[list[Exception | None]] = []
+"""For each call that is running, the first exception that has to end it."""
 
 
 def mark_outdated(error: Exception) -> None:
     """Note that reading or migrating what is stored has raised this."""
-    if not is_outdated(error):
+    if _NOTE not in getattr(error, "__notes__", ()):
         error.add_note(_NOTE)
 
 
-def is_outdated(error: Exception) -> bool:
-    """Whether it was marked."""
-    return _NOTE in getattr(error, "__notes__", ())
+def fail_call(error: Exception) -> None:
+    """The same, and let the present call end with it."""
+    mark_outdated(error)
+    if _failures and _failures[-1] is None:
+        _failures[-1] = error
+
+
+def as_one_call(
+    run: Callable[_Parameters, _Result], /, *args: _Parameters.args, **kwargs: _Parameters.kwargs
+) -> _Result:
+    """The result of *run*, unless `fail_call` was called meanwhile."""
+    _failures.append(None)
+    try:
+        result = run(*args, **kwargs)
+    except Exception as error:
+        if _failures[-1] is None or isinstance(error, MemoryError):  # that one is this replica's own trouble
+            raise
+    finally:
+        failure = _failures.pop()
+    if failure is not None:
+        raise failure
+    return result
+
+
+def is_outdated(error: BaseException) -> bool:
+    """Whether it was marked, or was raised while such an exception was handled."""
+    seen: set[int] = set()
+    cause: BaseException | None = error
+    while cause is not None and id(cause) not in seen:
+        if _NOTE in getattr(cause, "__notes__", ()):
+            return True
+        seen.add(id(cause))
+        cause = cause.__context__
+    return False

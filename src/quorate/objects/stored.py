@@ -27,6 +27,7 @@ from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit, type_of
 from quorate.objects.instances import Scope
 from quorate.objects.migrations import Declared, History, Migration
+from quorate.objects.outdated import as_one_call
 from quorate.objects.rows import ChangedRows, Entry, Rows, encode
 from quorate.objects.surroundings import surround
 
@@ -305,7 +306,7 @@ class StoredClass:
         """Call *run* with the class as the migration's own version has it, and if that raises, as the last version that
         kept the migration has it. A *run* that raises must change nothing."""
         try:
-            return self.in_version(self, migration, run)
+            return as_one_call(self.in_version, self, migration, run)
         except (NotReady, MemoryError):  # they concern this replica alone
             raise
         except Exception:
@@ -365,7 +366,8 @@ class StoredClass:
         """The entry as this version would have written it, had it been used: a migration expects that."""
         with suppress(KeyError, TypeError):  # this version could not read it either
             contents = replace(self._contents[name], migrate=None)
-            return Entry(msgspec.Raw(contents.write(contents.read(entry))), stamp=(self.level, contents.value.shape))
+            written = contents.write(contents.try_to_read(entry))
+            return Entry(msgspec.Raw(written), stamp=(self.level, contents.value.shape))
         return entry
 
     def _upgrade_entry(self, name: str, entry: Entry) -> Entry:

@@ -15,7 +15,7 @@ import msgspec
 from quorate.objects import codec
 from quorate.objects.hints import ANY, Misfit, Type, classes_of, type_of
 from quorate.objects.instances import OpenScope, Scope
-from quorate.objects.outdated import mark_outdated
+from quorate.objects.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
 
 UNWRITTEN: Final = msgspec.Raw(b"\xc0")
@@ -45,14 +45,15 @@ class Contents:
     """Whether values are read without their classes, for a migration."""
 
     def read(self, entry: Entry) -> Any:
-        """The value of an entry. Raises TypeError if it is not what the class declares by now."""
+        """The value of an entry. If that cannot be brought up to date, the present call fails."""
         try:
-            return self._read(entry)
+            return self.try_to_read(entry)
         except Exception as error:
-            mark_outdated(error)
+            fail_call(error)
             raise
 
-    def _read(self, entry: Entry) -> Any:
+    def try_to_read(self, entry: Entry) -> Any:
+        """The same for a caller that can do without it. Raises TypeError if it is not what the class declares now."""
         if self.migrate is not None:
             entry = self.migrate(entry)
         if self.is_plain:
