@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 from random import Random
 from typing import Final
@@ -11,7 +12,7 @@ import click
 from quorate.cli.output import print_json, say
 from quorate.cli.versions import path_of
 from quorate.errors import ConfigurationError
-from quorate.objects.classes import kinds_in
+from quorate.objects.classes import kinds_in, namesakes_in
 from quorate.objects.determinism import Finding, examine_files, replicated_classes
 from quorate.objects.outline import module_in
 from quorate.objects.samples import sample_call
@@ -96,7 +97,9 @@ def _not_served(module: str, path: Path) -> list[Finding]:
     files = {file.relative_to(root_of(path)).as_posix(): file.read_bytes() for file in modules} | files_of(path)
     errors = syntax_errors(files)
     files = {file: files[file] for file in files if file not in errors and module_in(file).startswith(f"{module}.")}
-    classes = [value for value in vars(import_service(module)).values() if isinstance(value, type)]
+    kinds = kinds_in(vars(import_service(module)))
+    kinds |= namesakes_in((sys.modules[name] for name in map(module_in, files) if name in sys.modules), kinds)
+    classes = [kind.cls for kind in kinds.values()]
     served = {(base.__module__, base.__name__) for cls in classes for base in cls.__mro__}
     remedy = f"write `from {{}} import {{}}` in {path_below_root(path)}"
     return [

@@ -17,12 +17,13 @@ from __future__ import annotations
 import dataclasses
 import inspect
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from copy import deepcopy
 from datetime import UTC, datetime
 from functools import cached_property
 from reprlib import recursive_repr
+from types import ModuleType
 from typing import Annotated, Any, ClassVar, Final, TypeVar, dataclass_transform, get_args, get_origin, get_type_hints
 from warnings import warn
 
@@ -121,6 +122,19 @@ def kinds_in(names: dict[str, Any]) -> dict[str, Kind]:
     found = [kind_of(value) for value in names.values() if isinstance(value, type) and _KIND in vars(value)]
     kinds = {kind.name: kind for kind in found}
     return kinds | {kind.full_name: kind for kind in found if kinds[kind.name].full_name != kind.full_name}
+
+
+def namesakes_in(modules: Iterable[ModuleType], kinds: Mapping[str, Kind]) -> dict[str, Kind]:
+    """By their full names the other replicated classes of these modules that are named as one of *kinds*. They have to
+    be served too, as their calls would otherwise run the wrong class."""
+    taken = {f"{module_of(base)}:{base.__name__}" for kind in kinds.values() for base in kind.cls.__mro__}
+    namesakes = {}
+    for kind in (kind for module in modules for kind in kinds_in(vars(module)).values()):
+        if kind.name in kinds and not kind.is_built_in and kind.full_name not in taken:
+            with suppress(TypeError, NameError):  # no client can open such a class, and kept versions have to load
+                kind.check()
+                namesakes[kind.full_name] = kind
+    return namesakes
 
 
 class Kind:

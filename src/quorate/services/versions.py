@@ -17,6 +17,7 @@ replicas.
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from hashlib import sha256
@@ -26,7 +27,7 @@ from typing import Final
 
 from quorate.errors import NotReady
 from quorate.folder_sync import sync_folder
-from quorate.objects.classes import Kind
+from quorate.objects.classes import Kind, namesakes_in
 from quorate.services.kept_files import KeptFiles
 from quorate.services.modules import Modules, taken_names
 from quorate.services.sources import is_whole, join, root_of, split, whole_source
@@ -174,6 +175,7 @@ class Versions:
 
     def _kinds_in(self, modules: Modules) -> dict[str, Kind]:
         kinds, files = self._kinds_of(modules.load()), modules.files
+        kinds |= namesakes_in((sys.modules[name] for name in sorted(files.paths) if name in sys.modules), kinds)
         sources = {path.relative_to(files.root).as_posix(): text for path, text in files.sources.items()}
         for kind in (kind for kind in kinds.values() if not kind.is_built_in):
             kind.sources = sources

@@ -1,0 +1,78 @@
+"""A migration that raises ends the call, whatever it raises and whoever catches it."""
+
+import sys
+
+import pytest
+
+from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
+from quorate.core.ports import Context
+
+USES_OF_MAP = [
+    "self.x.get(1)",
+    "self.x.pop(1, None)",
+    "self.x.setdefault(1, []).append(9)",
+    "self.x = dict(self.x.items())",
+    "self.x = self.x.copy()",
+    "list(self.x.values())",
+    "(1, [2]) in self.x.items()",
+    "self.x == {}",
+    "try: self.x[1]\nexcept Exception: self.x[1] = []",
+    "try: self.x[1]\nexcept Exception: raise RuntimeError('wrapped') from None",
+]
+USES_OF_LOG = ["self.x = list(self.x)", "[9] in self.x", "list(reversed(self.x))", "self.x.count([9])", "self.x[:]"]
+ERRORS = [KeyError, IndexError, StopIteration, AttributeError, TypeError, ValueError]
+
+
+def body(container, cls, migration=""):
+    declared = f"Map[int, {cls}]" if container == "Map" else f"Log[{cls}]"
+    method = f"\n@staticmethod\n@quorate.migration('lists')\ndef upgrade_x(old):\n    {migration}\n    return [old]"
+    return f"x: quorate.{declared} = quorate.{container}(){method if migration else ''}"
+
+
+def failing(bank_of, container, error):  # noqa: F811
+    bank = bank_of(body(container, "int"))
+    bank["a"].do("self.x = dict(enumerate([1, 2, 3]))" if container == "Map" else "self.x = [1, 2, 3]")
+    return bank, lambda: bank.switch(body(container, "list[int]", f"if old == 2: raise {error.__name__}('mine')"))
+
+
+@pytest.mark.parametrize("error", ERRORS)
+@pytest.mark.parametrize(("container", "uses"), [("Map", USES_OF_MAP), ("Log", USES_OF_LOG)], ids=("Map", "Log"))
+def test_no_use_of_a_container_gets_past_it(bank_of, container, uses, error):  # noqa: F811
+    bank, switch = failing(bank_of, container, error)
+    switch()
+    for use in uses:
+        with pytest.raises(error, match="mine"):
+            bank["a"].do(use)
+    bank.switch(body(container, "list[int]", "pass"))
+    assert bank["a"].show("len(self.x), self.x[0], self.x[1], self.x[2]") == "(3, [1], [2], [3])"
+
+
+@pytest.mark.parametrize("handler", ["pass", "raise RuntimeError('wrapped') from None"])
+def test_a_timer_that_catches_it_is_tried_again(bank_of, handler):  # noqa: F811
+    bank, switch = failing(bank_of, "Map", KeyError)
+    code = f"try: self.x[1].append(7)\nexcept Exception: {handler}"
+    bank["a"].do(f"quorate.call_later(1, self.do, {code!r})")
+    switch()
+    bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
+    bank.switch(body("Map", "list[int]", "pass"))
+    bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
+    assert bank["a"].show("self.x[1]") == "[2, 7]"
+
+
+@pytest.mark.parametrize(
+    "imports", ["from billing import Order\nimport shipping", "from billing import *\nfrom shipping import *"]
+)
+def test_a_namesake_that_the_module_does_not_name_is_served_too(bank_of, tmp_path, imports):  # noqa: F811
+    order = "import quorate\n@quorate.replicated\nclass Order:\n    n: int = 0\n    def add(self) -> str:\n"
+    for name in ("billing", "shipping"):
+        (tmp_path / f"{name}.py").write_text(f"{order}        self.n += 1\n        return f'{name} {{self.n}}'\n")
+    bank = bank_of("pass")
+    bank.switch("pass", "from billing import Order\n" + HEAD)
+    bank["a"].do("pass")
+    assert bank.open(sys.modules["billing"].Order, "x").add() == "billing 1"
+    bank.switch("pass", f"{imports}\n{HEAD}")
+    for count in (1, 2):
+        bank["a"].do("pass")
+        orders = [bank.open(sys.modules[name].Order, "x") for name in ("billing", "shipping")]
+        assert [order.add() for order in orders] == [f"billing {count + 1}", f"shipping {count}"]
+        bank.restart()
