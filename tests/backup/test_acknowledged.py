@@ -362,6 +362,22 @@ def test_the_settings_of_a_backup_are_those_of_most_folders(without_replica_3: t
     assert (total_in(state), summary.configuration.settings) == (3, group.configuration.settings)
 
 
+@pytest.mark.parametrize("missed", [1, 2, 3, 4, 5, 6])
+@pytest.mark.parametrize("replicas", [4, 7])
+def test_folders_that_missed_a_change_of_settings_have_no_say(tmp_path: Path, replicas: int, missed: int) -> None:
+    """Settings change at a checkpoint, here the one at 4. Of f + 1 folders only the last is of a replica that ran."""
+    group, faults = Group(replicas, SETTINGS), (replicas - 1) // 3
+    session, off = group.open_session(), range(replicas - faults, replicas)
+    for timestamp in range(1, 4 + missed):
+        group.stopped.update(off if timestamp == 4 else ())
+        add(group, session, timestamp, 1)
+    folders = write_folders(group, tmp_path)
+    for file in (folders[number] / "cluster.toml" for number in off):
+        file.write_text(re.sub(r"(?m)^operation_work_ms = \S+", "operation_work_ms = 1", file.read_text()))
+    summary, state = restored_from([*folders[-faults:], folders[0]], keys=-1)
+    assert (total_in(state), summary.configuration.settings) == (3 + missed, group.configuration.settings)
+
+
 def test_a_skip_that_one_of_two_folders_has_is_named_and_kept(tmp_path: Path) -> None:
     folders = folders_with_odd_replicas(tmp_path, {3}, "executed")[2:]
     with (tmp_path / "file").open("w+b") as out:

@@ -9,6 +9,8 @@ from contextlib import ExitStack, suppress
 from pathlib import Path as FilePath
 from typing import BinaryIO, NamedTuple, TypeVar
 
+from msgspec.structs import replace
+
 from quorate.auth.certificates import AUTHORITY_FILE
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes
@@ -109,6 +111,7 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
             if (folder / LOCK_FILE).exists() or any(replica.path == folder for replica in replicas):
                 stack.enter_context(hold_folder(folder))
         kept = _read_all(replicas, remarks)
+        kept.sort(key=lambda one: -highest_known(one.records))  # in a tie the first decides
         kept = kept and _with_usual_settings(kept, remarks)
         for one in sorted(kept, key=lambda one: -one.stable):
             if not one.has_its_votes and not one.stable:
@@ -201,22 +204,31 @@ def _compared(own: _Kept, kept: Sequence[_Kept], remarks: list[str]) -> _Kept:
 
 def _with_usual_settings(kept: Sequence[_Kept], remarks: list[str]) -> list[_Kept]:
     """Give all folders the configuration that most have: the batches will be executed under it, as they were when
-    clients were told their results. A file that was edited after its replica ran has no say."""
+    clients were told their results. A file that was edited after its replica ran has no say. Nor has a replica that is
+    behind a say in the settings: it may have been off while they were changed, which is done at a checkpoint."""
     unchanged, refusals = [], []
     for one in kept:
         try:
             check_settings(one.replica)
-            unchanged.append(one.replica.configuration)
+            unchanged.append(one)
         except ConfigurationError as error:
             refusals.append(error)
     if not unchanged:
         raise refusals[0]
-    counts = Counter(map(_what_results_depend_on, unchanged))
-    usual = max(unchanged, key=lambda one: (counts[_what_results_depend_on(one)], unchanged.count(one)))
+    checkpoint = max(one.stable for one in unchanged)
+    beyond = [one for one in unchanged if highest_known(one.records) > checkpoint]
+    current = beyond or [one for one in unchanged if one.stable == checkpoint]
+    usual = replace(_usual_configuration(unchanged), settings=_usual_configuration(current).settings)
     for one in kept:
         if _what_results_depend_on(one.replica.configuration) != _what_results_depend_on(usual):
             remarks.append(f"{one.replica.path}: its cluster.toml has other settings or members than the backup")
     return [one._replace(replica=one.replica._replace(configuration=usual)) for one in kept]
+
+
+def _usual_configuration(kept: Sequence[_Kept]) -> ClusterConfiguration:
+    all_of_them = [one.replica.configuration for one in kept]
+    counts = Counter(map(_what_results_depend_on, all_of_them))
+    return max(all_of_them, key=lambda one: (counts[_what_results_depend_on(one)], all_of_them.count(one)))
 
 
 def _what_results_depend_on(configuration: ClusterConfiguration) -> tuple[object, ...]:

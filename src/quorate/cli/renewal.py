@@ -22,7 +22,7 @@ REMEDY: Final = (
     "they ran from into `rescued`, and run `quorate backup rescued/replica-* FILE` and "
     "`quorate restore FILE DIR --replace` (docs/operations/trouble.md). "
     'Only if no folder holds anything, as with durability = "memory", start it anew, empty: '
-    "run `quorate init DIR --renew` and copy the files as it says (`quorate up` does that by itself)"
+    "run `quorate init DIR --renew` and copy the files as it says (for such a cluster `quorate up` does that)"
 )
 
 
