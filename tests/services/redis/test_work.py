@@ -103,6 +103,7 @@ HEAVY = """
     KEYS +[^a] | KEYS +[\0-~] | KEYS **x | SCAN 0 COUNT 9999 MATCH x | ZSCAN zset 0 | HSCAN hash 5000 | CONFIG GET *x
     LRANGE list 0 -1 | LRANGE list 5000 5000 | LINSERT list BEFORE x y | LREM list 1 1 | LPOS list x | LINDEX list 5000
     SRANDMEMBER set -100000 | HRANDFIELD hash 1 | ZRANDMEMBER zset 5000 WITHSCORES | ZRANGE zset 0 -1 WITHSCORES
+    SPOP set 3000 | ZRANDMEMBER zset -3000 WITHSCORES | HRANDFIELD hash -3000 WITHVALUES
     ZADD zset +1 x | ZADD zset +1x x | ZRANGEBYSCORE zset +1x 1 | GEOPOS zset *2 | GEOHASH zset *2 | GEOADD new *1,1,x
     GEOSEARCH zset FROMLONLAT 0 0 BYRADIUS 30000 km WITHCOORD | GEOSEARCH new FROMLONLAT 0 0 BYBOX 1 1 m *ASC
     XRANGE stream - + | XPENDING stream g | XAUTOCLAIM stream g c 0 0 COUNT 1 | XINFO STREAM stream FULL
@@ -252,6 +253,7 @@ CODE = [
         "redis.call('echo', long)",
     ),
     *("loadstring(string.rep('a or ', 9000))", "table.insert({}, -1e8, 1)", "string.format('%99.99f', 1e308)"),
+    *("for i = 1, 1000 do math.fmod(1e308, 3e-300) end", "for i = 1, 1000 do math.mod(-1e308, '3e-300') end"),
     *(
         "coroutine.wrap(function() for i = 1, 400 do end end)()",
         "table.foreachi(list, rawequal)",

@@ -200,10 +200,14 @@ def _shift(call: Call, arguments: list[bytes]) -> Iterator[int]:
     yield (len(arguments) - 1) * (2000 if _count(_value(call, arguments[1])) > MOST_WHOLE[SortedSet] else 700)
 
 
-def _picks(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    value, wanted = _value(call, arguments[1]), _number(arguments, 2)
-    picks = min(wanted, _count(value)) if wanted >= 0 else -wanted * (-wanted <= MOST_RANDOM_ELEMENTS)
-    yield 3000 + 800 * picks + (_count(value) * (100 if len(arguments) > 2 else 5) if type(value) is dict else 0)
+def _picks(a_pick: int) -> Amounts:
+    def amounts(call: Call, arguments: list[bytes]) -> Iterator[int]:
+        value, wanted = _value(call, arguments[1]), _number(arguments, 2)
+        picks = min(wanted, _count(value)) if wanted >= 0 else -wanted * (-wanted <= MOST_RANDOM_ELEMENTS)
+        yield 3000 + picks * (a_pick + 800 * (len(arguments) > 3))  # with its value or score
+        yield _count(value) * (100 if len(arguments) > 2 else 5) if type(value) is dict else 0
+
+    return amounts
 
 
 def _intersection(call: Call, arguments: list[bytes]) -> Iterator[int]:
@@ -339,7 +343,9 @@ COSTS: Final[dict[str, Cost]] = {
     "lcs": Cost(_common_text, 5 * _LINE),
     **_rows("incrbyfloat hincrbyfloat", Cost(_long_double)),
     **_rows("hgetall hkeys hvals hscan", Cost(_elements(10), _LINE)),
-    **_rows("hrandfield spop srandmember zrandmember", Cost(_picks, _LINE)),
+    **_rows("hrandfield srandmember", Cost(_picks(800), _LINE)),
+    "zrandmember": Cost(_picks(2000), _LINE),
+    "spop": Cost(_picks(6000), _LINE),
     **_rows("lindex lset lrange", Cost(_walk, _LINE // 2)),
     "lpos": Cost(_search(40, lambda arguments: (arguments[2], int(len(arguments) == 3))), _LINE),
     "linsert": Cost(_search(40, lambda arguments: (arguments[3], 1))),

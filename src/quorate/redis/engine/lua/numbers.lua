@@ -5,6 +5,7 @@ local ask, bad_argument, charge, for_scripts, number_of = box.ask, box.bad_argum
 local floor, format, select, type = math.floor, string.format, select, type
 
 local COMPUTED = 30000
+local LONG_DIVISION = 10000
 local EXACT_MAX = 2 ^ 53
 local NOT_CONSTANT = "guard power" -- see `quorate.redis.engine.lua_source.without_constant_powers`
 
@@ -67,8 +68,8 @@ numbers.pow = for_scripts(function(x, y)
 end, "pow")
 
 -- These are exact. They only have to pay for arguments that are text.
-for _, name in ipairs({ "abs", "ceil", "deg", "floor", "fmod", "frexp", "ldexp", "max", "min", "modf", "rad", "sqrt" }) do
-    local plain, takes_two = math[name], name == "fmod" or name == "ldexp"
+for _, name in ipairs({ "abs", "ceil", "deg", "floor", "frexp", "ldexp", "max", "min", "modf", "rad", "sqrt" }) do
+    local plain, takes_two = math[name], name == "ldexp"
     local checked = for_scripts(function(...)
         charge(5 * box.size_of({ ... }, select("#", ...)))
         return plain(...)
@@ -82,6 +83,15 @@ for _, name in ipairs({ "abs", "ceil", "deg", "floor", "fmod", "frexp", "ldexp",
         return checked(...)
     end
 end
+
+-- The C library takes a step for each bit of the quotient.
+numbers.fmod = for_scripts(function(x, y)
+    x, y = number_of(x, 1), number_of(y, 2)
+    if not (x / y < EXACT_MAX and x / y > -EXACT_MAX) then
+        charge(LONG_DIVISION)
+    end
+    return math.fmod(x, y)
+end, "fmod")
 numbers.mod = numbers.fmod
 
 numbers.random = for_scripts(function(...)
