@@ -48,6 +48,17 @@ def test_backing_a_view_change_that_was_sent_again_is_evidence(find):
     assert "joined the call for view 1" in text
 
 
+def test_two_proposals_are_evidence_although_a_third_was_lost(find):
+    deeds = (Deed(51_432, "cut", 1), Deed(52_213, "lie", 0, how="equivocate"))
+    [(_, text), *_] = find(Experiment(clients=2, end=120_000, deeds=deeds))
+    assert re.search(r"it told replica [23] “.*” and replica [23] “", text)
+
+
+def test_a_count_that_is_compared_stays_true_when_the_others_catch_up(find):
+    [(_, text)] = find(Experiment(clients=2, end=330_000, deeds=(Deed(44_239, "lie", 1, how="lying-status"),)))
+    assert "STATUS messages before all honest replicas together had sent as many" in text
+
+
 def test_a_time_that_lies_behind_is_evidence(find):
     [(_, text)] = find(Experiment(seed=4, end=90_000, deeds=(Deed(50_000, "lie", 0, how="wrong-time"),)))
     assert "60 s behind" in text

@@ -119,7 +119,7 @@ function flood({ run, who, since, mine }, kind) {
   if (place < 0) return null;
   return {
     t: sent[place].t,
-    text: `It has sent ${place + 1} ${kind}s in ${duration(Math.max(1, sent[place].t - since))}. Replicas serve clients in turn.`,
+    text: `It sent ${place + 1} ${kind}s in ${duration(Math.max(1, sent[place].t - since))}. Replicas serve clients in turn.`,
   };
 }
 

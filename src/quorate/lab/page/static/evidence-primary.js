@@ -25,11 +25,13 @@ function fateOf(run, { v, n, d }) {
 }
 
 export function twoProposals(suspect) {
+  const isAmong = (messages, { t, to }) => messages.some((message) => message.t === t && message.to === to);
+  const lost = suspect.sent.filter(({ m, arrival }) => m === "PRE-PREPARE" && arrival === null);
   for (const { view, number, proposals, times, end } of roundsOf(suspect)) {
-    const rival = proposals.find(({ digest }) => digest !== proposals[0].digest);
-    const hasArrived = ({ t, to }) => suspect.mine.some((message) => message.t === t && message.to === to);
-    if (!rival || !hasArrived(rival)) continue;
-    const told = proposals.filter(({ t }) => t <= rival.t);
+    const arrived = proposals.filter((proposal) => !isAmong(lost, proposal));
+    const rival = arrived.find(({ digest }) => digest !== arrived[0].digest);
+    if (!rival || !isAmong(suspect.mine, rival)) continue;
+    const told = arrived.filter(({ t }) => t <= rival.t);
     const isOpen = told.some(({ to, digest }) => to === rival.to && digest !== rival.digest);
     const votes = suspect.run.messages.filter(
       ({ m, v, n, isHonest }) => m === "PREPARE" && v === view && n === number && isHonest,

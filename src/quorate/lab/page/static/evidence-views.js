@@ -32,7 +32,7 @@ export function lonelyViewChanges(suspect) {
   if (times.length < FLOOD) return null;
   return {
     t: times[FLOOD - 1],
-    text: `It has sent VIEW-CHANGE ${FLOOD} times for a view that no honest replica had asked for. They follow only when f + 1 = ${run.weak} ask.`,
+    text: `It sent VIEW-CHANGE ${FLOOD} times for a view that no honest replica had asked for. They follow only when f + 1 = ${run.weak} ask.`,
   };
 }
 

@@ -315,7 +315,7 @@ export function manyStatuses(suspect) {
   return (
     found && {
       t: found.t,
-      text: `It has sent at least ${found.count} STATUS messages, more than all honest replicas together. They answer only up to an allowance.`,
+      text: `Once it lied, it sent ${found.count} STATUS messages before all honest replicas together had sent as many. They answer only up to an allowance.`,
     }
   );
 }
