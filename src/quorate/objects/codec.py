@@ -353,7 +353,10 @@ class _Reader:
         layout = self._scope.find(parts.name, parts.module)
         made = None if layout is None else layout.try_to_put_together(parts)
         if layout is None or made is None:
-            return plain(parts) if self._is_plain else stand_in(parts, is_mutable=bool(is_mutable))
+            unknown = plain(parts) if self._is_plain else stand_in(parts, is_mutable=bool(is_mutable))
+            if not self._is_plain and parts.name in self._scope.renamed:
+                unknown.later_names = self._scope.renamed[parts.name]
+            return unknown
         if self._repeated_max is not None and layout.validate is not None:
             self.to_validate.append((layout, made))
         return made

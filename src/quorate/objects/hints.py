@@ -88,7 +88,8 @@ class Type:
         that is mutable and keeps its class is changed in place, as it may be in several places.
 
         A dictionary stands for a record, as state format 2 stored records so. *strictly* is for dictionaries that a
-        program has made: one stands for a record only if the constructor would do nothing but take its items."""
+        program has made: one stands for a record only if the constructor would do nothing but take its items. Nor
+        does an instance stand for one of another class then, unless that may be its own under a new name."""
         return value
 
     def describe(self, inside: frozenset[type] = frozenset()) -> str:
@@ -150,6 +151,8 @@ class Scalar(Type):
         if isinstance(value, self.hint):
             return value
         parts, layout = parts_of(value), layout_of(self.hint)
+        if strictly and _is_of_other_class(value, parts, layout):
+            return value
         if parts is not None and layout is not None and layout.base is Enum and MEMBER in (parts.attributes or ()):
             made = layout.try_to_put_together(parts)
             return value if made is None else made
@@ -158,6 +161,15 @@ class Scalar(Type):
             converted = msgspec.convert(given, self.hint)
             return converted if _means_the_same(given, converted) else value
         return value
+
+
+def _is_of_other_class(value: Any, parts: Parts | None, declared: Layout | None) -> bool:
+    """A `Debit` is no `Credit`, although it has the same fields."""
+    if parts is None or declared is None:
+        return False
+    if isinstance(value, StandIn):
+        return declared.name not in (parts.name, *value.later_names)
+    return (parts.name, parts.module) != (declared.name, declared.module)
 
 
 def _means_the_same(given: Any, converted: Any) -> bool:
@@ -355,6 +367,8 @@ class Record(Type):
         if layout is not None and isinstance(value, self.cls) and type(value) is not self.cls:
             return record_of(type(value)).adapt(value, strictly=strictly)
         parts = parts_of(value)
+        if strictly and _is_of_other_class(value, parts, layout):
+            return value
         found: Any = value if parts is None else parts.base[0] if parts.base else parts.attributes
         if layout is not None and layout.base is tuple and type(found) in (list, tuple):
             try:

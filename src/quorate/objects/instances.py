@@ -9,12 +9,13 @@ from __future__ import annotations
 import builtins
 import dataclasses
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from decimal import Decimal
 from enum import Enum, Flag
 from functools import cache, cached_property, partial, reduce
+from importlib import import_module
 from inspect import isbuiltin
 from operator import or_
 from pathlib import PurePath
@@ -383,6 +384,8 @@ class StandIn:
 
     parts: Parts
     is_mutable: bool
+    later_names: Sequence[str] = ()
+    """The names that its class may have been given since it was stored."""
 
     def __getattr__(self, name: str) -> NoReturn:
         if name.startswith("__") or name in ("parts", "is_mutable"):
@@ -505,14 +508,24 @@ def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[
 
 Homes = dict[str, list[list[str]]]
 """By name, for each class of that name, the modules that it has been in (`objects.moves`)."""
+Renamed = dict[str, list[str]]
+"""For the name of a class that is gone, those that it may have had since (`objects.moves`)."""
 
 
 class Scope:
     """The classes that values may name. At a replica they follow from the source of the service alone, so all replicas
     find the same ones."""
 
-    def __init__(self, classes: Iterable[type] = (), *, is_exact: bool = False, homes: Homes | None = None) -> None:
+    def __init__(
+        self,
+        classes: Iterable[type] = (),
+        *,
+        is_exact: bool = False,
+        homes: Homes | None = None,
+        renamed: Renamed | None = None,
+    ) -> None:
         self._homes: Final = homes or {}
+        self.renamed: Final = renamed or {}
         self._is_exact: Final = is_exact
         """Otherwise a class is also found after it has moved to another module, if no other one has its name."""
         self._known: Final[dict[str, dict[str, Layout]]] = {}
@@ -555,6 +568,8 @@ class OpenScope(Scope):
         known = self._known.get(name, {}).get(module)
         if known is not None:
             return known
+        if module == "quorate.batteries":  # `import quorate` leaves it out, and any method may return a `Grant`
+            import_module(module)
         for place in (module, "__main__"):
             with suppress(KeyError, TypeError):
                 found: Any = sys.modules[place]

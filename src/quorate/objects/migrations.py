@@ -21,8 +21,8 @@ from quorate.objects.containers import Map
 from quorate.objects.fingerprints import LABEL
 from quorate.objects.format_2.classes import shape_of
 from quorate.objects.hints import Either, Type, classes_of, record_of
-from quorate.objects.instances import Homes, layout_of
-from quorate.objects.moves import homes_after
+from quorate.objects.instances import Homes, Renamed, layout_of
+from quorate.objects.moves import homes_after, renamed_after
 
 CATALOGUE: Final = b"\0classes"
 """The key of its row."""
@@ -118,6 +118,7 @@ class Catalogue(msgspec.Struct, array_like=True):
     """By the name that the keys of its objects begin with."""
     homes: Homes = {}
     """Where the classes of values have been."""
+    renamed: Renamed = {}
 
     def name_of(self, kind: Kind) -> str:
         """The name under which the objects of a class are stored. It is the full one if another class had its own."""
@@ -132,6 +133,7 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
     new, own = deepcopy(catalogue), [kind for kind in kinds.values() if not kind.is_built_in]
     new.version = version
     new.homes, objections = homes_after(catalogue.homes, own)
+    new.renamed = renamed_after(catalogue.renamed, catalogue.homes.keys(), new.homes.keys())
     for name in dict.fromkeys(kind.name for kind in own):
         objections += _give_names(new, [kind for kind in own if kind.name == name], kinds[name])
     for kind in own:

@@ -1,4 +1,4 @@
-"""Follows the classes of values from module to module.
+"""Follows the classes of values from module to module, and from name to name.
 
 A stored value names its class and that class's module. Where several classes have one name, the module decides. So the
 catalogue remembers, for each of the service's own classes, all modules that it has been in.
@@ -6,10 +6,10 @@ catalogue remembers, for each of the service's own classes, all modules that it 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 
 from quorate.objects.classes import Kind
-from quorate.objects.instances import Homes, layout_of
+from quorate.objects.instances import Homes, Renamed, layout_of
 from quorate.objects.outline import module_in
 
 
@@ -33,11 +33,23 @@ def homes_after(before: Homes, kinds: Iterable[Kind]) -> tuple[Homes, list[str]]
     return homes, objections
 
 
+def renamed_after(renamed: Renamed, before: Set[str], after: Set[str]) -> Renamed:
+    """The later names of classes, once those named *after* have replaced those named *before*. A class is renamed by
+    a version in which it goes and another one comes. Two that were there together are different classes, and where
+    more go than come, two would become one."""
+    gone, new = before - after, after - before
+    if len(gone) > len(new):
+        new = set()
+    earlier = {name: {*later, *(() if gone.isdisjoint(later) else new)} for name, later in renamed.items()}
+    names = earlier | dict.fromkeys(gone, new)
+    return {name: sorted(later) for name, later in sorted(names.items()) if later and name not in after}
+
+
 def _modules_by_name(kinds: Iterable[Kind]) -> dict[str, set[str]]:
     """The classes of libraries are left out, as they may differ from replica to replica."""
     found: dict[str, set[str]] = {}
     for kind in kinds:
-        own = set(map(module_in, kind.sources))
+        own = {kind.module, *map(module_in, kind.sources)}
         for layout in filter(None, map(layout_of, kind.classes)):
             if layout.module in own:
                 found.setdefault(layout.name, set()).add(layout.module)

@@ -95,4 +95,4 @@ class Served:
 
     def _scope_of(self, kinds: Mapping[str, Kind], *, is_exact: bool = False) -> Scope:
         classes = (cls for kind in kinds.values() for cls in kind.classes)
-        return Scope(classes, is_exact=is_exact, homes=self._catalogue.homes)
+        return Scope(classes, is_exact=is_exact, homes=self._catalogue.homes, renamed=self._catalogue.renamed)
