@@ -10,8 +10,9 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner, Result
+from msgspec.structs import replace
 
-from quorate.cli.gateway import follow_passwords, other_users, read_password
+from quorate.cli.gateway import _limits, follow_passwords, other_users, read_password
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
 from quorate.folder import ClusterFolder, create_client, create_cluster
@@ -29,6 +30,12 @@ def test_the_help_shows_an_example() -> None:
 
     assert result.exit_code == 0
     assert "quorate gateway redis quorate-data/client --listen" in result.output
+
+
+@pytest.mark.parametrize("state_format", [1, 2, 3])
+def test_large_values_work_before_the_cluster_has_answered(cluster_folder: ClusterFolder, state_format: int) -> None:
+    scan = _limits(replace(cluster_folder.configuration, state_format=state_format), 1.0).scan
+    assert scan.are_pieces_known == (scan.argument_bytes == 64 << 20) == (state_format > 1)
 
 
 def test_a_taken_address_names_the_option(cluster_folder: ClusterFolder) -> None:

@@ -27,7 +27,7 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.folder import CLIENT_FOLDER, CLUSTER_FILE, load_client
 from quorate.local.addresses import LOOPBACK, parse_address
-from quorate.redis.engine.limits import limits_for
+from quorate.redis.engine.limits import LONGEST_STRING_BY_DEFAULT, limits_for
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
 from quorate.redis.engine.settings import LONGEST
 from quorate.redis.gateway import ClusterFacts, GatewayLimits, RespServer, ScanLimits, User, serve_redis
@@ -41,7 +41,7 @@ REDIS: Final = "redis"
 PASSWORD_FILE: Final = "redis.password"
 """The file in a client's folder with the password for Redis users."""
 _SETTING_SECONDS: Final = 5.0
-"""How long a start may wait for the setting proto-max-bulk-len. Until it is known, less is accepted."""
+"""How long a start may wait for the setting proto-max-bulk-len. Until it is known, its default holds."""
 PASSWORD_SECONDS: Final = 2.0
 """How often the gateway looks whether a password has changed."""
 
@@ -237,6 +237,8 @@ def _limits(configuration: ClusterConfiguration, timeout: float) -> GatewayLimit
     settings = configuration.settings
     longest_argument = limits_for(settings.request_bytes_max, settings.reply_bytes_max).longest_argument
     scan = ScanLimits(max(settings.request_bytes_max, SHORT_COMMAND_BYTES), longest_argument)
+    if configuration.state_format >= 2:  # clients may come before the cluster has told its setting
+        scan.allow(LONGEST_STRING_BY_DEFAULT)
     return GatewayLimits(answer_seconds=timeout, scan=scan, message_bytes=largest_operation(configuration))
 
 
@@ -335,7 +337,7 @@ async def follow_longest_string(
         was_set.clear()
         with suppress(RequestFailed):
             answer = await client.query(question)
-            if answer.startswith(b"*2\r\n") and answer != before_pieces:
+            if answer.startswith(b"*2\r\n") and (limits.are_pieces_known or answer != before_pieces):
                 limits.allow(int(split_arguments(answer)[1]))
             is_known.set()
         with suppress(TimeoutError):
