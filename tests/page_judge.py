@@ -436,7 +436,10 @@ def claim(pattern, claims=CLAIMS):
 @claim(r"Request: (.*?) (?:is|are) sent\. A request needs a sequence number from the primary\.")
 def _(judge, now, names):
     sent = {judge.names.get(m["r"][0]) for m in judge.sent["REQUEST"] if m["t"] <= now and m["from"] >= judge.n}
-    return set(re.findall(r"[A-Z]\d+", names)) <= sent
+    batches = (m.get("r", ()) for m in judge.sent["PRE-PREPARE"] if m["t"] < now and judge.is_honest(m["from"], m["t"]))
+    executed = (step["r"] for step in judge.did("executed", now - 1))
+    old = {judge.names.get(request) for requests in chain(batches, executed) for request in requests}
+    return set(re.findall(r"[A-Z]\d+", names)) <= sent - old
 
 
 @claim(rf"Pre-prepare: replica (\d+), the primary of view (\d+), proposes {LABEL} for sequence number (-?\d+)\.")
@@ -546,7 +549,7 @@ def _(judge, now, by, view, reason):
     return judge.view_of(by, now) == (view, False) and judge.has_reason(now, by, view, reason)
 
 
-@claim(r"View (\d+) has begun without it\.")
+@claim(r"View (\d+) has begun, so far without it\.")
 def _(judge, now, view):
     return view == judge.leaver[1] == judge.view_at(now)
 

@@ -151,9 +151,13 @@ def test_the_panel_says_what_became_of_a_lie(page, link, name):
 SAID = {
     "a replica that is left behind": (
         Experiment(end=240_000, deeds=(Deed(63_000, "cut", 0),)),
-        "Replica 0 wants view 1: a request has waited for too long. View 1 has begun without it.",
+        "Replica 0 wants view 1: a request has waited for too long. View 1 has begun, so far without it.",
     ),
     "a primary that gives up": (Experiment(end=200_000, deeds=(Deed(63_000, "cut", 0),)), "It gives up its own view"),
+    "a request that is ordered again": (
+        Experiment(end=200_000, deeds=lies("duplicate-requests", 0, at=23_490)),
+        "Request: B2 and A2 are sent",
+    ),
     "a quorum that is not 2f + 1": (Experiment(replicas=5, end=60_000, variant="reads"), "It waits for a quorum"),
     "faults that overlap": (
         Experiment(end=130_000, deeds=(Deed(30_000, "kill", 2, 60_000), Deed(50_000, "kill", 2, 110_000))),

@@ -56,7 +56,7 @@ def _lies(how: str, *liars: int) -> tuple[Deed, ...]:
 
 
 SCENES: Final[dict[str, tuple[Callable[[Plan], Stage], Experiment]]] = {
-    "wrong reply": (Stage, Experiment(seed=8, clients=1, end=SHORT, deeds=_lies("wrong-replies", 3))),
+    "wrong reply": (Stage, Experiment(seed=17, clients=1, end=SHORT, deeds=_lies("wrong-replies", 3))),
     "honest": (Stage, Experiment(clients=1, end=140_000)),
     "two stories": (Stage, Experiment(end=SHORT, deeds=_lies("equivocate", 0))),
     "three stall": (Unanimous, Experiment(replicas=3, clients=1, end=160_000, deeds=_lies("mute", 2))),

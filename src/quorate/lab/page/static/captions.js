@@ -119,9 +119,9 @@ function* endsOfDeeds(run) {
 
 // -------------------------------------------------------------------------------------------------------- a round
 
-function* ordering(run, { view, number, times, proposals, requests, isCarried }) {
+function* ordering(run, { view, number, times, proposals, newRequests, isCarried }) {
   const primary = run.views.primaryOf(view);
-  const asked = [...requests].filter((request) => run.names.has(request) && run.asked.get(request) <= times.request);
+  const asked = [...newRequests].filter((each) => run.names.has(each) && run.asked.get(each) <= times.request);
   if (asked.length) {
     const names = listed(asked.slice(0, 3).map((request) => run.names.get(request)));
     yield {

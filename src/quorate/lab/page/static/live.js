@@ -22,7 +22,7 @@ const SKIPPED =
 
 export class Live {
   constructor(display, known) {
-    Object.assign(this, { display, known, turn: 0, numbering: new Numbering() });
+    Object.assign(this, { display, known, turn: 0, numbering: new Numbering(), findings: new Map() });
   }
 
   async enter() {
@@ -33,6 +33,7 @@ export class Live {
       button("Send a request", () => this.order("/request"), { className: "main" }),
     );
     this.shown = null;
+    this.findings = new Map();
     this.after = null; // what was over before the visitor came is not played
     this.isWanted = true;
     this.follow(++this.turn);
@@ -68,7 +69,7 @@ export class Live {
     if (!present) return;
     // After the cluster was started empty, the picture is of one that is gone.
     if (incarnation !== this.incarnation)
-      Object.assign(this, { incarnation, numbering: new Numbering(), shown: null, isWanted: true });
+      Object.assign(this, { incarnation, numbering: new Numbering(), findings: new Map(), shown: null, isWanted: true });
     title(
       `A running cluster, in slow motion. It has reached sequence number ${number.toLocaleString("en")}, and does ${rate.toLocaleString("en")} ${rate === 1 ? "operation" : "operations"} a second. ${SKIPPED}`,
     );
@@ -84,13 +85,27 @@ export class Live {
     else if (state !== this.shown && !(coming && this.shown)) this.take(idle, state);
   }
 
+  // A picture shows a few moments. What an earlier one has shown of a lie that still goes on is not forgotten.
+  withEarlierFindings(evidence) {
+    const keyOf = ({ deed, how }) => `${deed.who} ${how}`;
+    const told = evidence.map((entry) => {
+      const earlier = entry.findings.length ? [] : (this.findings.get(keyOf(entry)) ?? []);
+      const findings = earlier.map(({ text }) => ({ t: -Infinity, text: `In an earlier picture: ${text}` }));
+      return earlier.length ? { ...entry, findings } : entry;
+    });
+    const goingOn = evidence.filter(({ deed }) => deed.until === undefined || deed.until === null);
+    const latest = (entry) => (entry.findings.length ? entry.findings : this.findings.get(keyOf(entry)));
+    this.findings = new Map(goingOn.map((entry) => [keyOf(entry), latest(entry)]));
+    return told;
+  }
+
   take(original, state) {
     const { display, known } = this;
     const { player } = display;
     let evidence;
     const tell = (now) => {
       const { run } = display;
-      evidence ??= findEvidence(run, known);
+      evidence ??= this.withEarlierFindings(findEvidence(run, known));
       if (run.flights.length) display.narrate("Messages are on their way.");
       else say([describeIdle(run), ...run.unobservedAt(0).map(describeUnobserved)].join(" "));
       showFindings(run, evidence, now, { goTo: (time) => display.goTo(time) });

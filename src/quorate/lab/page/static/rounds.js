@@ -33,7 +33,7 @@ function propose(run, flight, number, digest) {
     // A NEW-VIEW repeats all numbers since the last checkpoint. Most are done, and of a live cluster nothing is known.
     const isUnknown = run.header.source === "live" && !run.batches.has(digest);
     const isOld = isCarried && (isUnknown || run.decided.get(number)?.t < t);
-    const lists = { proposals: [], requests: new Set(), replies: new Map(), ballots: [] };
+    const lists = { proposals: [], requests: new Set(), newRequests: new Set(), replies: new Map(), ballots: [] };
     run.slots.set(key, { view, number, isCarried, isOld, times: { propose: t }, end: t, ...lists });
   }
   const slot = run.slots.get(key);
@@ -57,6 +57,7 @@ function addClients(run, rounds) {
   const roundsOf = new Map();
   for (const round of rounds)
     for (const request of round.requests) roundsOf.set(request, [...(roundsOf.get(request) ?? []), round]);
+  for (const [request, [first]] of roundsOf) first.newRequests.add(request);
   for (const flight of run.flights) {
     const { m, t, r } = flight;
     const candidates = (m === "REQUEST" || m === "REPLY") && roundsOf.get(r[0]);

@@ -115,7 +115,7 @@ export function waitOf(run, replica, now) {
 
 function stateOfView(run, view, now) {
   if (run.views.at(now) > view) return `Others have gone on to view ${run.views.at(now)}.`;
-  if (run.views.at(now) === view) return `View ${view} has begun without it.`;
+  if (run.views.at(now) === view) return `View ${view} has begun, so far without it.`;
   const calls = run.messages.filter(({ m, v, t }) => m === "VIEW-CHANGE" && v === view && t <= now);
   const earlier = run.views.moves.filter((move) => move.isReported && move.view === view && move.t <= now);
   const askers = new Set([...calls.map(({ as, from }) => as ?? from), ...earlier.map(({ by }) => by)]);
