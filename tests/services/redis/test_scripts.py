@@ -393,3 +393,16 @@ def test_in_format_2_a_script_ends_where_older_replicas_end_it(body: str, rounds
     subject = Subject(state_format=2)
     subject.ask("EVAL", f"for i=1,1e9 do redis.call('incr','n') {body} end", 1, "k", "a")
     assert subject.ask("INCRBY", "n", 0) == b":%d\r\n" % rounds
+
+
+@pytest.mark.parametrize(("state_format", "reply"), [(2, b"-NOSCRIPT"), (3, b":42")])
+@pytest.mark.parametrize("was_run", [False, True])
+def test_a_loaded_script_outlasts_those_of_eval(monkeypatch, state_format, reply, was_run):
+    monkeypatch.setattr(script_cache, "SCRIPTS_MAX", 3)
+    subject = Subject(state_format=state_format)
+    if was_run:
+        subject.ask("EVAL", "return 42", 0)
+    digest = subject.ask("SCRIPT", "LOAD", "return 42").split()[1]
+    for number in range(5):
+        subject.ask("EVAL", f"return {number}", 0)
+    assert subject.ask("EVALSHA", digest, 0).startswith(reply)

@@ -1,11 +1,12 @@
 """The scripts that clients have sent. EVALSHA names one by its digest, at whatever replica it is executed.
 
-They are part of the checkpointed state, with a bound. Beyond it the script that was sent first is forgotten. Its client
-is told so, and sends it again, as it does after a restart of redis-server.
+They are part of the checkpointed state, with a bound. Beyond it the script that was sent first is forgotten, but one of
+EVAL before any that is *loaded*. Its client is told so, and sends it again, as it does after a restart of redis-server.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from hashlib import sha1
 from typing import Any, Final
 
@@ -17,6 +18,8 @@ _ORDER: Final = b"scripts"
 """The key of the digests in the order in which the scripts came, each with the size of its script."""
 _DIGEST_BYTES: Final = 20
 _ENTRY_BYTES: Final = _DIGEST_BYTES + 4
+_IS_LOADED: Final = 1 << 31
+"""The bit in the size of a script that SCRIPT LOAD has sent, since format 3 of the state."""
 
 
 class ScriptCache:
@@ -32,18 +35,25 @@ class ScriptCache:
         script: bytes | None = self._table.get(_key_of(digest))
         return script
 
-    def add(self, script: bytes) -> bytes:
+    def add(self, script: bytes, *, is_loaded: bool = False) -> bytes:
         """Keep a script. Returns its digest in hexadecimal."""
         raw = sha1(script).digest()
-        digest = raw.hex().encode()
+        digest, order = raw.hex().encode(), self._table.get(_ORDER) or b""
+        plain, loaded = (raw + (len(script) | bit).to_bytes(4, "big") for bit in (0, _IS_LOADED))
         if self.get(digest) is None and len(script) <= BYTES_MAX:
-            order = (self._table.get(_ORDER) or b"") + raw + len(script).to_bytes(4, "big")
-            while len(order) > SCRIPTS_MAX * _ENTRY_BYTES or _total_of(order) > BYTES_MAX:
-                self._table.delete(_key_of(order[:_DIGEST_BYTES].hex().encode()))
-                order = order[_ENTRY_BYTES:]
+            while len(order) >= SCRIPTS_MAX * _ENTRY_BYTES or sum(_sizes_in(order)) + len(script) > BYTES_MAX:
+                order = self._without_one(order)
             self._table.put(_key_of(digest), script)
-            self._table.put(_ORDER, order)
+            self._table.put(_ORDER, order + (loaded if is_loaded else plain))
+        elif is_loaded and plain in order:
+            self._table.put(_ORDER, order.replace(plain, loaded))
         return digest
+
+    def _without_one(self, order: bytes) -> bytes:
+        places = range(0, len(order), _ENTRY_BYTES)
+        place = next((place for place in places if not order[place + _DIGEST_BYTES] & _IS_LOADED >> 24), 0)
+        self._table.delete(_key_of(order[place : place + _DIGEST_BYTES].hex().encode()))
+        return order[:place] + order[place + _ENTRY_BYTES :]
 
     def clear(self) -> None:
         """Forget all scripts."""
@@ -57,7 +67,6 @@ def _key_of(digest: bytes) -> bytes:
     return b"script " + digest.lower()
 
 
-def _total_of(order: bytes) -> int:
-    """The bytes of all scripts."""
+def _sizes_in(order: bytes) -> Iterator[int]:
     places = range(_DIGEST_BYTES, len(order), _ENTRY_BYTES)
-    return sum(int.from_bytes(order[place : place + 4], "big") for place in places)
+    return (int.from_bytes(order[place : place + 4], "big") & ~_IS_LOADED for place in places)

@@ -70,7 +70,7 @@ def script(call: Call, arguments: list[bytes]) -> bytes:
             return OK
         case b"load" if len(rest) == 1:
             problem = check_script(call, Script(split_head(rest[0])[0], _digest_of(call, rest[0])))
-            return problem or bulk(_keep(call, rest[0]))
+            return problem or bulk(_keep(call, rest[0], is_loaded=call.keyspace.clock.state_format >= 3))
         case b"kill" if not rest:
             raise CommandError("NOTBUSY No scripts in execution right now.")
         case b"debug":
@@ -103,9 +103,9 @@ def _digest_of(call: Call, source: bytes) -> bytes:
     return sha1(source).hexdigest().encode()
 
 
-def _keep(call: Call, source: bytes) -> bytes:
+def _keep(call: Call, source: bytes, *, is_loaded: bool = False) -> bytes:
     call.work.owe(_KEEPING)
-    return call.keyspace.scripts.add(source)
+    return call.keyspace.scripts.add(source, is_loaded=is_loaded)
 
 
 def keys_and_arguments(arguments: list[bytes], not_a_number: str) -> tuple[list[bytes], list[bytes]]:
