@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from quorate.redis.engine import Transaction, encode_operation
-from quorate.redis.engine.memory import size_of
+from quorate.redis.engine.memory import counted_size_of
+from quorate.redis.engine.pages import Paged
 from services.redis.conftest import Subject, command
 from services.redis.random_commands import TEMPLATES, random_command
 
@@ -23,7 +24,8 @@ def _used(subject: Subject) -> int:
 def _sum(subject: Subject) -> int:
     """The same, from the contents alone."""
     tables = [database.table for database in subject.service._keyspace.databases]
-    return sum(size_of(key, table.get(key).value) for table in tables for key in table)  # type: ignore[union-attr]
+    values = ((key, table.get(key).value) for table in tables for key in table)  # type: ignore[union-attr]
+    return sum(counted_size_of(key, value.copy() if isinstance(value, Paged) else value) for key, value in values)
 
 
 def _left(subject: Subject) -> set[str]:
@@ -53,6 +55,37 @@ def test_the_estimate_follows_from_the_contents(family: str, subject: Subject) -
     subject.ask("SET", "a", "x" * 1000)
     subject.service.revert()
     assert _used(subject) == _sum(subject) == _used(other)
+
+
+LARGE = "0" * 100_000
+TYPES = {
+    "list": ("RPUSH k {0}", "LPUSH k {0}", "LTRIM k 700 -1"),
+    "hash": ("HSET k {0} {0}", "HSET k 0 {0}", "HDEL k 0 1 2"),
+    "set": ("SADD k {0}", "SADD k {0}", "SPOP k 700"),
+    "sorted set": ("ZADD k {0} {0}", "ZADD k -1 {0}", "ZREMRANGEBYRANK k 0 900"),
+    "stream": ("XADD k * f {0}", "XADD k * f {0}", "XTRIM k MAXLEN 100"),
+}
+
+
+@pytest.mark.parametrize("state_format", [2, 3])
+@pytest.mark.parametrize("kind", TYPES)
+def test_one_large_element_counts_once(kind: str, state_format: int) -> None:
+    """Also in a cluster that had its limit before format 3, and after a script is undone."""
+    subject, (add, add_large, trim) = Subject(state_format=state_format), TYPES[kind]
+    subject.ask("CONFIG", "SET", "maxmemory", "2mb", "maxmemory-policy", "allkeys-lru")
+    subject.run(b"".join(command(*add.format(number).split()) for number in range(1000)))
+    subject.state_format = 3
+    subject.ask("SET", "session", "x")
+    before = _used(subject)
+    subject.ask(*add_large.format(LARGE).split())
+    assert 99_000 < _used(subject) - before < 101_000
+    assert subject.ask("DBSIZE") == b":2\r\n"
+    subject.service._limits = subject.service._limits._replace(work=20_000_000)
+    assert b"more work" in subject.ask("EVAL", "redis.call(unpack(ARGV)) while true do end", 0, *trim.split())
+    for words in (add.format(1000), trim, add.format(1001)):
+        subject.ask(*words.split())
+        assert _used(subject) == _sum(subject)
+    assert _used(subject.successor()) == _used(subject)
 
 
 @pytest.mark.parametrize("policy", ["allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-lfu"])

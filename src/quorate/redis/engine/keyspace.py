@@ -448,7 +448,7 @@ class Keyspace:
         self.databases = self._tables.copy()
         """The databases by the numbers that clients know. SWAPDB exchanges two."""
         self.deadlines.watch(self._tables)
-        self.memory = Memory(self._tables, self.deadlines)
+        self.memory = Memory(self._tables, self.deadlines, self.clock)
         self._large: Table[Any] = Table(PlainCodec(), prefix=(DATABASES + 1,))
         self.pieces = Pieces(self._large)
         tables = [*(database.table for database in self._tables), self.whole, self._large, self._messages]
@@ -466,6 +466,7 @@ class Keyspace:
         if state_format < 2:
             self.purge(EXPIRED_KEYS_A_STEP)
         elif self.clock.is_watching or self.changes.are_tracked(self.clock.milliseconds):
+            self.memory.follow_format()
             self.clock.watcher = Watcher(self)
 
     def end(self, source: bytes, seed: bytes) -> None:

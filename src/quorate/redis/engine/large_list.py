@@ -30,6 +30,7 @@ class LargeList(Paged):
         """The next page of each. The table has the chain in this form, of which a change concerns only neighbours."""
         self._last_number = last_number
         self._length = 0
+        self.element_bytes = None
 
     # Reading
 
@@ -202,7 +203,8 @@ class LargeList(Paged):
     # Changes that note nothing
 
     def _assign(self, number: int, page: Page) -> None:
-        self._length += len(page) - len(self._pages[number])
+        self._count(self._pages[number], -1)
+        self._count(page, 1)
         self._pages[number] = page
 
     def _link(self, at: int, number: int, page: Page) -> None:
@@ -211,7 +213,7 @@ class LargeList(Paged):
             self._following[self._chain[at - 1]] = number
         self._chain.insert(at, number)
         self._pages[number] = page
-        self._length += len(page)
+        self._count(page, 1)
 
     def _unlink(self, at: int) -> None:
         number = self._chain[at]
@@ -219,7 +221,12 @@ class LargeList(Paged):
         following = self._following.pop(number)
         if at:
             self._following[self._chain[at - 1]] = following
-        self._length -= len(self._pages.pop(number))
+        self._count(self._pages.pop(number), -1)
+
+    def _count(self, page: Page, sign: int) -> None:
+        self._length += sign * len(page)
+        if self.element_bytes is not None:
+            self.element_bytes += sign * sum(map(len, page))
 
     def _take_page_back(self, at: int) -> None:
         self._unlink(at)

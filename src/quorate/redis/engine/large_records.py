@@ -78,24 +78,38 @@ class Records(Paged):
             names[place], names[-1], positions[other] = name, other, len(names) - 1
         positions[name] = place
         self.contents[name] = contents
-        self._add_to_index(name, contents)
+        self._has_come(name, contents)
 
     def _take_out(self, name: Any) -> None:
-        self._remove_from_index(name, self.contents.pop(name))
+        self._has_gone(name, self.contents.pop(name))
         place, last = self.positions.pop(name), self.names.pop()
         if place < len(self.names):
             self.names[place], self.positions[last] = last, place
 
     def _assign(self, name: Any, contents: Any) -> None:
-        self._remove_from_index(name, self.contents[name])
+        self._has_gone(name, self.contents[name])
         self.contents[name] = contents
+        self._has_come(name, contents)
+
+    def _has_come(self, name: Any, contents: Any) -> None:
         self._add_to_index(name, contents)
+        if self.element_bytes is not None:
+            self.element_bytes += self._bytes_of(name, contents)
+
+    def _has_gone(self, name: Any, contents: Any) -> None:
+        self._remove_from_index(name, contents)
+        if self.element_bytes is not None:
+            self.element_bytes -= self._bytes_of(name, contents)
+
+    def _bytes_of(self, name: Any, contents: Any) -> int:
+        return len(name)
 
     def _fill(self, names: list[Any], contents: dict[Any, Any], index: Any = None) -> None:
         self._use(names, dict(zip(names, range(len(names)), strict=True)), contents, index)
 
     def _use(self, names: list[Any], positions: dict[Any, int], contents: dict[Any, Any], index: Any) -> None:
         self.names, self.positions, self.contents, self.index = names, positions, contents, index
+        self.element_bytes = None
 
     def _add_to_index(self, name: Any, contents: Any) -> None:
         """A record has come."""
@@ -172,6 +186,9 @@ class LargeHash(Records):
     def copy(self) -> dict[Any, Any]:
         """See `Paged`."""
         return dict(self.items())
+
+    def _bytes_of(self, name: bytes, contents: bytes) -> int:
+        return len(name) + len(contents)
 
     def _take_over(self, whole: dict[Any, Any]) -> None:
         self._fill(list(whole), whole.copy())

@@ -150,6 +150,9 @@ class LargeStream(Records, Stream):
         """See `Paged`."""
         return Stream.copy(self)
 
+    def _bytes_of(self, name: Identity, contents: list[bytes]) -> int:
+        return sum(map(len, contents))
+
     def _add_to_index(self, name: Identity, contents: object) -> None:
         self.index.add(name)
 

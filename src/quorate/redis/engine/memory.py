@@ -2,6 +2,7 @@
 
 Replicas differ in the memory that they really use, and have to remove the same keys. So the size of a key is an
 estimate that follows from its contents alone. The sum is kept up to date with each change, as long as there is a limit.
+Since format 3 of the state that sum counts the bytes of every element.
 
 `lru` and `lfu` go by changes. A read is answered by some replicas without an order, so they could not agree on when a
 key was read last.
@@ -11,12 +12,14 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator
-from itertools import islice
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from quorate.redis.engine.choice import Choices
+from quorate.redis.engine.clock import Clock
 from quorate.redis.engine.frequency import Frequencies
 from quorate.redis.engine.large_records import LargeHash
+from quorate.redis.engine.pages import Paged
 from quorate.redis.engine.settings import MEMORY, POLICY, SAMPLES, SharedSettings
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
@@ -68,6 +71,20 @@ def size_of(key: bytes, value: Any) -> int:
     return _KEY + _CONTAINER + len(key) + count * _ELEMENTS[kind] + count * sum(seen) // max(len(seen), 1)
 
 
+def counted_size_of(key: bytes, value: Any) -> int:
+    """The same with the bytes of all elements. If a few stood for all, one large element at the head of a long list
+    would have every key evicted."""
+    kind = kind_of(value)
+    if kind is bytes:
+        return size_of(key, value)
+    counted = value.element_bytes if isinstance(value, Paged) else None
+    if counted is None:
+        counted = sum(map(len, chain.from_iterable(_elements(value))))
+        if isinstance(value, Paged):
+            value.element_bytes = counted
+    return _KEY + _CONTAINER + len(key) + len(value) * _ELEMENTS[kind] + counted
+
+
 def _elements(value: Any) -> Iterable[Iterable[bytes]]:
     """The strings of each element."""
     match value:
@@ -91,7 +108,8 @@ def _estimate(database: Database) -> int:
 class Memory:
     """The memory that all databases take, and the limit. Without a limit nothing is counted."""
 
-    def __init__(self, tables: list[Database], deadlines: Deadlines) -> None:
+    def __init__(self, tables: list[Database], deadlines: Deadlines, clock: Clock) -> None:
+        self._clock = clock
         self._tables = tables
         self._deadlines = deadlines
         self.limit = 0
@@ -100,6 +118,8 @@ class Memory:
         self._samples = 0
         self._sizes = [0] * len(tables)
         """What the keys of each table take."""
+        self.counts_all = False
+        """Whether these sums are of `counted_size_of`."""
         self.frequencies: Frequencies | None = None
         """How often keys were changed lately, if the policy asks for it."""
 
@@ -109,25 +129,39 @@ class Memory:
         self._policy = settings.get(POLICY)
         self._samples = min(int(settings.get(SAMPLES)), MOST_SAMPLES)
         if self.limit and not had_limit:
-            self._sizes = [sum(self._sizes_in(database)) for database in self._tables]
+            self._count_anew()
         if not (self.limit and self._policy.endswith(b"lfu")):
             self.frequencies = None
         elif self.frequencies is None:
             self.frequencies = Frequencies()
 
+    def follow_format(self) -> None:
+        """Count anew if the state has changed to format 3 since the sums were made."""
+        if self.limit and not self.counts_all and self._clock.state_format >= 3:
+            self._count_anew()
+
+    def _count_anew(self) -> None:
+        self.counts_all = self._clock.state_format >= 3
+        self._sizes = [sum(self._sizes_in(database)) for database in self._tables]
+
+    def size_of(self, key: bytes, value: Any) -> int:
+        """What a key counts against the limit."""
+        return counted_size_of(key, value) if self.counts_all else size_of(key, value)
+
     def _sizes_in(self, database: Database) -> Iterator[int]:
         get = database.table.get
-        return (size_of(key, entry.value) for key in database.table if (entry := get(key)) is not None)
+        return (self.size_of(key, entry.value) for key in database.table if (entry := get(key)) is not None)
 
     @property
     def plain(self) -> list[Any] | None:
         """What a checkpoint has to hold of this."""
         frequencies = None if self.frequencies is None else self.frequencies.plain
-        return [self._sizes.copy(), frequencies] if self.limit else None
+        return [self._sizes.copy(), frequencies, *[True] * self.counts_all] if self.limit else None
 
     def restore(self, plain: list[Any] | None) -> None:
         """Take over what a checkpoint holds."""
-        sizes, frequencies = plain or ([0] * len(self._tables), None)
+        sizes, frequencies, *more = plain or ([0] * len(self._tables), None)
+        self.counts_all = bool(more)
         self.limit = int(plain is not None)  # `apply` knows the right one
         self._sizes = list(sizes)
         self.frequencies = None if frequencies is None else Frequencies(frequencies)

@@ -152,6 +152,8 @@ class Paged:
 
     kind: ClassVar[type]
     """The class of such values while they are stored whole."""
+    element_bytes: int | None = None
+    """The bytes of all its elements, which each change keeps up to date once `memory` has counted them."""
 
     def __init__(self, store: Pages, number: int = 0) -> None:
         self.store = store

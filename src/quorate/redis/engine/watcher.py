@@ -8,15 +8,19 @@ change. Without a watcher that costs nothing.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.events import CLASS_OF, Change, Event, events_of
-from quorate.redis.engine.memory import GROWING, OUT_OF_MEMORY, size_of
+from quorate.redis.engine.memory import GROWING, OUT_OF_MEMORY
+from quorate.redis.engine.pages import Paged
 
 if TYPE_CHECKING:
     from quorate.redis.engine.command import Call, Command
     from quorate.redis.engine.keyspace import Database, Keyspace
+
+_A_COUNTED_ELEMENT: Final = 50
+"""The work of counting the bytes of a value that is stored whole."""
 
 
 def wanted_events(setting: bytes) -> frozenset[int]:
@@ -111,7 +115,12 @@ class Watcher:
         entry = database.table.get(key)
         if entry is None:
             return None
-        return size_of(key, entry.value) if self._keyspace.memory.limit else 0
+        memory, value = self._keyspace.memory, entry.value
+        if not memory.limit:
+            return 0
+        if memory.counts_all and not isinstance(value, bytes | Paged):
+            self._keyspace.work.owe(_A_COUNTED_ELEMENT * len(value))
+        return memory.size_of(key, value)
 
     def _number_of(self, database: Database) -> int:
         return self._keyspace.databases.index(database)
