@@ -47,6 +47,16 @@ def test_no_use_of_a_container_gets_past_it(bank_of, container, uses, error):  #
     assert bank["a"].show("len(self.x), self.x[0], self.x[1], self.x[2]") == "(3, [1], [2], [3])"
 
 
+def test_an_async_migration_runs_and_a_generator_is_refused(bank_of):  # noqa: F811
+    bank, new = bank_of("euros: int = 0"), "cents: int = 0\n@quorate.migration('cents')\n"
+    bank["a"].do("self.euros = 5")
+    bank.switch(new + "def upgrade(self, old): yield")
+    with pytest.raises(TypeError, match="has a `yield`"):
+        bank["a"].do("pass")
+    bank.switch(new + "async def upgrade(self, old): self.cents = 100 * old['euros']")
+    assert bank["a"].show("self.cents") == "500"
+
+
 @pytest.mark.parametrize("handler", ["pass", "raise RuntimeError('wrapped') from None"])
 def test_a_timer_that_catches_it_is_tried_again(bank_of, handler):  # noqa: F811
     bank, switch = failing(bank_of, "Map", KeyError)

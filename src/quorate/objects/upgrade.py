@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from contextlib import ExitStack, contextmanager
@@ -14,6 +15,7 @@ from quorate.objects import codec
 from quorate.objects.containers.base import Container
 from quorate.objects.hints import Misfit
 from quorate.objects.instances import UnknownRecord
+from quorate.objects.methods import finish
 from quorate.objects.migrations import Migration
 from quorate.objects.rows import ChangedRows, Rows
 from quorate.objects.stored import Fields, StoredClass, has_types, shapes_in, with_level
@@ -83,7 +85,12 @@ def _upgrade(
 
 
 def _call_upgrade(upgrade: Callable[..., Any], instance: Any, old: _Old, *, may_return: bool) -> None:
-    if isinstance(call_nested(upgrade, instance, old), dict) and not may_return:
+    result = call_nested(upgrade, instance, old)
+    if inspect.iscoroutine(result) and not may_return:
+        result = call_nested(finish, result, upgrade.__qualname__)
+    if (inspect.isgenerator(result) or inspect.isasyncgen(result)) and not may_return:
+        raise TypeError("`upgrade` has a `yield`, so it would never run: take that out")
+    if isinstance(result, dict) and not may_return:
         raise TypeError("what `upgrade` returns would be lost: let it set the fields of `self`")
 
 
