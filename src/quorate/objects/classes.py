@@ -34,6 +34,8 @@ from quorate.objects.fingerprints import LABEL, digests_with_helpers, fingerprin
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
 from quorate.objects.instances import OpenScope, classes_in, is_written_out, layout_of, maker_of, module_of
 from quorate.objects.methods import READS, Method
+from quorate.objects.module_values import ModuleValues
+from quorate.objects.outline import module_in
 from quorate.objects.surroundings import is_of_older_format, pretend
 
 _Class = TypeVar("_Class")
@@ -245,6 +247,13 @@ class Kind:
                     with suppress(Exception):  # its parts are any objects of the user's
                         found += [(base, name, copy)] if (copy := deepcopy(value)) == value else []
         return found
+
+    @cached_property
+    def module_values(self) -> ModuleValues:
+        """Those of its module, and of the user's other modules that this one names."""
+        own = set(map(module_in, self.sources))
+        others = [vars(one) for one in self._names.values() if isinstance(one, ModuleType) and one.__name__ in own]
+        return ModuleValues([] if self.is_built_in else [self._names, *others])
 
     def refuse_changed_constants(self) -> None:
         """If a method has changed one of these, put it back and raise TypeError: no replica would store the change."""

@@ -11,7 +11,7 @@ written once, and is one again when it is read.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from math import nan
 from typing import Any, Final
 
@@ -106,12 +106,26 @@ def read_arguments(written: bytes | msgspec.Raw, scope: Scope) -> Any:
     return value
 
 
+def mutables_in(value: Any) -> list[Any]:
+    """The parts of a value that can be changed in place. One that cannot be stored has none."""
+    try:
+        return [] if type(value) in ATOMS else _write(value, None, DEPTH_MAX)[1].mutables
+    except MemoryError:
+        raise
+    except Exception:  # noqa: BLE001 - it is any object of the user's
+        return []
+
+
 class Owners:
     """Says in which row each mutable value is stored. One that is in two rows would be two values when they are read,
     and a change of one would not reach the other."""
 
     def __init__(self) -> None:
         self._owners: dict[int, tuple[Any, str]] = {}
+
+    def __iter__(self) -> Iterator[int]:
+        """The ids of the values."""
+        return iter(self._owners)
 
     def claim(self, mutables: Iterable[Any], title: str) -> None:
         """Raise TypeError if another row has one of these values."""

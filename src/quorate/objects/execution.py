@@ -7,7 +7,7 @@ raises changes nothing, and what a method keeps elsewhere is no part of the stat
 from __future__ import annotations
 
 import inspect
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
@@ -131,6 +131,9 @@ class Execution:
         target = self._use(stored, name, is_stored=not method.only_reads)
         try:
             result = method.write_result(method.run(target, bound), write)
+        except Exception:
+            self._refuse_changed_module_values(stored, None)
+            raise
         finally:
             if len(self._used) > 1:
                 self._note_assignments()
@@ -138,10 +141,25 @@ class Execution:
                 self._refuse_changed_constants()
         if method.only_reads:
             if self._has_changed():
+                self._refuse_changed_module_values(stored, None)
                 method.refuse_change()
+        elif stored.is_lenient:
+            self._store(None)
         else:
-            self._store(None if stored.is_lenient else codec.Owners())
+            try:
+                self._store(owners := codec.Owners())
+            finally:
+                self._refuse_changed_module_values(stored, owners)
         return result
+
+    def _refuse_changed_module_values(self, stored: StoredClass, owners: codec.Owners | None) -> None:
+        """*owners* has what the call has stored. None: it fails, and what it would have stored has to be found out."""
+        for used in self._used.values():
+            if (values := used.loaded.stored.kind.module_values) and not stored.is_lenient:
+                if owners is None:
+                    with suppress(TypeError, ValueError, OverflowError):
+                        self._store(owners := codec.Owners())
+                values.refuse_changes(owners or ())
 
     def _note_assignments(self) -> None:
         for used in self._used.values():

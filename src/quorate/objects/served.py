@@ -32,6 +32,7 @@ class Served:
         self.classes: Final[dict[str, StoredClass]] = {}
         """By the names under which they are stored."""
         for kind in kinds.values():
+            _ = kind.module_values  # they are noted before any method can change them
             name = catalogue.name_of(kind)
             if kind.is_built_in:  # they hold the values of any program, whose classes may be named as the service's
                 stored = StoredClass(kind, name, history_of_built_in(kind), 0, exact, self._in_version)
