@@ -112,7 +112,8 @@ class OperationFailed(RequestFailed):
     """The service raised while it executed the operation, which is a defect of the service. Or the result did not fit
     into the reply (`reply_bytes_max`).
 
-    Executed: Yes. What a service of bytes changed before it raised stays. If the result did not fit, all changes stay.
+    Executed: Yes. What a service of bytes changed before it raised stays. If the result did not fit, its changes stay
+    too. Those of a replicated class are undone, unless all its fields are `int`, `str` or `bytes`.
 
     Safe to retry: Only if the operation is idempotent. It will probably fail again."""
 

@@ -42,6 +42,7 @@ from quorate.net.switchboard import FRAMES_MAX
 from quorate.net.tls import Credentials, credentials_of
 from quorate.objects.classes import NAMES
 from quorate.objects.opened import Pending, call_of_all, deletion, open_object, perform_later
+from quorate.objects.room import NO_ROOM
 from quorate.service_import import connecting
 
 if TYPE_CHECKING:
@@ -203,7 +204,11 @@ class AsyncClient:
 
     async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The answer to an operation on replicated objects."""
-        return await self.submit(operation, seconds_to_send(timeout), only_reads=only_reads)
+        began, left = time.monotonic(), timeout
+        while (answer := await self.submit(operation, seconds_to_send(left), only_reads=only_reads)) == NO_ROOM:
+            if timeout is not None and (left := timeout - (time.monotonic() - began)) <= 0:
+                raise RequestTimeout("the results of other calls left no room for this one: nothing was changed")
+        return answer
 
     async def inspect(self, replica_id: int, timeout: float = INSPECT_SECONDS) -> dict[str, object]:
         """What one replica says about itself. Raises RequestTimeout if it does not answer."""

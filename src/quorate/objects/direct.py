@@ -6,11 +6,13 @@ happens it drops what it has done, and Python executes the operation.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple, NoReturn
 
 from quorate.nesting import call_nested
+from quorate.objects.calls import Call
+from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.hints import Scalar, Type
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
@@ -58,6 +60,12 @@ def plans_of(served: Served) -> dict[str, dict[str, Plan]]:
     """By the names of their classes and their own, the methods that can be called directly."""
     simple = (one for one in served.classes.values() if _are_simple(one.kind.types.values()) and not one.kind.constants)
     return {one.kind.name: _plans(one) for one in simple if served.is_the_only_one(one)}
+
+
+def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
+    """Whether the native extension may execute these calls. It follows from the classes, so all replicas agree."""
+    is_one_method = len(calls) == 1 and calls[0].method not in OF_SERVICE
+    return is_one_method and _are_simple(served.named(calls[0].kind).kind.types.values())
 
 
 def _plans(stored: StoredClass) -> dict[str, Plan]:

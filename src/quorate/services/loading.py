@@ -70,7 +70,13 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
     missing = [method for method in _METHODS if not callable(getattr(service, method, None))]
     if missing:
         raise ConfigurationError(f"service {name!r} is no quorate.Service: it lacks {', '.join(missing)}")
-    return cast(Service, service)
+    return _with(settings, cast(Service, service))
+
+
+def _with(settings: Settings, service: Service) -> Service:
+    if isinstance(service, ObjectsService):
+        service.room.whole = settings.reply_bytes_max
+    return service
 
 
 def resume_service(name: str, settings: Settings) -> Service:
@@ -87,7 +93,7 @@ def resume_service(name: str, settings: Settings) -> Service:
                 service = service_of(name, versions.kinds(version), versions)()
                 fields = {"why": str(error), "meanwhile": "the version that is in force goes on from its kept copy"}
                 logging.getLogger("quorate").warning("classes-unusable", extra={"fields": fields})
-                return service
+                return _with(settings, service)
         raise
 
 
