@@ -12,6 +12,7 @@ import pytest
 
 from quorate.config import ClusterConfiguration, Member, Settings
 from quorate.folder import render_configuration
+from quorate.redis import rdb
 from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation
 from quorate.redis.engine.catalogue import COMMANDS
 from quorate.redis.engine.costs import BY_DEFAULT, COSTS
@@ -40,7 +41,7 @@ def transact(subject, commands):
     return subject.service.execute(encode_operation(Transaction(0, 2, commands, [])), subject.context())
 
 
-def measure(subject, commands):
+def measure(subject, commands, budget=BUDGET):
     """The processor time of an operation, the work that it was charged, and its reply."""
     gc.disable()
     try:
@@ -49,8 +50,8 @@ def measure(subject, commands):
         seconds = time.process_time() - start
     finally:
         gc.enable()
-    charged = BUDGET - min(subject.service._keyspace.work.left, 0 if b"operation_work_ms" in reply else BUDGET)
-    return seconds, BUDGET if b"needs more work" in reply else charged, reply
+    charged = budget - min(subject.service._keyspace.work.left, 0 if b"operation_work_ms" in reply else budget)
+    return seconds, budget if b"needs more work" in reply else charged, reply
 
 
 @cache
@@ -59,12 +60,12 @@ def seconds_of_a_unit():
     return sorted(measure(subject, script)[0] for _ in range(5))[2] / BUDGET
 
 
-def too_slow(subject, commands):
+def too_slow(subject, commands, budget=BUDGET):
     """How many times slower than it should be the operation is, if that is too much three times."""
     for attempt in range(3):
         if attempt:
             seconds_of_a_unit.cache_clear()  # the machine may have become slower since
-        seconds, charged, _ = measure(subject, commands)
+        seconds, charged, _ = measure(subject, commands, budget)
         subject.service.revert()
         slower = seconds / seconds_of_a_unit() / (charged + BUDGET // 10)
         if slower < SLOWER_MAX:
@@ -176,6 +177,26 @@ def test_each_part_of_a_stream_is_charged(lopsided, key):
         if slower := too_slow(lopsided, commands * 100):
             slow[line] = slower
     assert slow == {}
+
+
+@pytest.mark.parametrize(
+    ("count", "fields", "consumers"), [(1000, 1, 0), (20, 2000, 0), (0, 0, 20_000)], ids=["long", "wide", "shared"]
+)
+def test_dump_and_restore_of_a_stream_take_what_they_are_charged(count, fields, consumers):
+    entries = [((1, number), [b"%d" % (number % 2), b""] * fields) for number in range(count)]
+    pending = [rdb.Pending((1, number), b"%d" % number, 0, 1) for number in range(consumers)]
+    group = rdb.Group(b"g", (2, 0), None, {each.consumer: 0 for each in pending}, pending)
+    subject, payload = Subject(), rdb.dump(rdb.Stream(entries, (2, 0), (0, 0), count, [group]))
+    assert subject.ask("RESTORE", "key", 0, payload) == b"+OK\r\n"
+    subject.checkpoint(1)
+    for words in (("DUMP", "key"), ("RESTORE", "new", 0, payload)):
+        assert too_slow(subject, command(*words), Limits().work) is None, words[0]
+
+
+def test_a_dump_beyond_the_budget_is_refused_before_it_is_made(large, monkeypatch):
+    monkeypatch.delattr("quorate.redis.rdb.dump")
+    for key in ("stream", "list", "text"):
+        assert large.ask("DUMP", key).startswith(b"-ERR the command needs more work than operation_work_ms")
 
 
 @pytest.mark.parametrize("line", ["XREADGROUP GROUP h NAME STREAMS stream >", "XAUTOCLAIM stream g NAME 0 0", "XCLAIM"])

@@ -31,6 +31,8 @@ from quorate.redis.engine.work import A_NEW_BYTE, AN_ADDITION
 _A_GROUP: Final = 50
 _A_PENDING: Final = 4
 """A group and a pending entry count as so many elements."""
+_A_BYTE_OF_A_PAYLOAD: Final = 14
+"""Mostly for the checksum. The default budget still covers DUMP of the longest string."""
 
 Amounts = Callable[[Call, list[bytes]], Iterable[int]]
 """Gives the parts of a cost. Each is charged before the next is computed, so computing a cost is paid for too."""
@@ -317,6 +319,16 @@ def _first_key(an_element: int, a_byte: int) -> Amounts:
     return amounts
 
 
+def _payload(call: Call, arguments: list[bytes]) -> Iterator[int]:
+    """What DUMP writes or RESTORE has read. Each field and each value of a stream is packed by itself."""
+    value = _value(call, arguments[1])
+    yield 30_000 + 2000 * _parts(value)
+    if isinstance(value, Stream):
+        yield 4000 * len(value)
+        yield 500 * sum(map(len, value.entries.values()))
+    yield _A_BYTE_OF_A_PAYLOAD * _bytes_in(value)
+
+
 def _rows(names: str, cost: Cost) -> dict[str, Cost]:
     return dict.fromkeys(names.split(), cost)
 
@@ -384,7 +396,8 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("info memory", Cost(_both(_look_at_keys, _samples))),
     **_rows("flushall flushdb", Cost(owed=_all_deadlines)),
     "config|set": Cost(owed=_all_databases),
-    **_rows("dump restore", Cost(owed=_first_key(2000, A_NEW_BYTE))),
+    "dump": Cost(_payload),
+    "restore": Cost(owed=_payload),
     **_rows("command config object script", Cost(_flat(50_000, 1000), 2 * _LINE)),
     **_rows("function function|help function|kill", Cost()),
     **_rows("function|delete function|dump function|flush function|list", Cost(_flat(5_000_000), _LINE)),

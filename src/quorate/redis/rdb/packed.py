@@ -91,6 +91,8 @@ def _integer(data: bytes, place: int, size: int) -> int:
 
 def _backward(size: int) -> bytes:
     """The length of an element as it is written behind it, for whoever reads from the end."""
+    if size < _MORE_DIGITS[0]:  # nearly all elements, and the general way takes most of the time of a DUMP
+        return size.to_bytes()
     more = sum(size >= limit for limit in _MORE_DIGITS)
     return bytes([size >> 7 * more, *(size >> 7 * digit & 127 | 128 for digit in reversed(range(more)))])
 

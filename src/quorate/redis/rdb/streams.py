@@ -5,6 +5,7 @@ A listpack begins with the fields of its first entry. Entries that have the same
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
@@ -161,7 +162,10 @@ def _write_group(group: Group) -> Iterator[bytes]:
         yield _write_identity(entry.identity) + entry.delivered.to_bytes(8, "little", signed=True)
         yield write_length(entry.deliveries)
     yield write_length(len(group.consumers))
+    shares: defaultdict[bytes, list[Pending]] = defaultdict(list)
+    for entry in group.pending:
+        shares[entry.consumer].append(entry)
     for name, seen in group.consumers.items():
-        own = [entry for entry in group.pending if entry.consumer == name]
+        own = shares.get(name, ())
         yield write_string(name) + seen.to_bytes(8, "little", signed=True) + write_length(len(own))
         yield from (_write_identity(entry.identity) for entry in own)
