@@ -253,7 +253,7 @@ async def _copy(directory: Path, copy: Copy, tell: Tell) -> Comparison:
 
 def _how_to_go_on(tell: Tell) -> str:
     if tell.step == "comparing":
-        return f"{counted(tell.copied, 'key')} were copied, and {tell.keys:,} of them compared"
+        return f"{counted(tell.copied, 'key')} copied, and {tell.keys:,} compared until then"
     if tell.step != "copying":
         return "nothing was copied"
     return f"at least {counted(tell.copied, 'key')} copied until then. To copy everything, begin again with --replace"

@@ -10,7 +10,7 @@ from quorate.redis import rdb
 from quorate.redis.engine.hyperloglog import dense_form
 from quorate.redis.migration.fetching import fetch, ignore, libraries_of
 from quorate.redis.migration.place import Place
-from quorate.redis.migration.reading import Batch, Reading
+from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of
 from quorate.redis.migration.writing import Crowd
 
 _NAMES_MAX: Final = 10
@@ -107,5 +107,6 @@ async def _pairs(batch: Batch, place: Place) -> Iterator[tuple[rdb.Key, rdb.Key 
     keys = [item for item in batch.items if isinstance(item, rdb.Key)]
     if not keys:
         return iter(())
-    found = {key.name: key for key in await fetch(place, keys[0].database, [key.name for key in keys], ignore)}
+    names, large = [key.name for key in keys], {key.name for key in keys if size_of(key.value) > BATCH_BYTES}
+    found = {key.name: key for key in await fetch(place, keys[0].database, names, ignore, large=large)}
     return ((key, found.get(key.name)) for key in keys)

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Sequence
+from itertools import compress
 from typing import Any, Final
 
 import hiredis
 
 from quorate.redis import rdb
 from quorate.redis.engine.hyperloglog import without_wrong_estimate
-from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, is_unknown_command
+from quorate.redis.migration.pieces import has_large_groups, pairs, read_in_pieces
+from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, given, is_too_much, is_unknown_command
 from quorate.redis.rdb.objects import EXPIRING_FIELDS
 from quorate.redis.rdb.payload import ALL
 
@@ -68,34 +70,33 @@ async def libraries_of(place: Place) -> list[bytes]:
 
 
 async def fetch(
-    place: Place, database: int, names: Sequence[bytes], skip: Skip = refuse, *, is_newer: bool = False
+    place: Place,
+    database: int,
+    names: Sequence[bytes],
+    skip: Skip = refuse,
+    *,
+    is_newer: bool = False,
+    large: Container[bytes] = (),
 ) -> list[rdb.Key]:
     """The keys with these names that exist. A server that *is_newer* than those known here may have more in a value
-    than the ordinary commands show, so its values are read with DUMP."""
-    present = []
+    than the ordinary commands show, so its values are read with DUMP. Keys that are known to be *large* are read in
+    pieces, and so are those that turn out to be."""
+    kinds = {}
     for name, kind in zip(names, await _types(place, database, names), strict=True):
         if kind in _READING:
-            present.append((name, _DUMP if is_newer else _READING[kind]))
+            kinds[name] = kind
         elif kind != b"none":
             skip(rdb.Skipped(database, name, f"a value of the type {repr(kind)[2:-1]}"))
-    if not present:
+    if not kinds:
         return []
-    replies, deadlines = await asyncio.gather(
-        place.run(database, [[verb, name, *rest] for name, (verb, *rest) in present], only_reads=True),
-        _deadlines(place, database, [name for name, _ in present]),
+    values, deadlines = await asyncio.gather(
+        _values(place, database, kinds, skip, is_newer, large), _deadlines(place, database, list(kinds))
     )
-    if len(present) > 1 and any(isinstance(reply, hiredis.ReplyError) for reply in replies):
-        # They may be too large together, or one of them has just become another type.
-        return [key for name, _ in present for key in await fetch(place, database, [name], skip, is_newer=is_newer)]
-    keys = []
-    for (name, (verb, *_)), reply, deadline in zip(present, replies, deadlines, strict=True):
-        try:
-            if _given(reply, place, database, name) not in (None, []):
-                keys.append(rdb.Key(database, name, _VALUES[verb](reply), deadline))
-        except (rdb.Unsupported, rdb.UnknownForm) as what:
-            skip(rdb.Skipped(database, name, str(what)))
-        except rdb.MalformedData as error:
-            raise MovingFailed(f"{place.name} has damaged {rdb.Skipped(database, name, str(error))}") from None
+    keys = [
+        rdb.Key(database, name, value, deadline)
+        for name, deadline in zip(kinds, deadlines, strict=True)
+        if (value := values.get(name)) is not None
+    ]
     if isinstance(place, ClusterPlace):
         return list(map(_as_redis_reads_it, keys))
     expiring = await _with_expiring_fields(place, database, keys)
@@ -104,20 +105,52 @@ async def fetch(
     return [key for key in keys if key.name not in expiring]
 
 
+async def _values(
+    place: Place, database: int, kinds: dict[bytes, bytes], skip: Skip, is_newer: bool, large: Container[bytes]
+) -> dict[bytes, rdb.Value | None]:
+    """The values of keys whose types are known."""
+    is_cluster = isinstance(place, ClusterPlace)
+    # Only DUMP shows whether a server's stream has something that cannot be kept, and a server is quick at it.
+    indivisible = (b"string",) if is_cluster else (b"string", b"stream")
+    divisible = {name for name, kind in kinds.items() if not is_newer and kind not in indivisible}
+    divided = {name for name in divisible if name in large}
+    if streams := [name for name in divisible - divided if kinds[name] == b"stream"]:
+        divided.update(compress(streams, await has_large_groups(place, database, streams)))
+    ways = {name: _DUMP if is_newer else _READING[kind] for name, kind in kinds.items() if name not in divided}
+    commands = [[verb, name, *rest] for name, (verb, *rest) in ways.items()]
+    replies = await place.run(database, commands, only_reads=True) if commands else []
+    values: dict[bytes, rdb.Value | None] = {}
+    for (verb, name, *_), reply in zip(commands, replies, strict=True):
+        if len(commands) > 1 and isinstance(reply, hiredis.ReplyError):
+            # They may be too large together, or this one has just become another type.
+            values |= {key.name: key.value for key in await fetch(place, database, [name], skip, is_newer=is_newer)}
+        elif name in divisible and is_too_much(reply):
+            divided.add(name)
+        else:
+            values[name] = _value_in(reply, verb, place, database, name, skip)
+    for name in sorted(divided):
+        values[name] = await read_in_pieces(place, database, name, kinds[name])
+    return values
+
+
+def _value_in(reply: Any, verb: bytes, place: Place, database: int, name: bytes, skip: Skip) -> rdb.Value | None:
+    """None: the key is gone, or skipped."""
+    try:
+        return None if given(reply, place, database, name) in (None, []) else _VALUES[verb](reply)
+    except (rdb.Unsupported, rdb.UnknownForm) as what:
+        skip(rdb.Skipped(database, name, str(what)))
+        return None
+    except rdb.MalformedData as error:
+        raise MovingFailed(f"{place.name} has damaged {rdb.Skipped(database, name, str(error))}") from None
+
+
 def _as_redis_reads_it(key: rdb.Key) -> rdb.Key:
     return key._replace(value=without_wrong_estimate(key.value)) if isinstance(key.value, bytes) else key
 
 
-def _given(reply: Any, place: Place, database: int, name: bytes) -> Any:
-    """The reply to a question about a key. Raises MovingFailed if it is an error."""
-    if isinstance(reply, hiredis.ReplyError):
-        raise MovingFailed(f"{place.name} does not give the key {name!r} of database {database}: {reply}")
-    return reply
-
-
 async def _types(place: Place, database: int, names: Sequence[bytes]) -> list[bytes]:
     replies = await place.run(database, [[b"TYPE", name] for name in names], only_reads=True)
-    return [_given(reply, place, database, name) for name, reply in zip(names, replies, strict=True)]
+    return [given(reply, place, database, name) for name, reply in zip(names, replies, strict=True)]
 
 
 async def _with_expiring_fields(place: Place, database: int, keys: list[rdb.Key]) -> dict[bytes, None]:
@@ -134,20 +167,16 @@ async def _with_expiring_fields(place: Place, database: int, keys: list[rdb.Key]
     return {
         name: None
         for (_, name, *_), times in zip(questions, replies, strict=True)
-        if any(time != -1 for time in _given(times, place, database, name))  # -2: it has just expired
+        if any(time != -1 for time in given(times, place, database, name))  # -2: it has just expired
     }
-
-
-def _pairs(parts: list[bytes]) -> Iterator[tuple[bytes, bytes]]:
-    return zip(parts[::2], parts[1::2], strict=True)
 
 
 _VALUES: Final[dict[bytes, Callable[[Any], rdb.Value]]] = {
     b"GET": bytes,
     b"LRANGE": rdb.List,
     b"SMEMBERS": rdb.Set,
-    b"HGETALL": lambda reply: rdb.Hash(dict(_pairs(reply))),
-    b"ZRANGE": lambda reply: rdb.SortedSet({member: float(score) for member, score in _pairs(reply)}),
+    b"HGETALL": lambda reply: rdb.Hash(dict(pairs(reply))),
+    b"ZRANGE": lambda reply: rdb.SortedSet({member: float(score) for member, score in pairs(reply)}),
     b"DUMP": lambda reply: rdb.restore(reply, versions=ALL),
 }
 """How the reply becomes a value."""

@@ -82,6 +82,20 @@ async def ask(place: Place, *command: bytes, database: int = 0) -> Any:
     return reply
 
 
+def given(reply: Any, place: Place, database: int, name: bytes) -> Any:
+    """The reply to a question about a key. Raises MovingFailed if it is an error."""
+    if isinstance(reply, hiredis.ReplyError):
+        raise MovingFailed(f"{place.name} does not give the key {name!r} of database {database}: {reply}")
+    return reply
+
+
+def is_too_much(reply: object) -> bool:
+    """Whether a cluster has refused a command for the size of its reply or for its work, and would answer less."""
+    return isinstance(reply, hiredis.ReplyError) and (
+        str(reply) == REPLY_TOO_LARGE or "operation_work_ms" in str(reply)
+    )
+
+
 def is_unknown_command(reply: object) -> bool:
     """Whether a reply says that the place has no such command."""
     return isinstance(reply, hiredis.ReplyError) and str(reply).lower().startswith("err unknown command")

@@ -66,9 +66,10 @@ def size_of(value: rdb.Value) -> int:
         case rdb.List(parts) | rdb.Set(parts) | rdb.SortedSet(parts):
             return sum(map(len, parts)) + 8 * len(parts)
         case rdb.Hash(fields):
-            return sum(map(len, fields)) + sum(map(len, fields.values()))
-        case rdb.Stream(entries):
-            return sum(16 + sum(map(len, fields)) for _, fields in entries)
+            return sum(map(len, fields)) + sum(map(len, fields.values())) + 8 * len(fields)
+        case rdb.Stream(entries, groups=groups):
+            size = sum(16 + sum(map(len, fields)) + 4 * len(fields) for _, fields in entries)
+            return size + sum(64 * (1 + len(group.consumers) + len(group.pending)) for group in groups)
         case _:
             return len(value)
 
@@ -136,7 +137,8 @@ async def _read_place(place: Place, skip: Skip) -> AsyncIterator[Batch]:
                 for name in portion.names:
                     skip(rdb.Skipped(database, name, _NO_DATABASE))
                 continue
-            keys = fetch(place, database, portion.names, skip, is_newer=is_newer)
+            large = portion.names if portion.size > _PORTION_BYTES else ()  # such a key is alone in its portion
+            keys = fetch(place, database, portion.names, skip, is_newer=is_newer, large=large)
             fetching.append((portion.size, asyncio.ensure_future(keys)))
         while fetching:
             yield _batch(await fetching.popleft()[1], done / total)

@@ -14,13 +14,16 @@ from quorate.redis import rdb
 from quorate.redis.engine.hyperloglog import dense_form, is_sparse
 from quorate.redis.migration.fetching import Skip, refuse
 from quorate.redis.migration.place import ClusterPlace, Command, MovingFailed, Place
-from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading
+from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of
+from quorate.redis.migration.stream_commands import commands_for_stream
 
 LIBRARY: Final = "the function library"
 """What the reason begins with when one is skipped."""
 _PARTS: Final = 1000
 _PART_BYTES: Final = 32 << 10
 """How many elements one command adds at most, and about how many bytes."""
+_AROUND_A_WORD: Final = 6
+"""What a word takes besides its bytes. Without it an operation could have any number of empty elements."""
 _BYTES_IN_PROGRESS: Final = 4 << 20
 _BATCHES_IN_PROGRESS: Final = 16
 
@@ -37,6 +40,8 @@ def commands_for(key: rdb.Key) -> Iterator[list[bytes]]:
             yield from _added(b"HSET", name, fields.items())
         case rdb.SortedSet(scores):
             yield from _added(b"ZADD", name, [(repr(score).encode(), member) for member, score in scores.items()])
+        case rdb.Stream() as stream if size_of(stream) > BATCH_BYTES:
+            yield from commands_for_stream(name, stream)
         case rdb.Stream() as stream:
             yield [b"RESTORE", name, b"0", rdb.dump(stream), b"REPLACE"]
         case text:
@@ -66,7 +71,7 @@ async def write_batch(place: Place, batch: Batch, skip: Skip = refuse) -> None:
             continue
         database = item.database
         for command in commands_for(await _as_understood(place, item)):
-            command_size = sum(map(len, command))
+            command_size = sum(map(len, command)) + _AROUND_A_WORD * len(command)
             if commands and size + command_size > 2 * BATCH_BYTES:
                 await _run(place, database, commands)
                 commands, size = [], 0
