@@ -27,6 +27,7 @@ from quorate.net.links import Dialer, Identity, LinkHandler, LinkLimits, Listene
 from quorate.net.switchboard import switchboard_if_compiled
 from quorate.net.tls import Credentials, credentials_of
 from quorate.runtime.attempts import Executing
+from quorate.runtime.collector import Freezer
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.driver import Outlet
@@ -383,5 +384,6 @@ def _settle_memory() -> None:
     reading is given back to the system. The C library would keep it."""
     gc.collect()
     gc.freeze()
+    gc.callbacks.append(Freezer())
     with suppress(OSError, AttributeError):  # only the GNU C library has it
         ctypes.CDLL(None).malloc_trim(0)
