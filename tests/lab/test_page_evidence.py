@@ -59,6 +59,13 @@ def test_a_count_that_is_compared_stays_true_when_the_others_catch_up(find):
     assert "STATUS messages before all honest replicas together had sent as many" in text
 
 
+def test_a_checkpoint_that_is_stable_without_a_quorum_of_equal_ones_claims_none(find):
+    deeds = tuple(Deed(64_000, "lie", who, how="lying-checkpoint") for who in (2, 3))
+    texts = [text for _, text in find(Experiment(end=260_000, deeds=deeds))]
+    assert any("Its CHECKPOINT for number 8" in text for text in texts)
+    assert not any("quorum" in text for text in texts)
+
+
 def test_a_time_that_lies_behind_is_evidence(find):
     [(_, text)] = find(Experiment(seed=4, end=90_000, deeds=(Deed(50_000, "lie", 0, how="wrong-time"),)))
     assert "60 s behind" in text

@@ -175,7 +175,8 @@ export function forgets({ run, who, since, alibi }) {
 
 // ---------------------------------------------------------------------------------------------------- checkpoints
 
-// For each checkpoint that became stable while it lied: the honest replicas' step, and what the liar said.
+// For each checkpoint that became stable while it lied: the honest replicas' step, and what the liar said. The step
+// does not show that a quorum had this digest: votes for later numbers count too (CP-5).
 function checkpointsOf(suspect) {
   const { run, since, sent } = suspect;
   const said = sent.filter(({ m, as }) => m === "CHECKPOINT" && as === undefined); // also those that a cut link lost
@@ -195,12 +196,12 @@ function checkpointsOf(suspect) {
 }
 
 export function wrongState(suspect) {
-  for (const { t, number, digest, said } of checkpointsOf(suspect)) {
+  for (const { t, by, number, digest, said } of checkpointsOf(suspect)) {
     const wrong = said.find(({ d, arrival }) => d !== digest && arrival !== null);
     if (wrong)
       return {
         t: Math.max(t, wrong.arrival),
-        text: `Its CHECKPOINT for number ${number} has digest ${wrong.d}. A quorum reports ${digest}.`,
+        text: `Its CHECKPOINT for number ${number} has digest ${wrong.d}. The stable one at replica ${by} has ${digest}.`,
       };
   }
   return null;
@@ -222,7 +223,7 @@ export function unevenState(suspect) {
     if (told.length && rest.length && owed !== null)
       return {
         t: owed,
-        text: `It sent its true CHECKPOINT for number ${number} to ${replicas(told)}, but not to ${replicas(rest)}. Replica ${by} had a quorum of equal ones.`,
+        text: `It sent its true CHECKPOINT for number ${number} to ${replicas(told)}, but not to ${replicas(rest)}. That became stable at replica ${by} all the same.`,
       };
   }
   return null;
