@@ -23,7 +23,7 @@ const REASONS = {
   "above the high watermark": "its sequence number is too far ahead",
   "neither operations of a session nor the opening of one": "it neither uses a session properly nor opens one",
   "of a client that is no administrator": "only an administrator may ask for that",
-  "of a recovery epoch whose recovery point is not reached": "it comes from a replica that has not finished recovering",
+  "of a recovery epoch whose recovery point is not reached": "it claims a recovery that has not been completed",
   "C lacks its low watermark, or names a checkpoint twice": "its list of checkpoints is not one that a replica can have",
   "a prepared certificate of P does not hold": "the votes in it do not prove what it claims to have prepared",
   "of a replica, and none to recover": "a replica is no client",
