@@ -495,8 +495,11 @@ def plain(parts: Parts) -> Any:
 
 
 def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[type]:
-    """The classes among the names of a module, with those inside them and those of the modules that it imports."""
+    """The classes among the names of a module, with those inside them and those of the modules that it imports. One
+    whose metaclass defines `==` is left out, as some of `typing` are: to look it up may warn or raise."""
     for value in list(names.values()):
+        if isinstance(value, type) and defines_equality(type(value)):
+            continue
         if isinstance(value, type) and (not is_imported or value.__module__ == names.get("__name__")):
             yield value
             inside = f"{value.__qualname__}."
