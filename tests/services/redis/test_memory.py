@@ -147,7 +147,7 @@ def test_a_full_server_refuses_what_redis_refuses(oracle: Any, subject: Subject)
         for family in TEMPLATES:
             for _ in range(400):
                 words = [word.encode("latin-1") for word in random_command(choose, family)]
-                if words[0] in (b"FLUSHDB", b"SWAPDB", b"SELECT", b"SCAN", b"XGROUP"):
+                if words[0] in (b"FLUSHDB", b"SWAPDB", b"SELECT", b"SCAN"):
                     continue
                 expected, found = oracle.ask(*words), subject.ask(*words)
                 assert (found == OUT_OF_MEMORY) == (expected == OUT_OF_MEMORY), words
@@ -160,6 +160,12 @@ def test_a_full_server_refuses_what_redis_refuses(oracle: Any, subject: Subject)
             ["EVAL", "#!lua flags=no-writes\nreturn redis.call('exists', 'a')", 0],
             ["EVAL", "#!lua flags=allow-oom\nreturn redis.call('set', 'a', 1)", 0],
             ["GET", "a"],
+            ["EVAL", "redis.call('del', 'a') return redis.call('set', 'b', 1)", 0],
+            ["EVAL", "redis.call('del', 'none') return redis.call('set', 'b', 1)", 0],
+            ["EVAL", "redis.call('get', 'b') return redis.call('set', 'b', 2)", 0],
+            ["EVAL", "redis.pcall('set', 'b', 3) return redis.call('set', 'b', 2)", 0],
+            ["EVAL", "redis.pcall('lpop', 'b') return redis.call('set', 'b', 2)", 0],
+            ["GET", "b"],
         ):
             assert subject.ask(*words) == oracle.ask(*words), words
     finally:
@@ -176,7 +182,59 @@ def test_a_transaction_is_refused_whole(subject: Subject) -> None:
 
     refused = execute(command("DEL", "large"), command("SET", "a", 1))
     assert refused == b"-EXECABORT Transaction discarded because of: " + OUT_OF_MEMORY[1:]
+    for words in (("EVAL", "#!lua\nreturn 1", 0), ("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")):
+        assert execute(command("DEL", "large"), command(*words)) == refused
+    scripts = [command("EVAL", f"redis.call('{name}', 'a', 1)", 0) for name in ("del", "set")]
+    assert execute(*scripts).startswith(b"*2\r\n$-1\r\n" + OUT_OF_MEMORY[:-2])
     assert execute(command("DEL", "large"), command("GET", "a")) == b"*2\r\n:1\r\n$-1\r\n"
+
+
+@pytest.mark.parametrize("samples", [5, 64])
+@pytest.mark.parametrize("every", [1, 100])
+@pytest.mark.parametrize("policy", ["allkeys-lru", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-random"])
+def test_making_room_looks_at_few_keys(policy, every, samples, subject, monkeypatch):
+    monkeypatch.setattr("quorate.redis.engine.memory.MOST_LOOKS", 200)
+    subject.run(b"".join(command("SET", key, 1, *["EX", 999] * (key % every == 0)) for key in range(5000)))
+    subject.ask("CONFIG", "SET", "maxmemory", "1gb", "maxmemory-policy", policy, "maxmemory-samples", samples)
+    table, asked = type(subject.service._keyspace.databases[0].table), []
+    sample, limit = table.sample, _used(subject) - 45 * 350
+    monkeypatch.setattr(table, "sample", lambda self, place, count: asked.append(count) or sample(self, place, count))
+    subject.ask("CONFIG", "SET", "maxmemory", limit)
+    assert limit - 1000 < _used(subject) <= limit
+    assert 0 < sum(asked) <= 200 + 45
+
+
+def test_a_script_pays_once_for_counting_a_key():
+    left = []
+    for limit in (0, "1gb"):
+        subject = Subject()
+        subject.ask("CONFIG", "SET", "maxmemory", limit, "notify-keyspace-events", "Kx")
+        subject.ask("HSET", "h", *range(1000))
+        subject.ask("EVAL", "for i = 1, 100 do redis.call('hincrby', 'h', 0, 1) end", 0)
+        left.append(subject.service._keyspace.work.left)
+    assert 0 < left[0] - left[1] <= 50_000
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_the_estimate_is_right_behind_scripts_and_transactions(seed, subject):
+    random = Random(seed)
+    subject.ask("CONFIG", "SET", "maxmemory", "1gb")
+    others = [["FLUSHDB"], ["SWAPDB", "0", "1"], ["INFO", "memory"], ["PEXPIRE", "a", "1"]]
+    others += [["CONFIG", "SET", "maxmemory", limit] for limit in ("0", "1gb", "1gb")]
+    script = (
+        "local at = 1 while ARGV[at] do redis.pcall(unpack(ARGV, at + 1, at + ARGV[at])) at = at + 1 + ARGV[at] end"
+    )
+    for _ in range(60):
+        family = random.choice(sorted(TEMPLATES))
+        lines = [random_command(random.choice, family) for _ in range(27)] + random.sample(others, 3)
+        random.shuffle(lines)
+        arguments = [word for words in lines[10:20] for word in (len(words), *words)]
+        lines[10:20] = [["EVAL", script + random.choice(["", " string.rep('x', 1e10)"]), 0, *arguments]]
+        transaction = Transaction(0, 2, b"".join(command(*words) for words in lines), [])
+        subject.service.execute(encode_operation(transaction), subject.context())
+        subject.time += 2000
+        subject.ask("CONFIG", "SET", "maxmemory", "1gb")
+        assert _used(subject) == _sum(subject)
 
 
 def test_a_much_lower_limit_is_reached_bit_by_bit(subject: Subject, monkeypatch: pytest.MonkeyPatch) -> None:

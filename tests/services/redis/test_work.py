@@ -179,6 +179,18 @@ def test_each_part_of_a_stream_is_charged(lopsided, key):
     assert slow == {}
 
 
+@pytest.mark.parametrize(("entries", "fields", "groups"), [(100, 500, 0), (200, 500, 0), (1, 1, 3000)])
+def test_counting_a_stream_against_maxmemory_is_charged(entries, fields, groups):
+    subject = Subject()
+    subject.ask("CONFIG", "SET", "maxmemory", "1gb")
+    for _ in range(entries):
+        subject.ask("XADD", "s", "*", *["f", ""] * fields)
+    subject.run(b"".join(command("XGROUP", "CREATE", "s", number, 0) for number in range(groups)))
+    subject.checkpoint(1)
+    for line in ("XADD s * f 1", "EXPIRE s 999", "COPY s new REPLACE", "XTRIM s MAXLEN 90"):
+        assert too_slow(with_budget(subject), command(*line.split()) * 20) is None, line
+
+
 @pytest.mark.parametrize(
     ("count", "fields", "consumers"), [(1000, 1, 0), (20, 2000, 0), (0, 0, 20_000)], ids=["long", "wide", "shared"]
 )

@@ -19,6 +19,7 @@ from quorate.redis.engine.errors import (
     unknown_command,
 )
 from quorate.redis.engine.limits import LONGEST_NUMBER
+from quorate.redis.engine.memory import TRANSACTION_WITHOUT_MEMORY, WITHOUT_MEMORY
 from quorate.redis.engine.permission import check_command
 from quorate.redis.engine.work import A_COMMAND, AN_ARGUMENT, POSTPONED, OutOfWork, too_much_work
 
@@ -54,8 +55,8 @@ def run_pipeline(call: Call, commands: list[list[bytes]], may_be_large: bool, do
 
 
 def run_transaction(call: Call, commands: list[list[bytes]], may_be_large: bool) -> bytes:
-    """The replies to the commands of a transaction. If the budget or the room for replies does not cover them all, it
-    raises CommandError and has changed nothing."""
+    """The replies to the commands of a transaction. If the budget, the room for replies or `maxmemory` does not cover
+    them all, it raises CommandError and has changed nothing."""
     replies = _replies(call, commands, may_be_large)
     try:
         return call.keyspace.atomically(_all_or_none, replies) if call.is_counted else b"".join(replies)
@@ -70,6 +71,8 @@ def _all_or_none(replies: Iterator[bytes]) -> bytes:
         raise CommandError(
             "EXECABORT Transaction discarded because its replies exceed the limit of this service: ask for less"
         )
+    if WITHOUT_MEMORY in found:
+        raise CommandError(TRANSACTION_WITHOUT_MEMORY)
     return b"".join(found)
 
 

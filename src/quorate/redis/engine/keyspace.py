@@ -448,7 +448,7 @@ class Keyspace:
         self.databases = self._tables.copy()
         """The databases by the numbers that clients know. SWAPDB exchanges two."""
         self.deadlines.watch(self._tables)
-        self.memory = Memory(self._tables, self.deadlines, self.clock)
+        self.memory = Memory(self._tables, self.deadlines, self.clock, self.work)
         self._large: Table[Any] = Table(PlainCodec(), prefix=(DATABASES + 1,))
         self.pieces = Pieces(self._large)
         tables = [*(database.table for database in self._tables), self.whole, self._large, self._messages]
@@ -542,7 +542,7 @@ class Keyspace:
         """What *run* returns. If it raises, all that it has changed is undone."""
         watcher, memory = self.clock.watcher, None
         if watcher is not None:
-            memory, noted = self.memory.plain, (watcher.keys, watcher.are_all_changed)
+            memory, noted = self.memory.plain, (watcher.keys, watcher.are_all_changed, watcher.is_full)
             watcher.keys = set()
         self._pages.limit_steps()
         level, steps = self.journal.open(), len(self._pages.steps)
@@ -554,7 +554,7 @@ class Keyspace:
             self._learn_settings(memory)
             self.clock.watcher = watcher
             if watcher is not None:
-                watcher.keys, watcher.are_all_changed = noted
+                watcher.keys, watcher.are_all_changed, watcher.is_full = noted
             raise
         self.journal.keep(level)
         if watcher is not None:

@@ -1,8 +1,9 @@
 """How much memory the keys take, and which of them have to go when it is too much (`maxmemory`).
 
 Replicas differ in the memory that they really use, and have to remove the same keys. So the size of a key is an
-estimate that follows from its contents alone. The sum is kept up to date with each change, as long as there is a limit.
-Since format 3 of the state that sum counts the bytes of every element.
+estimate that follows from its contents alone. As long as there is a limit, the keys that have changed are counted again
+whenever the sum is read, so a script that changes one key often counts it twice. Since format 3 of the state that sum
+has the bytes of every element.
 
 `lru` and `lfu` go by changes. A read is answered by some replicas without an order, so they could not agree on when a
 key was read last.
@@ -17,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from quorate.redis.engine.choice import Choices
 from quorate.redis.engine.clock import Clock
+from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.frequency import Frequencies
 from quorate.redis.engine.large_records import LargeHash
 from quorate.redis.engine.pages import Paged
@@ -24,11 +26,14 @@ from quorate.redis.engine.settings import MEMORY, POLICY, SAMPLES, SharedSetting
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
 from quorate.redis.engine.values import MemberSet, kind_of
+from quorate.redis.engine.work import UNLIMITED, Work
 
 if TYPE_CHECKING:
     from quorate.redis.engine.keyspace import Database, Deadlines
 
 OUT_OF_MEMORY: Final = "OOM command not allowed when used memory > 'maxmemory'."
+WITHOUT_MEMORY: Final = CommandError(OUT_OF_MEMORY).reply
+TRANSACTION_WITHOUT_MEMORY: Final = f"EXECABORT Transaction discarded because of: {OUT_OF_MEMORY}"
 GROWING: Final = frozenset(
     {
         *("append", "bitfield", "bitop", "blmove", "brpoplpush", "copy", "decr", "decrby", "function|load"),
@@ -45,6 +50,12 @@ _KEY: Final = 350
 _CONTAINER: Final = 450
 _ELEMENTS: Final[dict[type, int]] = {deque: 80, MemberSet: 120, dict: 180, SortedSet: 250, Stream: 450}
 """What a key, a container and an element take besides their bytes, as measured with replicas written in Python."""
+_GROUP: Final = 1000
+_IN_A_GROUP: Final = 300
+"""What a group of a stream takes, and each of its consumers and pending entries."""
+_A_COUNTED_ELEMENT: Final = 50
+_A_COUNTED_GROUP: Final = 300
+"""The work of counting the bytes of a value."""
 _LOOKED_AT: Final = 5
 """The bytes of so many elements stand for those of all, as with MEMORY USAGE in redis-server."""
 
@@ -59,6 +70,9 @@ MOST_SAMPLES: Final = 64
 _SEARCHED: Final = 16
 """To find keys that expire, so many neighbours are looked at for each that is wanted. If none expires, the key that
 expires next has to go."""
+MOST_LOOKS: Final = 20_000
+"""Since format 3, so many keys are compared behind an operation at most. Those that go after that are the ones that
+expire next, or any."""
 
 
 def size_of(key: bytes, value: Any) -> int:
@@ -82,7 +96,17 @@ def counted_size_of(key: bytes, value: Any) -> int:
         counted = sum(map(len, chain.from_iterable(_elements(value))))
         if isinstance(value, Paged):
             value.element_bytes = counted
+    if kind is Stream:
+        counted += sum(_GROUP + _IN_A_GROUP * (len(one.pending) + len(one.consumers)) for one in value.groups.values())
     return _KEY + _CONTAINER + len(key) + len(value) * _ELEMENTS[kind] + counted
+
+
+def _work_of_counting(value: Any) -> int:
+    """What `counted_size_of` costs. A value in pages knows its bytes."""
+    work = _A_COUNTED_GROUP * len(value.groups) if isinstance(value, Stream) else 0
+    if isinstance(value, bytes | Paged):
+        return work
+    return work + _A_COUNTED_ELEMENT * (sum(map(len, value.entries.values())) if type(value) is Stream else len(value))
 
 
 def _elements(value: Any) -> Iterable[Iterable[bytes]]:
@@ -108,8 +132,9 @@ def _estimate(database: Database) -> int:
 class Memory:
     """The memory that all databases take, and the limit. Without a limit nothing is counted."""
 
-    def __init__(self, tables: list[Database], deadlines: Deadlines, clock: Clock) -> None:
+    def __init__(self, tables: list[Database], deadlines: Deadlines, clock: Clock, work: Work) -> None:
         self._clock = clock
+        self._work = work
         self._tables = tables
         self._deadlines = deadlines
         self.limit = 0
@@ -118,6 +143,8 @@ class Memory:
         self._samples = 0
         self._sizes = [0] * len(tables)
         """What the keys of each table take."""
+        self._changed: dict[tuple[Database, bytes], int] = {}
+        """The keys that have changed since they were counted, and what they were counted as."""
         self.counts_all = False
         """Whether these sums are of `counted_size_of`."""
         self.frequencies: Frequencies | None = None
@@ -125,6 +152,7 @@ class Memory:
 
     def apply(self, settings: SharedSettings) -> None:
         """Take over the present settings."""
+        self.settle()
         had_limit, self.limit = bool(self.limit), int(settings.get(MEMORY))
         self._policy = settings.get(POLICY)
         self._samples = min(int(settings.get(SAMPLES)), MOST_SAMPLES)
@@ -144,17 +172,34 @@ class Memory:
         self.counts_all = self._clock.state_format >= 3
         self._sizes = [sum(self._sizes_in(database)) for database in self._tables]
 
-    def size_of(self, key: bytes, value: Any) -> int:
-        """What a key counts against the limit."""
-        return counted_size_of(key, value) if self.counts_all else size_of(key, value)
-
     def _sizes_in(self, database: Database) -> Iterator[int]:
-        get = database.table.get
-        return (self.size_of(key, entry.value) for key in database.table if (entry := get(key)) is not None)
+        get, size = database.table.get, counted_size_of if self.counts_all else size_of
+        return (size(key, entry.value) for key in database.table if (entry := get(key)) is not None)
+
+    def note(self, database: Database, key: bytes) -> None:
+        """The key is about to change, or to go."""
+        if self.limit and (database, key) not in self._changed:
+            self._changed[database, key] = self._count(database, key)
+
+    def settle(self) -> None:
+        """Count the keys that have changed. No change may be under way."""
+        for (database, key), size in self._changed.items():
+            self._sizes[database.number] += self._count(database, key) - size
+        self._changed.clear()
+
+    def _count(self, database: Database, key: bytes) -> int:
+        entry = database.table.get(key)
+        if entry is None:
+            return 0
+        if not self.counts_all:
+            return size_of(key, entry.value)
+        self._work.owe(_work_of_counting(entry.value))
+        return counted_size_of(key, entry.value)
 
     @property
     def plain(self) -> list[Any] | None:
         """What a checkpoint has to hold of this."""
+        self.settle()
         frequencies = None if self.frequencies is None else self.frequencies.plain
         return [self._sizes.copy(), frequencies, *[True] * self.counts_all] if self.limit else None
 
@@ -164,11 +209,13 @@ class Memory:
         self.counts_all = bool(more)
         self.limit = int(plain is not None)  # `apply` knows the right one
         self._sizes = list(sizes)
+        self._changed.clear()
         self.frequencies = None if frequencies is None else Frequencies(frequencies)
 
     @property
     def used(self) -> int:
         """The memory that all keys take. Only known if there is a limit."""
+        self.settle()
         return sum(self._sizes)
 
     def estimate(self) -> int:
@@ -191,42 +238,40 @@ class Memory:
             return any(len(database.table) for database in self._tables)
         return self._policy != b"noeviction" and any(database.deadlines for database in self._tables)
 
-    def count(self, database: Database, difference: int) -> None:
-        """The keys of a database take so much more, or less."""
-        self._sizes[database.number] += difference
-
     def forget(self, database: Database) -> None:
-        """A database is empty now."""
+        """All keys of a database are about to go."""
+        self.settle()
         self._sizes[database.number] = 0
 
     def make_room(self, seed: bytes, operation: int) -> None:
         """Remove keys until the limit holds, or until there have been many."""
         choices = Choices(seed + b"memory", operation)
-        left = REMOVED_AN_OPERATION
+        left, looks = REMOVED_AN_OPERATION, MOST_LOOKS if self.counts_all else UNLIMITED
         while left > 0 and self.has_to_remove:
             average = self.used // sum(len(database.table) for database in self._tables)
             excess = self.used - self.limit
-            doomed = self._choose(choices, min(excess // average + 1, REMOVED_AT_ONCE, left))
+            doomed, looked_at = self._choose(choices, min(excess // average + 1, REMOVED_AT_ONCE, left), looks)
             for database, key in doomed:
                 database.evict(key)
-            left -= len(doomed)
+            left, looks = left - len(doomed), looks - looked_at
 
-    def _choose(self, choices: Choices, wanted: int) -> list[tuple[Database, bytes]]:
-        """The keys that go next: one, or up to as many as are wanted."""
-        if self._policy == b"volatile-ttl":
-            return [self._expiring_next()]
-        is_random, needs_deadline = self._policy.endswith(b"random"), self._policy.startswith(b"volatile")
+    def _choose(self, choices: Choices, wanted: int, looks: int) -> tuple[list[tuple[Database, bytes]], int]:
+        """The keys that go next: one, or up to as many as are wanted. Also how many *looks* at keys that has taken."""
+        is_random, needs_deadline = self._policy.endswith(b"random") or looks <= 0, self._policy.startswith(b"volatile")
+        if self._policy == b"volatile-ttl" or (needs_deadline and looks <= 0):
+            return [self._expiring_next()], 0
         samples = 1 if is_random else self._samples
         database = self._choose_database(choices, needs_deadline)
-        neighbours = wanted * samples * (_SEARCHED if needs_deadline else 1)
+        neighbours = min(wanted * samples * (_SEARCHED if needs_deadline else 1), max(looks, wanted))
         found = database.table.sample(choices.below(1 << 64), neighbours)
+        looked_at = len(found)
         if needs_deadline:
             found = [key for key in found if key in database.deadlines]
         if not found:
-            return [self._expiring_next()]
+            return [self._expiring_next()], looked_at
         if not is_random:
             found.sort(key=lambda key: self._use_of(database, key))
-        return [(database, key) for key in found[: min(len(found) // samples + 1, wanted)]]
+        return [(database, key) for key in found[: min(len(found) // samples + 1, wanted)]], looked_at
 
     def _choose_database(self, choices: Choices, needs_deadline: bool) -> Database:
         """The one that holds a random key."""

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from quorate.redis.engine.command import Call, Command, Kind
 from quorate.redis.engine.errors import CommandError, ReplyTooLarge
 from quorate.redis.engine.limits import LONGEST_NUMBER, SCRIPT_MEMORY, SCRIPT_STEPS_A_START, SCRIPT_STEPS_AN_OPERATION
+from quorate.redis.engine.memory import WITHOUT_MEMORY
 from quorate.redis.engine.reply import RESP2, RESP3
 from quorate.redis.engine.streams import reading_of
 from quorate.redis.engine.work import OutOfMemory
@@ -66,6 +67,7 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
     if problem:
         return problem
     call.scripts += 1
+    call.keyspace.memory.settle()  # that is charged, and a second attempt would not pay for it
     left = work.left
 
     def run(is_alone: bool) -> bytes:
@@ -112,17 +114,22 @@ class _Inside:
 
     def execute(self, protocol: int, words: list[bytes]) -> bytes:
         """The reply to a command of the script."""
-        call = self._call
+        call, is_write = self._call, False
         call.dialect = RESP3 if protocol == 3 else RESP2
         try:
             command = self._find(words)
-            if not self._may_write and Kind.WRITE in command.kind:
+            is_write = Kind.WRITE in command.kind
+            if is_write and not self._may_write:
                 raise CommandError("ERR Write commands are not allowed from read-only scripts.")
-            return call.interpreter.run(call, command, words)
+            reply = call.interpreter.run(call, command, words)
         except CommandError as error:
             if call.is_counted and isinstance(error, ReplyTooLarge):
                 raise  # the limit is Quorate's, so the script is ended and undone
-            return error.reply
+            reply = error.reply
+        watcher = call.keyspace.clock.watcher
+        if watcher is not None and is_write and call.is_counted and reply != WITHOUT_MEMORY:
+            watcher.is_full = False  # as in Redis, `maxmemory` ends no script that has begun to write
+        return reply
 
     def is_allowed(self, words: list[bytes]) -> bool | None:
         """Whether the client may run a command; None: there is none of this name."""

@@ -7,6 +7,7 @@ from typing import Final
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind, subcommand_of
 from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.memory import OUT_OF_MEMORY
 from quorate.redis.engine.numbers import INTEGER_MIN
 from quorate.redis.engine.reply import OK, ONE, integer, lines
 from quorate.redis.engine.reply import ZERO as NONE
@@ -82,6 +83,9 @@ def xgroup(call: Call, arguments: list[bytes]) -> bytes:
     subcommand = subcommand_of(arguments, _ARITIES)
     if subcommand == b"help":
         return lines(_HELP)
+    watcher = call.keyspace.clock.watcher
+    if watcher is not None and watcher.is_full and call.is_counted and subcommand.startswith(b"create"):
+        raise CommandError(OUT_OF_MEMORY)
     key, name = arguments[2:4]
     may_create, read = _group_options(arguments, subcommand) if _ARITIES[subcommand] < 0 else (False, None)
     stream = read_stream(call, key)

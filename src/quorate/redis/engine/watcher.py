@@ -8,19 +8,15 @@ change. Without a watcher that costs nothing.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.events import CLASS_OF, Change, Event, events_of
-from quorate.redis.engine.memory import GROWING, OUT_OF_MEMORY
-from quorate.redis.engine.pages import Paged
+from quorate.redis.engine.memory import GROWING, OUT_OF_MEMORY, TRANSACTION_WITHOUT_MEMORY
 
 if TYPE_CHECKING:
     from quorate.redis.engine.command import Call, Command
     from quorate.redis.engine.keyspace import Database, Keyspace
-
-_A_COUNTED_ELEMENT: Final = 50
-"""The work of counting the bytes of a value that is stored whole."""
 
 
 def wanted_events(setting: bytes) -> frozenset[int]:
@@ -40,16 +36,17 @@ class Watcher:
         self.are_all_changed = False
         self.is_full: bool | None = None
         """Whether the present command may need no more memory. None: that is found out when it begins."""
-        self._touched: dict[tuple[Database, bytes], int | None] = {}
-        """The keys that the present command has changed, and the memory that they took before. None: the key is new."""
+        self._touched: dict[tuple[Database, bytes], bool] = {}
+        """The keys that the present command has changed, and whether they were there before."""
         self._later: list[Event] = []
         """Events that come behind those of the command."""
 
     def note(self, database: Database, key: bytes) -> None:
         """The key is about to change."""
         self.keys.add(key)
+        self._keyspace.memory.note(database, key)
         if (database, key) not in self._touched:
-            self._touched[database, key] = self._size_of(database, key)
+            self._touched[database, key] = key in database.table
 
     def note_all(self, database: Database | None = None) -> None:
         """All keys may change, or all of this database are removed."""
@@ -60,7 +57,7 @@ class Watcher:
     def note_end(self, database: Database, key: bytes, event: bytes) -> None:
         """The key is about to be removed, and no command has asked for it."""
         self.keys.add(key)
-        self._keyspace.memory.count(database, -(self._size_of(database, key) or 0))
+        self._keyspace.memory.note(database, key)
         self._send([Event(event, self._number_of(database), key)])
 
     def add(self, name: bytes, database: Database, key: bytes) -> None:
@@ -80,7 +77,7 @@ class Watcher:
             self._tell(command, arguments)
             return reply
         finally:
-            self._count()
+            self._count_changes()
             self._touched, self.is_full = around
             self._later.clear()
 
@@ -88,39 +85,26 @@ class Watcher:
         """All of these commands are run, or none of them if there is no memory left for one."""
         self.is_full = self._keyspace.memory.is_full
         if self.is_full and not GROWING.isdisjoint(names):
-            raise CommandError(f"EXECABORT Transaction discarded because of: {OUT_OF_MEMORY}")
-        self.is_full = False
+            raise CommandError(TRANSACTION_WITHOUT_MEMORY)
+        if self._keyspace.clock.state_format < 3:
+            self.is_full = False  # so its scripts ignored the limit
 
     def _tell(self, command: Command, arguments: list[bytes]) -> None:
         if not self._keyspace.events:
             return
         if self._touched:
             changes = [
-                Change(self._number_of(database), key, size is not None, key in database.table)
-                for (database, key), size in self._touched.items()
+                Change(self._number_of(database), key, was_there, key in database.table)
+                for (database, key), was_there in self._touched.items()
             ]
             self._send(events_of(command.name, arguments, changes))
         self._send(self._later)
 
-    def _count(self) -> None:
-        memory = self._keyspace.memory
-        if memory.limit:
-            for (database, key), size in self._touched.items():
-                memory.count(database, (self._size_of(database, key) or 0) - (size or 0))
-                if memory.frequencies is not None:
-                    memory.frequencies.add(key)
-
-    def _size_of(self, database: Database, key: bytes) -> int | None:
-        """The memory that a key takes, or 0 if that is not counted. None: there is no such key."""
-        entry = database.table.get(key)
-        if entry is None:
-            return None
-        memory, value = self._keyspace.memory, entry.value
-        if not memory.limit:
-            return 0
-        if memory.counts_all and not isinstance(value, bytes | Paged):
-            self._keyspace.work.owe(_A_COUNTED_ELEMENT * len(value))
-        return memory.size_of(key, value)
+    def _count_changes(self) -> None:
+        frequencies = self._keyspace.memory.frequencies
+        if frequencies is not None:
+            for _, key in self._touched:
+                frequencies.add(key)
 
     def _number_of(self, database: Database) -> int:
         return self._keyspace.databases.index(database)
