@@ -5,6 +5,7 @@ from __future__ import annotations
 import dis
 import inspect
 from collections.abc import Iterable
+from functools import lru_cache
 from types import CodeType, FunctionType
 from typing import Any
 
@@ -19,4 +20,9 @@ def assigned_attributes(definitions: Iterable[Any], module: str) -> set[str]:
     codes = [one.__code__ for one in functions if type(one) is FunctionType]
     for code in codes:
         codes += [one for one in code.co_consts if isinstance(one, CodeType)]
-    return {one.argval for code in codes for one in dis.get_instructions(code) if one.opname == "STORE_ATTR"}
+    return {name for code in codes for name in _assigned_in(code)}
+
+
+@lru_cache(maxsize=10_000)  # each class of a module asks about all of it, while replicas switch to its version
+def _assigned_in(code: CodeType) -> frozenset[str]:
+    return frozenset(one.argval for one in dis.get_instructions(code) if one.opname == "STORE_ATTR")
