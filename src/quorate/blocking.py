@@ -19,6 +19,7 @@ from datetime import datetime, timedelta
 from functools import wraps
 from types import TracebackType
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar, cast
+from weakref import WeakValueDictionary
 
 from quorate.client.timeouts import INVOKE_SECONDS, Default, checked, seconds_left, timeout
 from quorate.client.watches import AsyncWatch
@@ -38,6 +39,8 @@ _LOOK_AGAIN_SECONDS: Final = 1.0
 _BLOCKS: Final = "__quorate_blocks__"
 _UNDOING: Final[set[asyncio.Task[None]]] = set()
 """The event loop does not keep its tasks alive."""
+_TURNS: Final[WeakValueDictionary[tuple[object, ...], Any]] = WeakValueDictionary()
+"""A lock for the threads, or the tasks of one event loop, that wait for the same object."""
 
 
 def span_of(seconds: float) -> timedelta:
@@ -58,6 +61,12 @@ class _Wait(NamedTuple):
     watched: Any
     is_over: Callable[[Any, Any], bool]
     seconds: float
+    turns: object = None
+    """Threads or tasks that name the same object here watch one at a time. If all of them tried whenever something is
+    free, serving them would take quadratic time."""
+
+    def lock(self, loop: object, new: _Result) -> _Result:
+        return new if self.turns is None else _TURNS.setdefault((os.getpid(), loop, self.turns), new)
 
 
 Steps: TypeAlias = Generator[Pending[Any] | _Wait, Any, _Result]
@@ -132,8 +141,31 @@ async def _call_or_undo(step: Pending[Any], undo: Callable[[Any], Steps[None]]) 
 
 
 def _wait(step: _Wait) -> bool:
-    end = _now(step.cluster) + step.seconds
-    with closing(step.cluster.watch(step.watched, timeout=step.seconds)) as watch, suppress(WatchTimeout):
+    end, lock = _now(step.cluster) + step.seconds, step.lock(None, threading.Lock())
+    if not lock.acquire(timeout=min(step.seconds, threading.TIMEOUT_MAX)):
+        return False
+    try:
+        return _watch(step, end)
+    finally:
+        lock.release()
+
+
+async def _wait_later(step: _Wait) -> bool:
+    end, lock = _now(step.cluster) + step.seconds, step.lock(asyncio.get_running_loop(), asyncio.Lock())
+    try:
+        async with asyncio.timeout(min(step.seconds, SECONDS_MAX)):
+            await lock.acquire()
+    except TimeoutError:
+        return False
+    try:
+        return await _watch_later(step, end)
+    finally:
+        lock.release()
+
+
+def _watch(step: _Wait, end: float) -> bool:
+    left = max(0, end - _now(step.cluster))
+    with closing(step.cluster.watch(step.watched, timeout=left)) as watch, suppress(WatchTimeout):
         first = latest = next(watch)
         while not step.is_over(first, latest):
             watch.timeout = end - _now(step.cluster)
@@ -142,12 +174,12 @@ def _wait(step: _Wait) -> bool:
     return False
 
 
-async def _wait_later(step: _Wait) -> bool:
-    end, cluster = _now(step.cluster) + step.seconds, step.cluster
+async def _watch_later(step: _Wait, end: float) -> bool:
+    left, cluster = max(0, end - _now(step.cluster)), step.cluster
     if _clock_of(cluster) is None:  # the blocking client's own watch would stop the event loop
-        watch = AsyncWatch[Any](step.watched, step.seconds, cluster.next_answer)
+        watch = AsyncWatch[Any](step.watched, left, cluster.next_answer)
     else:
-        watch = cluster.watch(step.watched, timeout=step.seconds)
+        watch = cluster.watch(step.watched, timeout=left)
     async with aclosing(watch):
         with suppress(WatchTimeout):
             first = latest = await anext(watch)
@@ -251,8 +283,9 @@ def _until_available(opened: Any, end: float, otherwise: str | None) -> Steps[bo
     cluster = cluster_of(opened)
     if (left := end - _now(cluster)) <= 0:
         return False
+    turns = opened if _clock_of(cluster) is None else None
     try:
-        return bool((yield _Wait(cluster, call(opened.available), lambda _, count: count > 0, left)))
+        return bool((yield _Wait(cluster, call(opened.available), lambda _, count: count > 0, left, turns)))
     except LookupError as error:
         if not _is_unknown_method(error):
             raise

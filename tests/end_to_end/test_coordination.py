@@ -4,6 +4,7 @@ import asyncio
 import subprocess
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -11,6 +12,7 @@ import pytest
 
 import quorate
 from objects.coordination_model import Worker, judge
+from quorate import blocking
 from quorate.client import awaits
 from samples import short_and_long
 
@@ -114,3 +116,34 @@ def test_blocks_renew_and_those_who_wait_take_over(start_cluster, helpers, monke
         assert [jobs.done(late.number), jobs.done(owner.number), jobs.take(1, wait=0.05)] == [False, True, None]
         asyncio.run(in_tasks(client))
     asyncio.run(with_the_other_client())
+
+
+def test_many_who_wait_make_few_tries(start_cluster, monkeypatch):
+    cluster = start_cluster("--service", "objects", "--replicas", "1", with_redis=False).wait_until_up()
+    count, looks, until_available = 100, [], blocking._until_available
+    monkeypatch.setattr(blocking, "_until_available", lambda *given: looks.append(1) or until_available(*given))
+
+    def work(lock):
+        with lock.hold(120, wait=120) as held:
+            time.sleep(0.005)
+        return held.token
+
+    async def work_later(lock):
+        async with lock.hold(120, wait=120) as held:
+            await asyncio.sleep(0.005)
+        return held.token
+
+    async def in_tasks(lock):
+        with lock.hold(120):
+            gone = [asyncio.create_task(work_later(lock)) for _ in range(2)]
+            assert await quorate.aio(lock.acquire)(1, wait=0.2) is None
+            for task in gone:
+                task.cancel()
+        return await asyncio.gather(*(work_later(lock) for _ in range(count)))
+
+    with quorate.connect_sync(cluster.directory / "client", wait_seconds=60) as client:
+        locks = [client.open(quorate.Lock, "many") for _ in range(count)]
+        with ThreadPoolExecutor(count) as pool:
+            tokens = [*pool.map(work, locks), *asyncio.run(in_tasks(locks[0]))]
+    assert len(set(tokens)) == 2 * count
+    assert len(looks) < 20 * count
