@@ -80,3 +80,9 @@ def test_a_client_knows_the_results_of_the_ready_made_classes_without_having_use
         [sys.executable, "-c", program], input=codec.write(Grant(7, None)), capture_output=True, check=True
     )
     assert done.stdout == b"7\n"
+
+
+def test_an_imported_class_that_cannot_be_hashed_does_no_harm(bank_of):  # noqa: F811
+    bank, odd = bank_of("pass"), "class Meta(type):\n    __eq__ = None\nclass Odd(metaclass=Meta): ...\n"
+    bank.switch("n: int = 1", HEAD.replace("@quorate.replicated", f"{odd}@quorate.replicated"))
+    assert bank["a"].show("self.n") == "1"
