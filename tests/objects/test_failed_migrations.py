@@ -1,7 +1,5 @@
 """A migration that raises ends the call, whatever it raises and whoever catches it."""
 
-import sys
-
 import pytest
 
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
@@ -67,22 +65,3 @@ def test_a_timer_that_catches_it_is_tried_again(bank_of, handler):  # noqa: F811
     bank.switch(body("Map", "list[int]", "pass"))
     bank.service.tick(Context(b"", bank.service.next_deadline(), b"", 1))
     assert bank["a"].show("self.x[1]") == "[2, 7]"
-
-
-@pytest.mark.parametrize(
-    "imports", ["from billing import Order\nimport shipping", "from billing import *\nfrom shipping import *"]
-)
-def test_a_namesake_that_the_module_does_not_name_is_served_too(bank_of, tmp_path, imports):  # noqa: F811
-    order = "import quorate\n@quorate.replicated\nclass Order:\n    n: int = 0\n    def add(self) -> str:\n"
-    for name in ("billing", "shipping"):
-        (tmp_path / f"{name}.py").write_text(f"{order}        self.n += 1\n        return f'{name} {{self.n}}'\n")
-    bank = bank_of("pass")
-    bank.switch("pass", "from billing import Order\n" + HEAD)
-    bank["a"].do("pass")
-    assert bank.open(sys.modules["billing"].Order, "x").add() == "billing 1"
-    bank.switch("pass", f"{imports}\n{HEAD}")
-    for count in (1, 2):
-        bank["a"].do("pass")
-        orders = [bank.open(sys.modules[name].Order, "x") for name in ("billing", "shipping")]
-        assert [order.add() for order in orders] == [f"billing {count + 1}", f"shipping {count}"]
-        bank.restart()

@@ -282,7 +282,15 @@ def test_a_timer_calls_the_version_that_is_in_force_when_it_is_due(bank):
     assert bank["a"].show("self.cents") == "501"
 
 
-def test_a_class_keeps_its_objects_when_a_namesake_is_added(bank_of, tmp_path):
+@pytest.mark.parametrize(
+    "imports",
+    [
+        "from billing import Order as Bill\nfrom shipping import Order",
+        "from billing import Order\nimport shipping",
+        "from billing import *\nfrom shipping import *",
+    ],
+)
+def test_a_class_keeps_its_objects_when_a_namesake_is_added(bank_of, tmp_path, imports):
     order = "import quorate\n@quorate.replicated\nclass Order:\n    n: int = 0\n    def add(self) -> str:\n"
     for name in ("billing", "shipping"):
         (tmp_path / f"{name}.py").write_text(f"{order}        self.n += 1\n        return f'{name} {{self.n}}'\n")
@@ -290,11 +298,12 @@ def test_a_class_keeps_its_objects_when_a_namesake_is_added(bank_of, tmp_path):
     bank.switch("pass", "from billing import Order as Bill\n" + HEAD)
     bank["a"].do("pass")
     assert bank.open(sys.modules["billing"].Order, "x").add() == "billing 1"
-    bank.switch("pass", "from billing import Order as Bill\nfrom shipping import Order\n" + HEAD)
-    bank.restart()
-    bank["a"].do("pass")
-    orders = [bank.open(sys.modules[name].Order, "x") for name in ("billing", "shipping")]
-    assert [order.add() for order in orders] == ["billing 2", "shipping 1"]
+    bank.switch("pass", f"{imports}\n{HEAD}")
+    for count in (1, 2):
+        bank["a"].do("pass")
+        orders = [bank.open(sys.modules[name].Order, "x") for name in ("billing", "shipping")]
+        assert [order.add() for order in orders] == [f"billing {count + 1}", f"shipping {count}"]
+        bank.restart()
 
 
 def test_a_restore_from_before_the_first_checkpoint_executes_as_the_replicas_did(bank_of):
