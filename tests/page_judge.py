@@ -7,6 +7,8 @@ from collections import defaultdict
 from functools import cached_property
 from itertools import chain, combinations
 
+CONCLUSIONS = ("gets", "fails")
+"""What a simulated client says when it has enough equal replies."""
 LOOK = """(count) => {
   const { player } = lab;
   const all = (selector, within = document) => [...within.querySelectorAll(selector)];
@@ -225,7 +227,7 @@ class Judge:
     def false_answers(self):
         """By request: when an honest client took a result, while honest replicas gave another."""
         found = {}
-        gets = {(say["who"], say["t"]) for say in self.says if say["text"].startswith("gets")}
+        gets = {(say["who"], say["t"]) for say in self.says if say["text"].startswith(CONCLUSIONS)}
         for reply in self.sent["REPLY"]:
             true = {m["d"] for m in self.about["REPLY", reply["r"][0]] if self.is_honest(m["from"], m["t"])}
             for t in reply["at"]:
@@ -514,7 +516,9 @@ def _(judge, now, letter, name, count):
     votes = judge.votes({"kind": "reply", "by": client, "request": request}, now)
     voters = [[voter for voter, other in votes if other == digest] for _, digest in votes]
     judge.equal, judge.count = max(voters, key=len), count
-    has_result = any(say["who"] == client and say["t"] == now and say["text"].startswith("gets") for say in judge.says)
+    has_result = any(
+        (say["who"], say["t"]) == (client, now) and say["text"].startswith(CONCLUSIONS) for say in judge.says
+    )
     return has_result and len(judge.equal) >= count
 
 

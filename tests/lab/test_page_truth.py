@@ -248,6 +248,15 @@ def test_a_recording_names_the_replicas_that_an_attacker_took_over(page, link):
     assert text_of(page, "#findings .liar") == "Replica 3 lies."
 
 
+@pytest.mark.parametrize("liars", [((1, 30_000), (2, 30_000)), ((2, 23_670), (3, 24_308))])
+def test_a_false_error_that_a_client_believes_is_a_false_result(page, link, liars):
+    deeds = tuple(Deed(at, "lie", who, how="wrong-replies") for who, at in liars)
+    judge, _ = play(page, link, Experiment(clients=2, end=430_000, deeds=deeds), 1)
+    failures = {say["t"] for say in judge.says if say["text"].startswith("fails")}
+    assert failures & set(page.evaluate("lab.run.accepted.filter(({ isFalse }) => isFalse).map(({ t }) => t)"))
+    assert "accepts a false result" in text_of(page, "#findings")
+
+
 def test_a_false_answer_to_a_read_gets_a_verdict(page, link):
     play(page, link, Experiment(end=570_000, deeds=lies("stale-answers", 1, 2, 3), variant="reads"), 1)
     assert "accepts a false answer to a read" in text_of(page, "#findings")

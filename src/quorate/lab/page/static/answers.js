@@ -1,6 +1,7 @@
 // What the clients of a simulated run have accepted, and whether it was true.
 
 // Each result that an honest client accepted: the reply that made it do so, and whether honest replicas gave another.
+// An error that enough replicas report, such as a closed session, is a result too.
 export function findAnswers(run) {
   const arrivals = new Map(),
     honest = new Map();
@@ -10,10 +11,12 @@ export function findAnswers(run) {
     for (const t of reply.at ?? []) arrivals.set(`${reply.to} ${t}`, reply);
   }
   return run.says.flatMap(({ t, who, text }) => {
-    const reply = text.startsWith("gets") && run.isHonest(who, t) && arrivals.get(`${who} ${t}`);
+    const isError = text.startsWith("fails");
+    const reply = (isError || text.startsWith("gets")) && run.isHonest(who, t) && arrivals.get(`${who} ${t}`);
     if (!reply) return [];
     const [request] = reply.r;
-    return [{ t, by: who, request, digest: reply.d, isFalse: honest.get(request)?.includes(reply.d) === false }];
+    const isFalse = honest.get(request)?.includes(reply.d) === false;
+    return [{ t, by: who, request, digest: reply.d, isError, isFalse }];
   });
 }
 
@@ -28,7 +31,8 @@ export function findFalseRead(run) {
     if (honest.some(({ d }) => d === taken.d)) continue;
     const began = run.says.findLast((say) => say.who === who && say.t < t && say.text.startsWith("asks"))?.t;
     const [last, { digest } = {}] = [...run.decided].findLast(([, decided]) => decided.t <= t) ?? [];
-    const isFinished = (request) => run.accepted.some((each) => each.request === request && each.t <= began);
+    const finished = run.accepted.filter((each) => !each.isError && each.t <= began);
+    const isFinished = (request) => finished.some((each) => each.request === request);
     if (honest.some(({ n }) => n === last) && run.batches.get(digest)?.every(isFinished)) return { t, by: who };
   }
   return null;
