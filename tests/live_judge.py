@@ -108,9 +108,10 @@ def live_claim(pattern):
     return claim(pattern, LIVE_CLAIMS)
 
 
-@live_claim(r"Replica (\d+) is out of service\.")
-def _(judge, now, replica):
-    return replica in judge.away(now)
+@live_claim(r"Replica (\d+) (is dead|is cut off|stands still|recovers)\.")
+def _(judge, now, replica, words):
+    troubles = {"is dead": "kill", "is cut off": "cut", "stands still": "pause", "recovers": "recover"}
+    return judge.has(replica, troubles[words], now)
 
 
 @live_claim(r"Replica (\d+) runs, but is not observed: only what other replicas get from it is drawn\.")

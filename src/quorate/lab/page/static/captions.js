@@ -13,6 +13,7 @@ import {
   quoted,
   reasonOf,
   replicas,
+  TROUBLES,
   versionsOf,
 } from "./words.js";
 
@@ -97,7 +98,7 @@ function describeDeed(run, deed, lies) {
   if (deed.what === "unobserved") return describeUnobserved(victim);
   const name = capital(nameOf(run, victim));
   const isPast = deed.t <= run.start && run.header.source === "live";
-  if (deed.what !== "lie") return `${name} ${isPast ? "is out of service" : DEEDS[deed.what]}.`;
+  if (deed.what !== "lie") return `${name} ${(isPast ? TROUBLES : DEEDS)[deed.what]}.`;
   const lie = deed.how.length === 1 && lies.get(deed.how[0]);
   const how = lie ? deedOf(lie) : `${listed(deed.how.map((each) => `“${each}”`))}.`;
   return `${name} ${isPast ? "lies" : "lies from now on"}: ${how}`;

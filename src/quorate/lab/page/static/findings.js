@@ -71,7 +71,8 @@ function describePast(run, past) {
   return [...new Set(past.map(({ name }) => name))].map((name) => {
     const lies = [...new Set(past.filter((each) => each.name === name).map(({ how }) => how))];
     const ended = lies.length > 1 ? "those lies have ended" : "that lie has ended";
-    const end = run.header.source === "live" ? ended : "has been restarted with an honest program";
+    const restarted = "has been restarted with an honest program. It counts as a liar until it has recovered";
+    const end = run.header.source === "live" ? ended : restarted;
     return element("div", {}, `${name} lied earlier (${listed(lies.map((lie) => `“${lie}”`))}), and ${end}.`);
   });
 }

@@ -2,7 +2,7 @@
 
 import { letter } from "./run.js";
 
-const TROUBLES = {
+export const TROUBLES = {
   lie: "lies",
   kill: "is dead",
   cut: "is cut off",
