@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Generator
 from contextlib import aclosing, closing, suppress
 from contextvars import Context
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import wraps
 from types import TracebackType
@@ -39,8 +40,7 @@ _LOOK_AGAIN_SECONDS: Final = 1.0
 _BLOCKS: Final = "__quorate_blocks__"
 _UNDOING: Final[set[asyncio.Task[None]]] = set()
 """The event loop does not keep its tasks alive."""
-_TURNS: Final[WeakValueDictionary[tuple[object, ...], Any]] = WeakValueDictionary()
-"""A lock for the threads, or the tasks of one event loop, that wait for the same object."""
+_LINES: Final[WeakValueDictionary[tuple[object, ...], _Line]] = WeakValueDictionary()
 
 
 def span_of(seconds: float) -> timedelta:
@@ -53,6 +53,20 @@ def span_of(seconds: float) -> timedelta:
 # Steps
 
 
+@dataclass
+class _Line:
+    """The threads, or the tasks of one event loop, that wait for the same object. One at a time watches it. If all of
+    them tried whenever something is free, serving them would take quadratic time."""
+
+    lock: Any
+    free: int = 0
+    """So many more may try without a look, as that much was available."""
+
+    def take(self) -> bool:
+        is_free, self.free = self.free > 0, max(0, self.free - 1)
+        return is_free
+
+
 class _Wait(NamedTuple):
     """A step: watch something for up to *seconds*. Its result is whether *is_over* was true of the first result and a
     later one, or of the first and itself."""
@@ -61,12 +75,15 @@ class _Wait(NamedTuple):
     watched: Any
     is_over: Callable[[Any, Any], bool]
     seconds: float
-    turns: object = None
-    """Threads or tasks that name the same object here watch one at a time. If all of them tried whenever something is
-    free, serving them would take quadratic time."""
+    shared: object = None
+    """The object whose `available()` it watches, if others may wait for that too."""
 
-    def lock(self, loop: object, new: _Result) -> _Result:
-        return new if self.turns is None else _TURNS.setdefault((os.getpid(), loop, self.turns), new)
+    def line(self, loop: object, lock: object) -> _Line:
+        return _Line(lock) if self.shared is None else _LINES.setdefault((os.getpid(), loop, self.shared), _Line(lock))
+
+    def end_with(self, latest: Any, line: _Line) -> bool:
+        line.free = 0 if self.shared is None else latest - 1
+        return True
 
 
 Steps: TypeAlias = Generator[Pending[Any] | _Wait, Any, _Result]
@@ -141,40 +158,40 @@ async def _call_or_undo(step: Pending[Any], undo: Callable[[Any], Steps[None]]) 
 
 
 def _wait(step: _Wait) -> bool:
-    end, lock = _now(step.cluster) + step.seconds, step.lock(None, threading.Lock())
-    if not lock.acquire(timeout=min(step.seconds, threading.TIMEOUT_MAX)):
+    end, line = _now(step.cluster) + step.seconds, step.line(None, threading.Lock())
+    if not line.lock.acquire(timeout=min(step.seconds, threading.TIMEOUT_MAX)):
         return False
     try:
-        return _watch(step, end)
+        return line.take() or _watch(step, end, line)
     finally:
-        lock.release()
+        line.lock.release()
 
 
 async def _wait_later(step: _Wait) -> bool:
-    end, lock = _now(step.cluster) + step.seconds, step.lock(asyncio.get_running_loop(), asyncio.Lock())
+    end, line = _now(step.cluster) + step.seconds, step.line(asyncio.get_running_loop(), asyncio.Lock())
     try:
         async with asyncio.timeout(min(step.seconds, SECONDS_MAX)):
-            await lock.acquire()
+            await line.lock.acquire()
     except TimeoutError:
         return False
     try:
-        return await _watch_later(step, end)
+        return line.take() or await _watch_later(step, end, line)
     finally:
-        lock.release()
+        line.lock.release()
 
 
-def _watch(step: _Wait, end: float) -> bool:
+def _watch(step: _Wait, end: float, line: _Line) -> bool:
     left = max(0, end - _now(step.cluster))
     with closing(step.cluster.watch(step.watched, timeout=left)) as watch, suppress(WatchTimeout):
         first = latest = next(watch)
         while not step.is_over(first, latest):
             watch.timeout = end - _now(step.cluster)
             latest = next(watch)
-        return True
+        return step.end_with(latest, line)
     return False
 
 
-async def _watch_later(step: _Wait, end: float) -> bool:
+async def _watch_later(step: _Wait, end: float, line: _Line) -> bool:
     left, cluster = max(0, end - _now(step.cluster)), step.cluster
     if _clock_of(cluster) is None:  # the blocking client's own watch would stop the event loop
         watch = AsyncWatch[Any](step.watched, left, cluster.next_answer)
@@ -186,7 +203,7 @@ async def _watch_later(step: _Wait, end: float) -> bool:
             while not step.is_over(first, latest):
                 watch.timeout = end - _now(cluster)
                 latest = await anext(watch)
-            return True
+            return step.end_with(latest, line)
     return False
 
 
@@ -283,9 +300,9 @@ def _until_available(opened: Any, end: float, otherwise: str | None) -> Steps[bo
     cluster = cluster_of(opened)
     if (left := end - _now(cluster)) <= 0:
         return False
-    turns = opened if _clock_of(cluster) is None else None
+    shared = opened if _clock_of(cluster) is None else None
     try:
-        return bool((yield _Wait(cluster, call(opened.available), lambda _, count: count > 0, left, turns)))
+        return bool((yield _Wait(cluster, call(opened.available), lambda _, count: count > 0, left, shared)))
     except LookupError as error:
         if not _is_unknown_method(error):
             raise

@@ -147,3 +147,21 @@ def test_many_who_wait_make_few_tries(start_cluster, monkeypatch):
             tokens = [*pool.map(work, locks), *asyncio.run(in_tasks(locks[0]))]
     assert len(set(tokens)) == 2 * count
     assert len(looks) < 20 * count
+
+
+def test_a_burst_wakes_as_many_as_it_has_items_with_one_look(start_cluster, monkeypatch):
+    cluster = start_cluster("--service", "objects", "--replicas", "1", with_redis=False).wait_until_up()
+    count, looks, watch = 100, [], blocking._watch_later
+    monkeypatch.setattr(blocking, "_watch_later", lambda *given: looks.append(1) or watch(*given))
+
+    async def burst():
+        async with quorate.connect(cluster.directory / "client", wait_seconds=60) as client:
+            jobs = client.open(quorate.Queue[int], "burst")
+            workers = [asyncio.create_task(quorate.aio(jobs.take)(600, wait=120)) for _ in range(count)]
+            while not looks:
+                await asyncio.sleep(0.05)
+            await client.together(*(quorate.call(jobs.put, number) for number in range(count)))
+            return await asyncio.gather(*workers)
+
+    assert sorted(taken.item for taken in asyncio.run(burst())) == list(range(count))
+    assert len(looks) < 10
