@@ -145,3 +145,19 @@ def test_the_fixture_comes_with_the_package_and_costs_nothing_until_it_is_used(t
     )
     done = subprocess.run([sys.executable, "-m", "pytest"], cwd=tmp_path, capture_output=True, text=True, check=False)
     assert "3 passed" in done.stdout, done.stdout + done.stderr
+
+
+@quorate.replicated
+class Twin:
+    count: int = 0
+
+    def compare(self, name: str) -> list[object]:
+        other = quorate.open_object(Twin, name)
+        return [other == self, other != self, other in [self], len({other, self})]
+
+
+def test_objects_with_equal_fields_are_not_equal():
+    with LocalCluster() as cluster:
+        assert cluster.open(Twin, "a").compare("b") == [False, True, False, 2]
+        assert cluster.open(Twin, "a").compare("a") == [True, False, True, 1]
+    assert Twin() != Twin()

@@ -56,7 +56,7 @@ unassigned: Final[set[int]] = set()
 and then the fields do not show it."""
 
 
-@dataclass_transform(kw_only_default=True, field_specifiers=(dataclasses.field,))
+@dataclass_transform(eq_default=False, kw_only_default=True, field_specifiers=(dataclasses.field,))
 def replicated(cls: type[_Class]) -> type[_Class]:
     """Let objects of this class live in a cluster.
 
@@ -73,9 +73,8 @@ def replicated(cls: type[_Class]) -> type[_Class]:
     setattr(cls, _KIND, kind)
     cls.__init__ = _initialise  # type: ignore[method-assign]
     cls.__setattr__ = _setter_of(kind)  # type: ignore[method-assign]
-    for name, function in (("__repr__", _describe), ("__eq__", _equals)):
-        if getattr(cls, name) is getattr(object, name):
-            setattr(cls, name, function)
+    if cls.__repr__ is object.__repr__:
+        cls.__repr__ = _describe  # type: ignore[method-assign]
     return cls
 
 
@@ -408,10 +407,6 @@ def _fields_in(instance: Any) -> Iterator[tuple[str, Any]]:
 @recursive_repr()
 def _describe(self: Any) -> str:
     return f"{type(self).__name__}({', '.join(f'{name}={value!r}' for name, value in _fields_in(self))})"
-
-
-def _equals(self: Any, other: object) -> bool:
-    return self is other or (type(other) is type(self) and list(_fields_in(self)) == list(_fields_in(other)))
 
 
 class _EveryObject:

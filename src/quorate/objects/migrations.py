@@ -39,7 +39,8 @@ _BACK_OR_ON: Final = (
     "of version {version} unchanged. To go on, keep the migration in this version"
 )
 _NEAR_MISS: Final = (
-    "{title} looks like a migration, and is none: call its parameter `old`. If it is something else, rename it"
+    "{title} looks like a migration, and is none: call its parameter `old`, and the object `self`. If it is something "
+    "else, rename it"
 )
 _ABANDONED: Final = (
     "{title} was rolled back, and some objects have had it. To run it for all objects, give it a new name with "
