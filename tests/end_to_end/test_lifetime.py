@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import socket
 from typing import Any
@@ -172,3 +173,21 @@ def test_an_own_service_and_the_counter_work_without_redis(start_cluster: Any, h
     named = helpers.quorate("bench", client, "--operation", "add 1", "--seconds", "0.2", "--clients", "2")
     assert named.returncode == 0, named.stderr
     assert "a second" in named.stdout
+
+
+def test_up_starts_a_cluster_of_which_one_replica_has_left_its_view_alone(start_cluster, helpers):
+    cluster = start_cluster().wait_until_up()
+    *others, _ = cluster.pids().values()
+    with cluster.redis() as client, socket.create_connection(("127.0.0.1", cluster.redis_port)) as waiting:
+        client.set("a", 1)
+        try:
+            for pid in others:
+                os.kill(pid, signal.SIGSTOP)
+            waiting.sendall(b"SET b 1\r\n")
+            helpers.eventually(lambda: cluster.status()["replicas"][3]["status"] == "view-change", "its timer", 60)
+        finally:
+            for pid in others:
+                os.kill(pid, signal.SIGKILL)
+    cluster.end()
+    with start_cluster(directory=cluster.directory).wait_until_up().redis() as client:
+        assert client.get("a") == b"1"

@@ -18,7 +18,7 @@ from quorate.core.quorum import primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
 from quorate.folder import ClusterFolder
 from quorate.local.processes import Child, Children
-from quorate.monitor.health import LOST_VOTES, NORMAL, RECOVERING, Answer, NoAnswer, assess, entered_view
+from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
 from quorate.runtime.durability import STORAGE_FOLDER
 from quorate.runtime.inspection import CONNECTED
 from quorate.services.loading import source_of
@@ -124,9 +124,10 @@ class Supervisor:
             answers = await ask_all(client, self._quorums.replica_count, _ANSWER_SECONDS)
             for replica_id in sorted(waiting):
                 answer = answers[replica_id]
-                if not isinstance(answer, NoAnswer) and self._is_up(replica_id, answer):
+                are_enough_up = len(self._replicas) - len(waiting) >= self._quorums.quorum
+                if not isinstance(answer, NoAnswer) and self._is_up(replica_id, answer, are_enough_up):
                     waiting.discard(replica_id)
-                    self._primary = replica_id if answer.get("is_primary") else self._primary
+                    self._primary = replica_id if _role(answer) == "primary" else self._primary
                     say(f"replica {replica_id} is up: {_role(answer)}, {answer['address']}, pid {answer['pid']}")
             now = time.monotonic()
             if waiting and now >= said + PROGRESS_SECONDS:
@@ -155,11 +156,12 @@ class Supervisor:
         sizes = {replica_id: _stored_bytes(folders[replica_id]) >> 20 for replica_id in sorted(waiting)}
         return ", ".join(f"replica {replica_id}, which reads {size:,} MB" for replica_id, size in sizes.items())
 
-    def _is_up(self, replica_id: int, answer: Answer) -> bool:
+    def _is_up(self, replica_id: int, answer: Answer, are_enough_up: bool) -> bool:
+        """One that has left its view alone waits for the next view change, which may never come."""
         links = answer.get("links")
         return (
             answer.get("pid") == self._pid(replica_id)
-            and answer.get("status") in (NORMAL, LOST_VOTES, RECOVERING)
+            and (are_enough_up or answer.get("status") != CHANGING_VIEW)
             and isinstance(links, dict)
             and all(state == CONNECTED for state in links.values())
         )
@@ -273,4 +275,6 @@ def _role(answer: Answer) -> str:
         return f"silent, for it has lost its votes ({answer.get('votes_lost')})"
     if answer.get("status") == RECOVERING:
         return f"recovering, for it has lost its votes ({answer.get('votes_lost')})"
+    if answer.get("status") == CHANGING_VIEW:
+        return f"waiting for view {answer.get('view')}"
     return "primary" if answer.get("is_primary") else "backup"
