@@ -18,6 +18,9 @@ from quorate.redis.engine.catalogue import COMMANDS
 from quorate.redis.engine.costs import BY_DEFAULT, COSTS
 from quorate.redis.engine.limits import Limits
 from quorate.redis.engine.work import POSTPONED
+from quorate.redis.rdb.packed import write_listpack
+from quorate.redis.rdb.payload import seal
+from quorate.redis.rdb.writing import write_length, write_string
 from services.redis.conftest import Subject, command
 from services.redis.random_commands import TEMPLATES, random_command
 
@@ -205,6 +208,47 @@ def test_dump_and_restore_of_a_stream_take_what_they_are_charged(count, fields, 
         assert too_slow(subject, command(*words), Limits().work) is None, words[0]
 
 
+def compressed(count):
+    """A string that unpacks three bytes at a time."""
+    data = b"\0x" + b"\x20\0" * count
+    return seal(b"\0\xc3" + write_length(len(data)) + write_length(1 + 3 * count) + data)
+
+
+NUMBERS = [b"%d" % number for number in range(25_000)]
+PAYLOADS = {
+    "list": lambda: rdb.dump(rdb.List(NUMBERS)),
+    "set": lambda: rdb.dump(rdb.Set(NUMBERS)),
+    "hash": lambda: rdb.dump(rdb.Hash(dict.fromkeys(NUMBERS, b""))),
+    "sorted set": lambda: rdb.dump(rdb.SortedSet(dict.fromkeys(NUMBERS, 1.0))),
+    "listpack": lambda: seal(b"\x14" + write_string(write_listpack(NUMBERS))),
+    "damaged": lambda: seal(rdb.dump(rdb.List(NUMBERS))[:-11]),
+    "long string": lambda: rdb.dump(bytes(MB)),
+    "compressed": lambda: compressed(50_000),
+    "shared names": lambda: rdb.dump(
+        rdb.Stream([((1, n), [bytes(50_000), b""]) for n in range(50)], (2, 0), (0, 0), 50, [])
+    ),
+}
+
+
+@pytest.mark.parametrize("kind", PAYLOADS)
+def test_restore_is_held_to_the_budget(kind):
+    subject, words = Subject(), ("RESTORE", "key", 0, PAYLOADS[kind]())
+    subject.checkpoint(1)
+    assert too_slow(subject, command(*words), Limits().work) is None
+    assert with_budget(subject).ask(*words).startswith(b"-ERR the command needs more work")
+    assert subject.ask("EXISTS", "key") == b":0\r\n"
+
+
+@pytest.mark.parametrize("part", ["a?" * 500, "a" * 1000, "[ab]" * 50, "?" * 1000])
+@pytest.mark.parametrize("end", ["b", "b*"])
+def test_a_pattern_that_nearly_matches_everywhere_is_charged(part, end):
+    subject = Subject()
+    subject.ask("SET", "a" * 20_000, 1)
+    subject.checkpoint(1)
+    assert too_slow(subject, command("KEYS", f"*{part}{end}"), Limits().work) is None
+    assert Limits().work - subject.service._keyspace.work.left > 20_000 * len(part) // 2
+
+
 def test_a_dump_beyond_the_budget_is_refused_before_it_is_made(large, monkeypatch):
     monkeypatch.delattr("quorate.redis.rdb.dump")
     for key in ("stream", "list", "text"):
@@ -257,6 +301,7 @@ def test_the_table_of_costs_names_only_commands_and_the_default_pays_for_everyth
         "SORT names BY no GET ** STORE new",
         "BITOP NOT new text",
         "COPY text new",
+        "ZRANGESTORE new zset 0 -1",
     ],
 )
 def test_bytes_are_charged_before_they_are_made(large, line):

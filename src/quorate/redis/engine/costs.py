@@ -320,7 +320,7 @@ def _first_key(an_element: int, a_byte: int) -> Amounts:
 
 
 def _payload(call: Call, arguments: list[bytes]) -> Iterator[int]:
-    """What DUMP writes or RESTORE has read. Each field and each value of a stream is packed by itself."""
+    """What DUMP writes. Each field and each value of a stream is packed by itself."""
     value = _value(call, arguments[1])
     yield 30_000 + 2000 * _parts(value)
     if isinstance(value, Stream):
@@ -371,7 +371,7 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("zincrby zrem zpopmax zpopmin zremrangebylex zremrangebyrank zremrangebyscore", Cost(_shift, _LINE)),
     **_rows("zcount zlexcount zrank zrevrank zrange zrangebylex zrangebyscore", Cost(_flat(5000), _LINE)),
     **_rows("zrevrange zrevrangebylex zrevrangebyscore", Cost(_flat(5000), _LINE)),
-    "zrangestore": Cost(_flat(5000), owed=_first_key(1000, A_NEW_BYTE)),
+    "zrangestore": Cost(_flat(35_000)),
     "zscan": Cost(_everything(150), _LINE),
     "geoadd": Cost(_both(_flat(0, 2000), _shift)),
     **_rows("geodist geohash geopos", Cost(_flat(0, 20_000))),
@@ -397,7 +397,7 @@ COSTS: Final[dict[str, Cost]] = {
     **_rows("flushall flushdb", Cost(owed=_all_deadlines)),
     "config|set": Cost(owed=_all_databases),
     "dump": Cost(_payload),
-    "restore": Cost(owed=_payload),
+    "restore": Cost(_flat(30_000, 0, _A_BYTE_OF_A_PAYLOAD - 1)),
     **_rows("command config object script", Cost(_flat(50_000, 1000), 2 * _LINE)),
     **_rows("function function|help function|kill", Cost()),
     **_rows("function|delete function|dump function|flush function|list", Cost(_flat(5_000_000), _LINE)),

@@ -17,9 +17,13 @@ from quorate.redis.engine.reply import OK, bulk
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Group, Pending, Stream
 from quorate.redis.engine.values import MemberSet
-from quorate.redis.rdb.payload import OF_REDIS, open_payload
+from quorate.redis.engine.work import A_NEW_BYTE, OutOfWork
+from quorate.redis.rdb.payload import KNOWN, OF_REDIS, open_payload, value_in
+from quorate.redis.rdb.source import TooSlow
 
 WRONG_CHECKSUM: Final = "ERR DUMP payload version or checksum are wrong"
+_A_STEP: Final = 450
+"""The work of a step of `rdb.Source`. What DUMP can write within a budget, RESTORE can read within it."""
 _FORMS_OF_FORMAT_2: Final = frozenset({*range(6), *range(10, 22)})
 """Replicas of format 2 read only these, and no payload of Valkey 9."""
 
@@ -99,7 +103,7 @@ def restore(call: Call, arguments: list[bytes]) -> bytes:
         deadline += now
     if deadline > INTEGER_MAX:
         raise CommandError("ERR invalid expire time in 'restore' command")
-    value = _value_in(payload, call.longest_string, call.keyspace.clock.state_format)
+    value = _value_in(payload, call)
     if not deadline or deadline > now:
         call.database.put(key, value, deadline)
     elif present is not None:
@@ -107,11 +111,29 @@ def restore(call: Call, arguments: list[bytes]) -> bytes:
     return OK
 
 
-def _value_in(payload: bytes, longest: int, state_format: int) -> object:
+def _read(payload: bytes, call: Call) -> rdb.Value:
+    """Only reading shows what a payload costs, so it is charged step by step, also if it turns out to be damaged."""
+    source = open_payload(payload, call.longest_string, KNOWN)
+    source.steps = steps = call.work.left // _A_STEP
     try:
-        if state_format < 3 and open_payload(payload, longest, OF_REDIS).byte() not in _FORMS_OF_FORMAT_2:
+        value = value_in(payload, source)
+    except TooSlow:
+        raise OutOfWork from None
+    finally:
+        call.work.owe(_A_STEP * (steps - source.steps))
+    if isinstance(value, rdb.Stream):  # names that the payload has once are stored with each entry
+        size = sum(sum(map(len, fields)) for _, fields in value.entries)
+        size += sum(len(each.consumer) for group in value.groups for each in group.pending)
+        call.work.spend(A_NEW_BYTE * max(0, size - len(payload)))
+    return value
+
+
+def _value_in(payload: bytes, call: Call) -> object:
+    longest = call.longest_string
+    try:
+        if not call.is_counted and open_payload(payload, longest, OF_REDIS).byte() not in _FORMS_OF_FORMAT_2:
             raise rdb.MalformedData
-        return from_plain(rdb.restore(payload, longest))
+        return from_plain(_read(payload, call))
     except rdb.WrongChecksum:
         raise CommandError(WRONG_CHECKSUM) from None
     except rdb.TooLarge:

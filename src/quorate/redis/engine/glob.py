@@ -20,13 +20,24 @@ def paid_matcher(pattern: bytes, work: Work) -> Matcher:
     """`matcher`, which charges for compiling the pattern and for each text. Raises OutOfWork."""
     ranges = pattern.count(b"-", pattern.find(b"[")) if b"[" in pattern else 0
     work.spend(_A_BYTE * len(pattern) + _A_CLASS * pattern.count(b"[") + _A_RANGE * ranges)
-    matches, spend, a_byte = matcher(pattern), work.spend, 2 + len(pattern) // 8
+    matches, spend, a_byte = matcher(pattern), work.spend, 2 * _attempts(pattern) + len(pattern) // 8
 
     def paid(text: bytes) -> object:
         spend(100 + a_byte * len(text))
         return matches(text)
 
     return paid
+
+
+@lru_cache(maxsize=256)
+def _attempts(pattern: bytes) -> int:
+    """How often a byte of the text may be compared. A part behind a star is tried at each place, and an attempt can
+    begin inside another one wherever the part may match its own first byte."""
+    most = 1
+    for piece in filter(None, _pieces(pattern)[1:]):
+        is_open = [token.startswith((b".", b"[")) for token in piece]
+        most = max(most, len(piece) if is_open[0] else piece.count(piece[0]) + sum(is_open))
+    return most
 
 
 @lru_cache(maxsize=256)

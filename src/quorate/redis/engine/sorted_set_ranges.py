@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from enum import Enum
 from math import inf, nextafter
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from quorate.redis.engine.arguments import integer_argument, slice_of
 from quorate.redis.engine.command import TWO_KEYS, Call, Command, Handler, Kind
@@ -14,6 +14,9 @@ from quorate.redis.engine.numbers import parse_double_loosely
 from quorate.redis.engine.reply import bulks, integer
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.sorted_sets import read
+from quorate.redis.engine.work import A_NEW_BYTE
+
+_A_STORED_MEMBER: Final = 1000
 
 Find = Callable[[SortedSet], tuple[int, int]]
 """Finds the places in a sorted set at which a range starts and stops."""
@@ -176,6 +179,8 @@ def zrangestore(call: Call, arguments: list[bytes]) -> bytes:
     """ZRANGESTORE destination source min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]"""
     asked = _parse(arguments[3:5], arguments[5:], None, None, store=True)
     selected = asked.select(read(call, arguments[2]))
+    call.work.spend(_A_STORED_MEMBER * len(selected))
+    call.work.spend(A_NEW_BYTE * sum(len(member) for _, member in selected))
     store(call, arguments[1], [(member, score) for score, member in selected])
     return integer(len(selected))
 

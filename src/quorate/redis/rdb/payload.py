@@ -73,5 +73,9 @@ def restore_libraries(payload: bytes, longest: int = 1 << 32, versions: Containe
 
 def restore(payload: bytes, longest: int = 1 << 32, versions: Container[int] = KNOWN) -> Value:
     """The value in a payload. Raises MalformedData if there is none, or if it unpacks to more than *longest* bytes."""
-    source = open_payload(payload, longest, versions)
+    return value_in(payload, open_payload(payload, longest, versions))
+
+
+def value_in(payload: bytes, source: Source) -> Value:
+    """The same for a payload that is open."""
     return read_value(source, source.byte(), version_of(payload) >= VALKEY)

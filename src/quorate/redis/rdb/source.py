@@ -12,6 +12,7 @@ from quorate.redis.rdb.lzf import decompress
 _BLOCK: Final = 1 << 20
 _ELEMENT: Final = 16
 """Elements take time to read, even if they are empty: as long as so many bytes."""
+_UNPACKED_A_STEP: Final = 100
 _number_of_32_bits = Struct(">I").unpack
 _number_of_64_bits = Struct(">Q").unpack
 _SIZES: Final = {0: 1, 1: 2, 2: 4}
@@ -29,6 +30,10 @@ class MalformedData(ValueError):
 
 class TooLarge(MalformedData):
     """The data is larger, when it is unpacked, than the reader has room for."""
+
+
+class TooSlow(Exception):
+    """Reading needs more steps than the reader allows."""
 
 
 class UnknownForm(MalformedData):
@@ -51,6 +56,8 @@ class Source:
         self.begin_value()
         self._passed = 0
         self._checksum = 0
+        self.steps = 1 << 62
+        """How many more steps reading may take, each about half a microsecond. Then it raises TooSlow."""
 
     def begin_value(self) -> None:
         """A value begins, and may have as much as any other."""
@@ -69,12 +76,18 @@ class Source:
 
     def take(self, count: int) -> bytes:
         """The next bytes."""
+        self._spend(1)
         start, self._place = self._place, self._place + count
         if self._place > len(self._block):
             self._place = start
             self._read(count)
             start, self._place = 0, count
         return self._block[start : self._place]
+
+    def _spend(self, steps: int) -> None:
+        self.steps -= steps
+        if self.steps < 0:
+            raise TooSlow
 
     def _read(self, count: int) -> None:
         """Begin a new block with what is left of this one. It has at least so many bytes."""
@@ -127,11 +140,19 @@ class Source:
         if number != _COMPRESSED:
             raise MalformedData(f"a string has the unknown kind {number}")
         compressed, size = self.length(), self.length()
-        return decompress(self.take(self._granted(compressed)), self._granted(size))
+        data, size = self.take(self._granted(compressed)), self._granted(size)
+        self._spend(compressed // 2 + size // _UNPACKED_A_STEP)
+        return decompress(data, size)
 
     def unpacked(self, read: Callable[[bytes, int], list[Element]]) -> list[Element]:
         """The elements that are packed into the next string."""
-        elements = read(self.string(), self._elements)
+        data = self.string()
+        try:
+            elements = read(data, min(self._elements, self.steps))
+        except (IndexError, ValueError):
+            self._spend(min(len(data), self._elements))  # nobody knows how far it got
+            raise
+        self._spend(len(elements))
         self._elements -= len(elements)
         return elements
 
