@@ -21,6 +21,7 @@ export function showFindings(run, evidence, now, actions) {
       seen: entry.findings.filter(({ t }) => t <= now),
       sequels: entry.sequels.filter(({ t }) => t <= now),
       isOver: entry.deed.until <= now || isGone(run, entry.deed.who, now),
+      counts: run.liarsAt(now).includes(entry.deed.who),
       remedy: remedyOf(run, entry.lie, now),
     }));
   const isPrimed = run.flights.some(({ t, d }) => t <= now && run.labels.get(d)?.endsWith("′"));
@@ -71,7 +72,8 @@ function describePast(run, past) {
   return [...new Set(past.map(({ name }) => name))].map((name) => {
     const lies = [...new Set(past.filter((each) => each.name === name).map(({ how }) => how))];
     const ended = lies.length > 1 ? "those lies have ended" : "that lie has ended";
-    const restarted = "has been restarted with an honest program. It counts as a liar until it has recovered";
+    const counts = past.some((each) => each.name === name && each.counts);
+    const restarted = `has been restarted with an honest program${counts ? ". It counts as a liar until it has recovered" : ""}`;
     const end = run.header.source === "live" ? ended : restarted;
     return element("div", {}, `${name} lied earlier (${listed(lies.map((lie) => `“${lie}”`))}), and ${end}.`);
   });
