@@ -261,6 +261,8 @@ def call(
     opened = getattr(getattr(method, "__self__", None), "__dict__", {}).get(_OPENED)
     if not isinstance(opened, _Opened):
         raise TypeError("quorate.call and quorate.aio take a method of an object that `cluster.open` returned")
+    if not hasattr(method, "__quorate_method__"):
+        raise TypeError(f"{method.__name__} is no method that a client can send: call a public one")
     return opened.call(method_of(method), arguments, named)
 
 
