@@ -28,6 +28,18 @@ def helper():
 def second_helper():
     return time.time()
 
+import enum; from dataclasses import dataclass
+@dataclass(frozen=True)
+class User: name: str
+@dataclass(eq=False)
+class Role: name: str
+class Colour(enum.Enum): RED = 1
+class Missing: ...
+NOBODY = User("")
+ADMIN: Role = Role("admin")
+RED = Colour(1)
+MISSING = Missing()
+
 @replicated
 class Bad:
     x: float = 0.0
@@ -65,6 +77,9 @@ WRONG = {
     "return next(iter(self.tags))": "order of a set",
     "return [*self.tags.union('ab')]": "order of a set",
     "return hash('abc')": "differs from process to process",
+    "return self.x is NOBODY": "compares with NOBODY by `is`",
+    "return NOBODY is not self.x": "compares with NOBODY by `is`",
+    "return ADMIN in self.names": "uses ADMIN, which equals only itself",
     "return id(self)": "differs from process to process",
     "return repr(object())": "differs from process to process",
     "CALLS[0] += 1": "changes CALLS",
@@ -86,6 +101,7 @@ RIGHT = (
     "return {tag for tag in self.tags}, len(self.tags), 'x' in self.tags",
     "return math.sqrt(self.x), math.floor(self.x)",
     "return quorate.now(), quorate.random().random()",
+    "return self.x == NOBODY, self.x is None, self.x is RED, self.x is Colour.RED, self.x is MISSING",
     "return getcontext().prec",
     "with decimal.localcontext(): getcontext().prec = 6",
     "time = 5; id = time; return id",
@@ -128,7 +144,7 @@ def test_the_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     )
     bad = runner.invoke(cli, ["check", names[1]])
     assert bad.exit_code == 1
-    assert "bad_of_check.py:26: Bad.method reads the clock of the machine (time.time): use quorate.now()" in bad.output
+    assert "bad_of_check.py:38: Bad.method reads the clock of the machine (time.time): use quorate.now()" in bad.output
     assert "Bad.method answers differently in two processes" in bad.output
     missing = runner.invoke(cli, ["check", "nosuch_of_check"])
     assert (missing.exit_code, "there is no module nosuch_of_check" in missing.output) == (2, True)

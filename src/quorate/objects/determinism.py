@@ -69,6 +69,7 @@ _STILL_SETS: Final = frozenset({"union", "intersection", "difference", "symmetri
 _CHANGE: Final = frozenset(
     {"append", "extend", "insert", "add", "update", "pop", "popitem", "remove", "discard", "clear", "setdefault"}
 )
+_A_COPY: Final = "but a value that was stored or sent is a copy"
 _ORDER: Final = ("depends on the order of a set, which differs from process to process", "use sorted(...)")
 
 
@@ -158,6 +159,9 @@ class _Reader:
                 yield _ORDER
             case ast.ListComp() | ast.DictComp() | ast.GeneratorExp() if id(node) not in self._hidden:
                 yield from (_ORDER for part in node.generators if self._is_set(part.iter))
+            case ast.Compare() if any(isinstance(one, ast.Is | ast.IsNot) for one in node.ops):
+                constants = [ast.unparse(one) for one in (node.left, *node.comparators) if self._record_class_of(one)]
+                yield from ((f"compares with {name} by `is`, {_A_COPY}", "use ==") for name in constants)
             case ast.Starred() | ast.FormattedValue() if self._is_set(node.value):
                 yield _ORDER
             case ast.Global() | ast.Nonlocal():
@@ -187,6 +191,8 @@ class _Reader:
             yield from self._of_change(node.func.value)
 
     def _of_name(self, node: ast.Attribute | ast.Name) -> Iterator[tuple[str, str]]:
+        if _equals_only_itself(self._record_class_of(node)):
+            yield f"uses {ast.unparse(node)}, which equals only itself, {_A_COPY}", "take `eq=False` from its class"
         if self._is_local(node) or self._definition_of(node) is not None:
             return
         name = self._module.name_of(node)
@@ -221,6 +227,16 @@ class _Reader:
         elif isinstance(node, ast.Attribute | ast.Subscript):
             yield from self._of_change(node.value)
 
+    def _record_class_of(self, node: ast.expr) -> ast.ClassDef | None:
+        """The class of a constant such as `NOBODY = User("")`, if that is the service's own and may be stored."""
+        match self._definition_of(node):
+            case (home, ast.Assign(value=ast.Call(func=maker)) | ast.AnnAssign(value=ast.Call(func=maker))):
+                match home.definition_of(maker):
+                    case (other, ast.ClassDef() as cls) if cls.decorator_list or cls.bases:
+                        bases = (at.name_of(base) for at, known in other.lineage(cls) for base in known.bases)
+                        return None if any(base.startswith("enum.") for base in bases) else cls
+        return None
+
     def _calls(self, node: ast.AST, name: str) -> bool:
         return isinstance(node, ast.Call) and self._module.name_of(node.func) == name
 
@@ -251,6 +267,16 @@ class _Reader:
             case ast.Call(func=ast.Attribute(attr=name, value=value)) if name in _STILL_SETS:
                 return self._is_set(value)
         return False
+
+
+def _equals_only_itself(cls: ast.ClassDef | None) -> bool:
+    if cls is None or any(isinstance(node, Function) and node.name == "__eq__" for node in cls.body):
+        return False
+    options = [
+        *cls.keywords,
+        *(one for call in cls.decorator_list if isinstance(call, ast.Call) for one in call.keywords),
+    ]
+    return "eq=False" in map(ast.unparse, options)
 
 
 def _root_of(node: ast.AST) -> ast.AST:
