@@ -249,6 +249,28 @@ def test_a_pattern_that_nearly_matches_everywhere_is_charged(part, end):
     assert Limits().work - subject.service._keyspace.work.left > 20_000 * len(part) // 2
 
 
+@pytest.mark.parametrize(
+    ("key", "write"),
+    [
+        ("list", "RPUSH KEY x"),
+        ("set", "SADD KEY x"),
+        ("hash", "HSET KEY x x"),
+        ("zset", "ZADD KEY 1 x"),
+        ("stream", "XADD KEY * f 1"),
+    ],
+)
+def test_an_operation_may_split_one_key_of_any_size_and_pays_for_more(large, key, write):
+    with_budget(large, Limits().work).run(b"".join(command("COPY", key, name) for name in "abc"))
+    writes = [command(*write.replace("KEY", name).split()) for name in "abc"]
+    try:
+        assert transact(with_budget(large), b"".join(writes)).startswith(b"-EXECABORT")
+        for one in writes:
+            assert transact(large, one + command("PING")).endswith(b"+PONG\r\n")
+        assert transact(large, b"".join(writes)).startswith(b"*3\r\n")
+    finally:
+        large.service.revert()
+
+
 def test_a_dump_beyond_the_budget_is_refused_before_it_is_made(large, monkeypatch):
     monkeypatch.delattr("quorate.redis.rdb.dump")
     for key in ("stream", "list", "text"):

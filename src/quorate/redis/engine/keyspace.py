@@ -26,7 +26,7 @@ from quorate.redis.engine.removals import Removals
 from quorate.redis.engine.script_access import DeniedClients
 from quorate.redis.engine.script_cache import ScriptCache
 from quorate.redis.engine.settings import EVENTS, LONGEST, SharedSettings
-from quorate.redis.engine.splitting import LARGE, MOST_WHOLE, LargeKeys, has_outgrown
+from quorate.redis.engine.splitting import A_SPLIT_ELEMENT, LARGE, MOST_WHOLE, LargeKeys, elements_in, has_outgrown
 from quorate.redis.engine.values import Entry, EntryCodec
 from quorate.redis.engine.watcher import Watcher, wanted_events
 from quorate.redis.engine.work import LONG_STRING, Work
@@ -287,9 +287,9 @@ class Database:
 
     def _own(self, key: bytes) -> Entry:
         """The entry of an existing key, to be changed in place. It gets its new version here, and a container that
-        has grown large is split. That is not charged: else a script could never write to a key that was large
-        before the state got format 3."""
+        has grown large is split."""
         if self._clock.state_format >= 3 and (present := self._get(key)) is not None and has_outgrown(present.value):
+            self._work.owe_for_split(A_SPLIT_ELEMENT * elements_in(present.value))
             self.replace(key, self.large.split(present.value))
         if self._clock.watcher is not None:
             self._clock.watcher.note(self, key)

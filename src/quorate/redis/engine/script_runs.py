@@ -68,7 +68,7 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
         return problem
     call.scripts += 1
     call.keyspace.memory.settle()  # that is charged, and a second attempt would not pay for it
-    left = work.left
+    before = work.left, work.largest_split
 
     def run(is_alone: bool) -> bytes:
         inside = _Inside(call.for_script(call.scripts), may_write)
@@ -81,7 +81,7 @@ def run_script(call: Call, script: Script, given: Given | None, may_write: bool)
         try:
             return call.keyspace.atomically(run, is_alone)
         except OutOfMemory:
-            work.left = left  # how far the first attempt gets differs between replicas
+            work.left, work.largest_split = before  # how far the first attempt gets differs between replicas
     work.left = 0
     raise CommandError(_TOO_MUCH_MEMORY)
 

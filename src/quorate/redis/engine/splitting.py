@@ -21,6 +21,8 @@ Up to 512 fields, redis-server keeps a hash in the order of their arrival, as a 
 LARGE: Final[dict[type, type[Paged]]] = {
     each.kind: each for each in (LargeString, LargeList, LargeHash, LargeSet, LargeSortedSet, LargeStream)
 }
+A_SPLIT_ELEMENT: Final = 2000
+"""The work of putting an element into a page, and of writing that at the next checkpoint."""
 _A_PART: Final = 2000
 """The work of giving a part of a value to another key. Each group of a stream has three."""
 
@@ -28,12 +30,14 @@ _A_PART: Final = 2000
 def has_outgrown(value: Any) -> bool:
     """Whether a value is a container that is stored whole, and too large for that."""
     kind = type(value)
-    if kind is bytes or kind not in MOST_WHOLE:
-        return False
-    size = len(value)
-    if kind is Stream:
-        size += sum(1 + len(group.pending) + len(group.consumers) for group in value.groups.values())
-    return size > MOST_WHOLE[kind]
+    return kind is not bytes and kind in MOST_WHOLE and elements_in(value) > MOST_WHOLE[kind]
+
+
+def elements_in(whole: Any) -> int:
+    """The elements of a container. Those of a stream include all parts of its groups."""
+    if type(whole) is not Stream:
+        return len(whole)
+    return len(whole) + sum(1 + len(group.pending) + len(group.consumers) for group in whole.groups.values())
 
 
 class LargeKeys:

@@ -54,7 +54,7 @@ def cost_of_compiled(arguments: list[bytes]) -> int:
 class Work:
     """What the present operation may still do."""
 
-    __slots__ = ("left", "looked_at", "paid_for")
+    __slots__ = ("largest_split", "left", "looked_at", "paid_for")
 
     def __init__(self) -> None:
         self.paid_for: set[bytes] = set()
@@ -62,10 +62,11 @@ class Work:
         self.left = UNLIMITED
         self.looked_at = 0
         """The bytes of the long strings that the present command has looked at."""
+        self.largest_split = 0
 
     def begin(self, budget: int) -> None:
         """Another operation begins."""
-        self.left, self.looked_at = budget, 0
+        self.left, self.looked_at, self.largest_split = budget, 0, 0
         self.paid_for.clear()
 
     def spend(self, work: int) -> None:
@@ -73,6 +74,12 @@ class Work:
         self.left -= work
         if self.left < 0:
             raise OutOfWork
+
+    def owe_for_split(self, work: int) -> None:
+        """Pay for splitting a key into pages. The largest one of an operation is free: else a script could never write
+        to a key that was large before the state got format 3."""
+        self.left -= min(work, self.largest_split)
+        self.largest_split = max(work, self.largest_split)
 
     def owe(self, work: int) -> None:
         """Pay for work that is done in any case. If it was too much, the next command is refused."""
