@@ -240,3 +240,31 @@ def test_each_of_5000_watches_hears_its_change(folder, monkeypatch):
             assert set(await changes) == {1}
 
     asyncio.run(asyncio.wait_for(scenario(), 300))
+
+
+ENTERED_AGAIN = """
+import signal
+thread, begin = cluster._thread, cluster._thread.begin
+def interrupted(work):
+    thread.begin = begin
+    signal.raise_signal(signal.SIGTERM)
+    return begin(work)
+thread.begin = interrupted
+signal.signal(signal.SIGTERM, lambda *_: print(hits.add()))
+print(hits.add())
+
+class Session:
+    def __del__(self):
+        try:
+            hits.add()
+        except quorate.RequestFailed as error:
+            print("refused" if "own thread" in str(error) else error)
+async def collect(_):
+    Session()
+cluster._call(collect)
+print(hits.value())
+"""
+
+
+def test_a_signal_handler_or_a_finalizer_that_calls_blocks_nothing(folder):
+    assert run(START + ENTERED_AGAIN, folder) == ["1", "2", "refused", "2"]

@@ -64,6 +64,10 @@ class ClientThread:
         self._loop.call_soon_threadsafe(self._begin, job, work)
         return job
 
+    def is_current(self) -> bool:
+        """Whether the caller runs in this thread, as a finalizer may."""
+        return asyncio.events._get_running_loop() is self._loop
+
     def stop(self) -> None:
         """Close the client, and end the thread. What was begun before gets an end too."""
         with suppress(RuntimeError):  # the event loop is closed

@@ -39,6 +39,11 @@ def real_lock() -> _thread.LockType:
     return _original("allocate_lock")()  # type: ignore[no-any-return]
 
 
+def real_reentrant_lock() -> _thread.RLock:
+    """The same for code that a signal handler or a finalizer may enter again."""
+    return _original("RLock")()  # type: ignore[no-any-return]
+
+
 def start_real_thread(run: Callable[[], None]) -> None:
     """Start a thread of the operating system, for which the interpreter does not wait when it exits."""
     if _is_patched():

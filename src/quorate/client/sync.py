@@ -17,7 +17,7 @@ from weakref import WeakSet
 
 from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS, connect
 from quorate.client.client_thread import ClientThread, Job, Work
-from quorate.client.handover import real_lock, refuse_at_exit
+from quorate.client.handover import real_reentrant_lock, refuse_at_exit
 from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, timeout_of
 from quorate.client.waiting import CLOSED, ClientLimits, Operation
 from quorate.client.watches import Watch
@@ -29,6 +29,10 @@ from quorate.service_import import connecting
 _Class = TypeVar("_Class")
 _Result = TypeVar("_Result")
 _SESSIONS: Final = ClientLimits().sessions
+_IN_OWN_THREAD: Final = (
+    "the garbage collector has run a finalizer in the client's own thread, which cannot wait for itself, so nothing "
+    "was sent: make this call before the object is dropped"
+)
 
 
 class Client:
@@ -37,7 +41,7 @@ class Client:
     def __init__(
         self, path: str | os.PathLike[str], sessions: int, wait_seconds: float, passphrase: str | None = None
     ) -> None:
-        self._lock = real_lock()
+        self._lock = real_reentrant_lock()
         self._is_closed = False
         self._is_forked = False
         """Whether this process was forked, and the client's thread is in the parent process only."""
@@ -135,7 +139,8 @@ class Client:
             if not self._is_closed and not self._is_forked:
                 self._thread.stop()
             self._is_closed = True
-        self._thread.ended.wait()
+        if not self._thread.is_current():
+            self._thread.ended.wait()
 
     def __enter__(self) -> Self:
         return self
@@ -148,6 +153,8 @@ class Client:
     def _begin(self, work: Work[_Result]) -> Job[_Result]:
         """Run a coroutine in the client's thread."""
         refuse_at_exit()
+        if self._thread.is_current():
+            raise RequestFailed(_IN_OWN_THREAD)
         # Under the lock: what is handed over before `close` is started before the loop ends, and so gets an end.
         with self._lock:
             if self._is_closed:
@@ -169,7 +176,7 @@ class Client:
 
     def _note_fork(self) -> None:
         """This process was forked. Another thread of the parent may have held the lock just then."""
-        self._lock = real_lock()
+        self._lock = real_reentrant_lock()
         if not self._is_forked:
             self._is_forked = True
             self._thread.leave_to_parent()
