@@ -10,6 +10,7 @@ import asyncio
 import inspect
 import math
 import os
+import sys
 import threading
 import time
 from collections.abc import Callable, Generator
@@ -445,6 +446,18 @@ def of_client(function: _Function) -> _Function:
     return cast(_Function, _OfClient(function))
 
 
+class _Place(NamedTuple):
+    """Where a `with` statement runs. Generators of one thread may end their blocks in any order."""
+
+    frame: tuple[int, object]
+    owner: object
+
+
+def _place(owner: object) -> _Place:
+    frame = sys._getframe(2)  # it is not kept, as that would keep an abandoned generator and its lease alive
+    return _Place((id(frame), frame.f_code), owner)
+
+
 class Leased:
     """What `Lock` and `Semaphore` have in common."""
 
@@ -463,26 +476,27 @@ class Leased:
         return Held(self, seconds, getattr(cluster, "seconds", wait) if wait is INVOKE_SECONDS else wait, renew)
 
     def __enter__(self) -> Held:
-        held = self.hold().__enter__()
-        self.__dict__.setdefault(_BLOCKS, {})[held] = threading.get_ident()
+        place, held = _place(threading.get_ident()), self.hold().__enter__()
+        self.__dict__.setdefault(_BLOCKS, {})[held] = place
         return held
 
     async def __aenter__(self) -> Held:
-        held = await self.hold().__aenter__()
-        self.__dict__.setdefault(_BLOCKS, {})[held] = asyncio.current_task()
+        place, held = _place(asyncio.current_task()), await self.hold().__aenter__()
+        self.__dict__.setdefault(_BLOCKS, {})[held] = place
         return held
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
-        self._leave(threading.get_ident()).__exit__(kind, error, traceback)
+        self._leave(_place(threading.get_ident())).__exit__(kind, error, traceback)
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
-        await self._leave(asyncio.current_task()).__aexit__(kind, error, traceback)
+        await self._leave(_place(asyncio.current_task())).__aexit__(kind, error, traceback)
 
-    def _leave(self, owner: object) -> Held:
-        """The innermost block of this thread or task. Others may share the object. A block that ends in another thread
-        than it began in, as a web framework's dependency may, is found while it is the only one."""
-        blocks: dict[Held, object] = self.__dict__.get(_BLOCKS, {}).copy()
-        own = [held for held, other in blocks.items() if other == owner]
+    def _leave(self, place: _Place) -> Held:
+        """The innermost block of this frame, or else of this thread or task. Others may share the object. One that an
+        `ExitStack` ends in another thread than it began in is found while it is the only one."""
+        blocks: dict[Held, _Place] = self.__dict__.get(_BLOCKS, {}).copy()
+        own = [held for held, other in blocks.items() if other.frame == place.frame]
+        own = own or [held for held, other in blocks.items() if other.owner == place.owner]
         if not own and len(blocks) != 1:
             raise RuntimeError("this block ends in another thread or task than it began in: use `with lock.hold():`")
         held = (own or list(blocks))[-1]

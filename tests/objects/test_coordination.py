@@ -281,3 +281,20 @@ def test_only_a_client_can_wait_or_hold(cluster):
         pass
     with pytest.raises(TypeError, match="'wait'"):
         quorate.call(cluster.open(quorate.Lock, "x").acquire, 1, wait=1)
+
+
+def test_generators_that_share_a_semaphore_release_their_own_permits():
+    with LocalCluster() as cluster:
+        semaphore = cluster.open(quorate.Semaphore, "shared")
+        semaphore.resize(2)
+
+        def dependency():
+            with semaphore as held:
+                yield held
+
+        blocks = [dependency(), dependency()]
+        first, second = map(next, blocks)
+        next(blocks[0], None)
+        assert [bool(semaphore.renew(one.token, 30)) for one in (first, second)] == [False, True]
+        next(blocks[1], None)
+        assert semaphore.available() == 2
