@@ -86,3 +86,59 @@ def test_an_imported_class_that_cannot_be_hashed_does_no_harm(bank_of):  # noqa:
     bank, odd = bank_of("pass"), "class Meta(type):\n    __eq__ = None\nclass Odd(metaclass=Meta): ...\n"
     bank.switch("n: int = 1", HEAD.replace("@quorate.replicated", f"{odd}@quorate.replicated"))
     assert bank["a"].show("self.n") == "1"
+
+
+UNTYPED = {
+    "Any": ("x: typing.Any = None", "self.x = [Paid(1)]", "self.x[0]"),
+    "list": ("x: list = []", "self.x.append(Paid(1))", "self.x[0]"),
+    "dict": ("x: dict[int, typing.Any] = {}", "self.x[0] = Paid(1)", "self.x[0]"),
+    "Log": ("x: quorate.Log[typing.Any] = quorate.Log()", "self.x.append(Paid(1))", "self.x[0]"),
+    "Map": ("x: quorate.Map[int, list] = quorate.Map()", "self.x[0] = [Paid(1)]", "self.x[0][0]"),
+    "Dict": (
+        "pass",
+        "quorate.open_object(quorate.Dict, 'd')[0] = Paid(1)",
+        "quorate.open_object(quorate.Dict, 'd')[0]",
+    ),
+}
+
+
+def paid(more=""):
+    return head("dataclass", "Paid").replace("    n: int\n", f"    n: int\n    {more}\n")
+
+
+@pytest.mark.parametrize("place", UNTYPED)
+def test_a_record_that_gains_a_required_field_is_refused_under_any_annotation(bank_of, place):  # noqa: F811
+    bank, (body, store, value) = bank_of("pass"), UNTYPED[place]
+    bank.switch(body, paid())
+    bank["a"].do(store)
+    bank.switch(body, paid("unit: str"))
+    with pytest.raises(TypeError, match="`Paid` does not fit"):
+        bank["a"].show(f"isinstance({value}, Paid)")
+    bank.switch(body, paid("unit: str = 'EUR'"))
+    assert bank["a"].show(value) == "Paid(n=1, unit='EUR')"
+
+
+@pytest.mark.parametrize(
+    ("place", "migration"),
+    [
+        ("list", "def upgrade(self, old): self.x = [Paid(one['n'], 'EUR') for one in old['x']]"),
+        ("Log", "@staticmethod\ndef upgrade_x(old): return Paid(old['n'], 'EUR')"),
+    ],
+)
+def test_a_migration_replaces_such_a_record(bank_of, place, migration):  # noqa: F811
+    bank, (body, store, value) = bank_of("pass"), UNTYPED[place]
+    bank.switch(body, paid())
+    bank["a"].do(store)
+    bank.switch(f"{body}\n{migration}", paid("unit: str"))
+    assert bank["a"].show(value) == "Paid(n=1, unit='EUR')"
+
+
+def test_such_a_record_is_no_argument_and_does_no_harm_in_a_removed_field(bank_of):  # noqa: F811
+    bank, take = bank_of("pass"), "def take(self, value): ..."
+    bank.switch(f"x: list = []\n{take}", paid())
+    bank["a"].do("self.x.append(Paid(1))")
+    old = sys.modules[bank.path.stem].Paid(1)
+    bank.switch(f"y: list = []\n{take}", paid("unit: str"))
+    bank["a"].do("self.y.append(1)")
+    with pytest.raises(TypeError, match="has the client another version"):
+        bank["a"].take(old)

@@ -277,7 +277,7 @@ def test_the_times_of_pydantic_are_accepted_whenever_they_are_executed():
     for hint in (pydantic.AwareDatetime, pydantic.FutureDatetime):
         cls = pydantic.create_model("Slot", at=(hint, ...))
         slot, scope = cls.model_construct(at=datetime(2000, 1, 1, tzinfo=UTC)), OpenScope()
-        assert type_of(cls).fits(codec.read_arguments(codec.write(slot, scope), scope))
+        assert type_of(cls).fits(codec.read_arguments(codec.write(slot, scope), scope)[0])
 
 
 def test_a_stored_exception_does_not_show_the_order_of_a_set():

@@ -94,7 +94,17 @@ def read(
     return value
 
 
-def read_arguments(written: bytes | msgspec.Raw, scope: Scope) -> Any:
+def read_and_judge(written: bytes | msgspec.Raw, scope: Scope, mutables: list[Any] | None = None) -> tuple[Any, str]:
+    """The value that was written, and the problem, if any, that a part does not fit the scope's class of its name. An
+    annotation such as `Any` would let its stand-in pass, and `isinstance` would then silently miss it."""
+    reader = _Reader(scope)
+    value = reader.read(written)
+    if mutables is not None:
+        mutables += (part for part, _ in reader._mutables)
+    return value, reader.problem
+
+
+def read_arguments(written: bytes | msgspec.Raw, scope: Scope) -> tuple[Any, str]:
     """The same for what a client has sent, who need not have used the constructors: their checks run on a copy. Raises
     TypeError for bytes that are no value, or whatever those checks raise."""
     reader = _Reader(scope, _REPEATED_MAX)
@@ -102,8 +112,8 @@ def read_arguments(written: bytes | msgspec.Raw, scope: Scope) -> Any:
     if reader.to_validate:
         for layout, made in reader.to_validate:
             validate(layout, made)
-        return _Reader(scope).read(written)
-    return value
+        value = _Reader(scope).read(written)
+    return value, reader.problem
 
 
 def mutables_in(value: Any) -> list[Any]:
@@ -267,6 +277,7 @@ class _Reader:
         self._parts = 0
         self._repeated = 0
         self.to_validate: list[tuple[Layout, Any]] = []
+        self.problem = ""
 
     def read(self, written: bytes | msgspec.Raw) -> Any:
         try:
@@ -367,6 +378,8 @@ class _Reader:
         layout = self._scope.find(parts.name, parts.module)
         made = None if layout is None else layout.try_to_put_together(parts)
         if layout is None or made is None:
+            if layout is not None and not self.problem:
+                self.problem = f"a `{parts.name}` does not fit the present class of that name"
             unknown = plain(parts) if self._is_plain else stand_in(parts, is_mutable=bool(is_mutable))
             if not self._is_plain and parts.name in self._scope.renamed:
                 unknown.later_names = self._scope.renamed[parts.name]

@@ -91,11 +91,14 @@ class Execution:
         prefixes = self._context.prefixes
         if prefixes and not stored.key_of(call.name).startswith(prefixes):
             raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
+        problem = ""
         if has_types:
-            bound = codec.read_arguments(call.arguments, stored.scope)
+            bound, problem = codec.read_arguments(call.arguments, stored.scope)
         else:
             bound = method.read_arguments_format_2(call.arguments, stored.history.signatures.get(call.method, ()))
         method.check(bound)
+        if problem and stored.is_strict:
+            raise TypeError(f"{method.title}: {problem}: has the client another version of it?")
         if stored.is_lenient:
             bound = {name: method.types.get(name, ANY).adapt(value) for name, value in bound.items()}
         write = codec.write if has_types else calls.encode

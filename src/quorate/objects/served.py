@@ -35,12 +35,15 @@ class Served:
             _ = kind.module_values  # they are noted before any method can change them
             name = catalogue.name_of(kind)
             if kind.is_built_in:  # they hold the values of any program, whose classes may be named as the service's
-                stored = StoredClass(kind, name, history_of_built_in(kind), 0, exact, self._in_version)
+                stored = StoredClass(kind, name, history_of_built_in(kind), 0, exact, self._in_version, is_neutral=True)
             else:
                 history = catalogue.classes[name]
                 stored = StoredClass(kind, name, history, history.level, scope, self._in_version, is_lenient)
             self.classes[name] = stored
-        self._by_class: Final = {stored.kind.cls: stored for stored in self.classes.values()}
+        self._by_class: Final = {
+            one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
+        }
+        """As methods open them."""
         self._by_name: Final[dict[str, list[StoredClass]]] = {}
         for stored in self.classes.values():
             self._by_name.setdefault(stored.kind.name, []).append(stored)

@@ -153,6 +153,13 @@ class StoredClass:
     """Calls a function with the class as the version of a migration has it, while that version's modules are used."""
     is_lenient: bool = False
     is_migrating: bool = False
+    is_neutral: bool = False
+    """Whether it only passes values on, as a ready-made class does for clients."""
+
+    @property
+    def is_strict(self) -> bool:
+        """Whether it refuses a value that does not fit its class, whatever the annotation says."""
+        return not (self.is_lenient or self.is_migrating or self.is_neutral)
 
     def key_of(self, name: str) -> bytes:
         """The key of an object's row."""
@@ -177,7 +184,8 @@ class StoredClass:
         migrate = partial(self._migrated_entry, name) if has_migrations else None
         title, is_migrating = f"{self.kind.cls.__name__}.{name}", self.is_migrating
         converts = self.is_lenient or (is_migrating and bool(self.history.containers_of_format_2))
-        return Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts, is_migrating)
+        contents = Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts, is_migrating)
+        return replace(contents, is_strict=self.is_strict)
 
     def container(self, rows: Rows, key: bytes, name: str, *, is_plain: bool = False) -> Map[Any, Any] | Log[Any]:
         """A container of an object. The class may have lost the field."""
@@ -218,10 +226,11 @@ class StoredClass:
 
     def read(self, row: bytes, mutables: list[Any] | None = None) -> Fields:
         """The fields of a row. One whose annotation has changed is converted, if that is possible."""
-        kind, fields = self.kind, Fields({}, {}, {})
+        kind, fields, problem = self.kind, Fields({}, {}, {}), ""
         if has_types(row):
             _, shapes, written = _read_row(row)
-            found = zip(codec.read(written, self.scope, mutables).items(), shapes, strict=True)
+            values, problem = codec.read_and_judge(written, self.scope, mutables)
+            found = zip(values.items(), shapes, strict=True)
         else:
             raws = {name: raw for name, raw in _read_fields(row).items() if name != SHAPE}
             values = {name: kind.types.get(name, ANY).read_format_2(raw) for name, raw in raws.items()}
@@ -236,6 +245,8 @@ class StoredClass:
                 if value is not None or name not in kind.containers:
                     value = value if shape == declared.shape else self._adapted(name, value)
                     declared.check(value)
+                    if problem and self.is_strict and (own := codec.read_and_judge(codec.write(value), self.scope)[1]):
+                        raise Misfit(own)
                 fields.values[name] = value
             except Misfit as misfit:
                 fields.misfits[name] = misfit

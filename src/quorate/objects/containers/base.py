@@ -43,6 +43,8 @@ class Contents:
     """Whether those are converted that do not fit it: a migration gets values without their classes."""
     is_plain: bool = False
     """Whether values are read without their classes, for a migration."""
+    is_strict: bool = False
+    """See `StoredClass`."""
 
     def read(self, entry: Entry) -> Any:
         """The value of an entry. If that cannot be brought up to date, the present call fails."""
@@ -59,13 +61,15 @@ class Contents:
         if self.is_plain:
             return self.read_plain(entry)
         if entry.stamp is None:
-            value = self.value.read_format_2(entry.value)
+            value, problem = self.value.read_format_2(entry.value), ""
         else:
-            value = codec.read(entry.value, self.scope)
+            value, problem = codec.read_and_judge(entry.value, self.scope)
             if entry.stamp[1] != self.value.shape:
                 value = self.value.adapt(value, strictly=not self.is_lenient)
         try:
             self.value.check(value)
+            if problem and self.is_strict and (own := codec.read_and_judge(codec.write(value), self.scope)[1]):
+                raise Misfit(own)
         except Misfit as misfit:
             field = self.title.rpartition(".")[2]
             raise TypeError(
