@@ -271,6 +271,14 @@ def test_an_operation_may_split_one_key_of_any_size_and_pays_for_more(large, key
         large.service.revert()
 
 
+@pytest.mark.parametrize("words", ["'nosuch'", "'get'", "'multi'", "'xread', 'block', 1, 'streams', 'a', 0"])
+def test_a_command_that_a_script_cannot_call_costs_as_much_as_one_that_runs(words):
+    def charged(words):
+        return measure(with_budget(Subject()), command("EVAL", f"for i = 1, 100 do redis.pcall({words}) end", 0))[1]
+
+    assert charged(words) >= charged("'get', 'a'")
+
+
 def test_a_dump_beyond_the_budget_is_refused_before_it_is_made(large, monkeypatch):
     monkeypatch.delattr("quorate.redis.rdb.dump")
     for key in ("stream", "list", "text"):
@@ -498,3 +506,13 @@ def test_a_query_that_needs_much_work_is_ordered(subject):
         answer = subject.service.query(encode_operation(Pipeline(0, 2, commands)), subject.context())
         assert answer == (subject.run(commands) if is_answered else None)
     assert subject.run(many).startswith(b"*1000\r\n")
+
+
+def test_a_script_pays_more_for_each_string_once_it_has_made_very_many():
+    """Their hashes collide more and more. The next script begins anew."""
+    subject, budget = Subject(), Limits().work
+    scripts = [
+        command("EVAL", "for i = 1, ARGV[1] do local s = 'k:' .. i end", 0, n) for n in (1, 150_000, 300_000, 150_000)
+    ]
+    _, few, many, again = (measure(subject, script, budget)[1] for script in scripts)
+    assert again == few < many / 2.5

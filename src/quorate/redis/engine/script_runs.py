@@ -26,6 +26,8 @@ NOT_IN_SCRIPTS = frozenset(
         *("config", "eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "function", "script"),
     }
 )
+_AN_ERROR = 5000
+"""The work of a command that fails, also before it has run."""
 _LONGEST_SUBCOMMAND = 32
 _TOO_MUCH_MEMORY = f"ERR the script needs more than {SCRIPT_MEMORY >> 20} MB of memory, and has changed nothing"
 
@@ -125,6 +127,7 @@ class _Inside:
         except CommandError as error:
             if call.is_counted and isinstance(error, ReplyTooLarge):
                 raise  # the limit is Quorate's, so the script is ended and undone
+            call.work.owe(_AN_ERROR)
             reply = error.reply
         watcher = call.keyspace.clock.watcher
         if watcher is not None and is_write and call.is_counted and reply != WITHOUT_MEMORY:

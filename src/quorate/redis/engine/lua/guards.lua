@@ -3,9 +3,10 @@
 local box = ...
 local guards, charge, reserve, error, select, type = box.guards, box.charge, box.reserve, error, select, type
 
-local NUMBER_AS_TEXT = 100 -- converting a number takes as long as joining so many bytes
+local NUMBER_AS_TEXT = 200 -- converting a number takes as long as joining so many bytes
 local JOINED_BYTE = 2
 local HASHED_WELL = 128 -- bytes. For a shorter string, counting would take longer than it usually saves
+local MANY_STRINGS = 200000
 local byte = string.byte
 
 -- The place of a table, function or coroutine among the keys of a table depends on its address. So they cannot be keys.
@@ -57,8 +58,13 @@ guards["guard join many"] = function(...)
 end
 
 -- Lua hashes only 32 bytes of a string, and compares each new one with all that have its hash. Long strings that differ in
--- a counter often have the same.
+-- a counter often have the same. Short ones do too, once there are very many.
 guards["guard made"] = function(text)
+    local made = box.made + 1
+    box.made = made
+    if made > MANY_STRINGS then
+        charge(made / 200)
+    end
     if type(text) ~= "string" or #text <= HASHED_WELL then
         return
     end

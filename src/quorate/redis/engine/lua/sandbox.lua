@@ -111,7 +111,7 @@ return function(...)
     if box.instances then
         box.reset_modules()
     end
-    box.names, box.instances, box.alike = false, false, false
+    box.names, box.instances, box.alike, box.made = false, false, false, 0
     if name then
         globals.KEYS, globals.ARGV, globals.redis = nil, nil, box.redis_of_functions
     else
