@@ -104,9 +104,14 @@ def read_and_judge(written: bytes | msgspec.Raw, scope: Scope, mutables: list[An
     return value, reader.problem
 
 
+def problem_of(value: Any, scope: Scope) -> str:
+    """That problem for one part of what was read, or for what has been converted since."""
+    return read_and_judge(write(value), scope)[1]
+
+
 def read_arguments(written: bytes | msgspec.Raw, scope: Scope) -> tuple[Any, str]:
-    """The same for what a client has sent, who need not have used the constructors: their checks run on a copy. Raises
-    TypeError for bytes that are no value, or whatever those checks raise."""
+    """`read_and_judge` for what a client has sent, who need not have used the constructors: their checks run on a
+    copy. Raises TypeError for bytes that are no value, or whatever those checks raise."""
     reader = _Reader(scope, _REPEATED_MAX)
     value = reader.read(written)
     if reader.to_validate:

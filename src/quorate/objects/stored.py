@@ -245,7 +245,7 @@ class StoredClass:
                 if value is not None or name not in kind.containers:
                     value = value if shape == declared.shape else self._adapted(name, value)
                     declared.check(value)
-                    if problem and self.is_strict and (own := codec.read_and_judge(codec.write(value), self.scope)[1]):
+                    if problem and self.is_strict and (own := codec.problem_of(value, self.scope)):
                         raise Misfit(own)
                 fields.values[name] = value
             except Misfit as misfit:

@@ -68,7 +68,7 @@ class Contents:
                 value = self.value.adapt(value, strictly=not self.is_lenient)
         try:
             self.value.check(value)
-            if problem and self.is_strict and (own := codec.read_and_judge(codec.write(value), self.scope)[1]):
+            if problem and self.is_strict and (own := codec.problem_of(value, self.scope)):
                 raise Misfit(own)
         except Misfit as misfit:
             field = self.title.rpartition(".")[2]
