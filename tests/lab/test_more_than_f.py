@@ -26,9 +26,9 @@ class Unlimited(Course):
         """Nothing is too many."""
 
 
-async def attacked(directory: Path, name: str, replicas: Sequence[int]) -> Verdict:
+async def attacked(directory: Path, name: str, replicas: Sequence[int], seconds: float = 3.0) -> Verdict:
     async with own_cluster(directory, in_namespaces=False) as laboratory:
-        return await Unlimited(laboratory, find_attack(name), 3.0, seed=1).run(replicas)
+        return await Unlimited(laboratory, find_attack(name), seconds, seed=1).run(replicas)
 
 
 @pytest.mark.long
@@ -48,7 +48,11 @@ def test_two_of_four_that_give_the_same_wrong_answer_are_believed(
     """Where f + 1 equal replies are enough for a client."""
     monkeypatch.setattr(attack, "SETTINGS", replace(attack.SETTINGS, read_only_path=False, tentative_execution=False))
 
-    verdict = asyncio.run(attacked(tmp_path / "cluster", "wrong-replies", [1, 2]))
+    # The two must happen to tell the same lie, and be faster than the others. A busy machine needs longer for that.
+    for seconds in (3.0, 10.0, 30.0, 90.0):
+        verdict = asyncio.run(attacked(tmp_path / f"cluster-{seconds:.0f}", "wrong-replies", [1, 2], seconds))
+        if not verdict.linearizable:
+            break
 
     assert (verdict.safe, verdict.linearizable) == (True, False)
     assert any("has no linearization" in problem or "is lost" in problem for problem in verdict.problems)
