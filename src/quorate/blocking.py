@@ -492,8 +492,8 @@ class Leased:
         await self._leave(_place(asyncio.current_task())).__aexit__(kind, error, traceback)
 
     def _leave(self, place: _Place) -> Held:
-        """The innermost block of this frame, or else of this thread or task. Others may share the object. One that an
-        `ExitStack` ends in another thread than it began in is found while it is the only one."""
+        """Forget the `with` block that ends, and return what it holds. Several blocks may share this object, so it is
+        the innermost one of this frame, or else of this thread or task, or else the only one."""
         blocks: dict[Held, _Place] = self.__dict__.get(_BLOCKS, {}).copy()
         own = [held for held, other in blocks.items() if other.frame == place.frame]
         own = own or [held for held, other in blocks.items() if other.owner == place.owner]

@@ -66,7 +66,10 @@ class ClientThread:
 
     def is_current(self) -> bool:
         """Whether the caller runs in this thread, as a finalizer may."""
-        return asyncio.events._get_running_loop() is self._loop
+        try:
+            return asyncio.get_running_loop() is self._loop
+        except RuntimeError:
+            return False
 
     def stop(self) -> None:
         """Close the client, and end the thread. What was begun before gets an end too."""

@@ -87,17 +87,15 @@ def read(
 ) -> Any:
     """The value that was written. If it *is_plain*, records and enums come without their classes (`instances.plain`).
     *mutables* gets its mutable parts, in an order that depends on neither that nor the scope."""
+    return read_and_judge(written, scope, mutables, is_plain=is_plain)[0]
+
+
+def read_and_judge(
+    written: bytes | msgspec.Raw, scope: Scope, mutables: list[Any] | None = None, *, is_plain: bool = False
+) -> tuple[Any, str]:
+    """The value as `read` gives it, and a sentence if a record in it no longer fits its class. Such a record is read as
+    a stand-in, which passes an annotation such as `Any`, and which `isinstance` silently misses."""
     reader = _Reader(scope, is_plain=is_plain)
-    value = reader.read(written)
-    if mutables is not None:
-        mutables += (part for part, _ in reader._mutables)
-    return value
-
-
-def read_and_judge(written: bytes | msgspec.Raw, scope: Scope, mutables: list[Any] | None = None) -> tuple[Any, str]:
-    """The value that was written, and the problem, if any, that a part does not fit the scope's class of its name. An
-    annotation such as `Any` would let its stand-in pass, and `isinstance` would then silently miss it."""
-    reader = _Reader(scope)
     value = reader.read(written)
     if mutables is not None:
         mutables += (part for part, _ in reader._mutables)
@@ -105,7 +103,7 @@ def read_and_judge(written: bytes | msgspec.Raw, scope: Scope, mutables: list[An
 
 
 def problem_of(value: Any, scope: Scope) -> str:
-    """That problem for one part of what was read, or for what has been converted since."""
+    """The sentence of `read_and_judge` for a value that was read before, such as one field of a row."""
     return read_and_judge(write(value), scope)[1]
 
 

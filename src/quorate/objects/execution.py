@@ -98,7 +98,7 @@ class Execution:
             bound = method.read_arguments_format_2(call.arguments, stored.history.signatures.get(call.method, ()))
         method.check(bound)
         if problem and stored.is_strict:
-            raise TypeError(f"{method.title}: {problem}: has the client another version of it?")
+            raise TypeError(f"{method.title}: {problem}: does the client use another version of that class?")
         if stored.is_lenient:
             bound = {name: method.types.get(name, ANY).adapt(value) for name, value in bound.items()}
         write = codec.write if has_types else calls.encode

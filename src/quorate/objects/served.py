@@ -43,7 +43,7 @@ class Served:
         self._by_class: Final = {
             one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
         }
-        """As methods open them."""
+        """For `open_object`. A method uses the values of a ready-made class, so they must fit their classes here."""
         self._by_name: Final[dict[str, list[StoredClass]]] = {}
         for stored in self.classes.values():
             self._by_name.setdefault(stored.kind.name, []).append(stored)
