@@ -244,12 +244,12 @@ def test_each_of_5000_watches_hears_its_change(folder, monkeypatch):
 
 ENTERED_AGAIN = """
 import signal
-thread, begin = cluster._thread, cluster._thread.begin
-def interrupted(work):
-    thread.begin = begin
+thread, submit = cluster._thread, cluster._thread.submit
+def interrupted(*operation):
+    thread.submit = submit
     signal.raise_signal(signal.SIGTERM)
-    return begin(work)
-thread.begin = interrupted
+    return submit(*operation)
+thread.submit = interrupted
 signal.signal(signal.SIGTERM, lambda *_: print(hits.add()))
 print(hits.add())
 

@@ -26,7 +26,7 @@ from quorate.client.replicas import Replicas
 from quorate.client.session import Session
 from quorate.client.silence import START_THEM, Reach
 from quorate.client.timeouts import INVOKE_SECONDS as INVOKE_SECONDS
-from quorate.client.timeouts import WithDefault, seconds_to_send, timeout_of
+from quorate.client.timeouts import WithDefault, attempts, seconds_to_send, timeout_of
 from quorate.client.waiting import ClientLimits, Operation, Receiver, Waiting, bytes_of, deadline_after
 from quorate.client.watches import AsyncWatch
 from quorate.config import ClusterConfiguration
@@ -204,10 +204,9 @@ class AsyncClient:
 
     async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The answer to an operation on replicated objects."""
-        began, left = time.monotonic(), timeout
-        while (answer := await self.submit(operation, seconds_to_send(left), only_reads=only_reads)) == NO_ROOM:
-            if timeout is not None and (left := timeout - (time.monotonic() - began)) <= 0:
-                raise RequestTimeout("the results of other calls left no room for this one: nothing was changed")
+        timeouts = attempts(timeout)
+        while (answer := await self.submit(operation, next(timeouts), only_reads=only_reads)) == NO_ROOM:
+            pass
         return answer
 
     async def inspect(self, replica_id: int, timeout: float = INSPECT_SECONDS) -> dict[str, object]:

@@ -25,11 +25,13 @@ and that would end the parent's."""
 
 
 class Job(Outcome[_Result]):
-    """The outcome of a coroutine in the client's thread."""
+    """The outcome of a coroutine or an operation in the client's thread. It is in *unfinished* until it is done."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, unfinished: set[Job[Any]]) -> None:
         super().__init__()
         self._loop = loop
+        self._unfinished = unfinished
+        unfinished.add(self)
         self.task: asyncio.Task[_Result] | None = None
         self.is_of_parent = False
         """Whether it failed because this process was forked while it ran."""
@@ -43,6 +45,25 @@ class Job(Outcome[_Result]):
     def _cancel(self) -> None:
         if self.task is not None:
             self.task.cancel()
+        else:
+            self.fail(RequestFailed("the call was cancelled: the outcome is unknown"))
+
+    def _finish(self, error: BaseException | None) -> None:
+        super()._finish(error)
+        self._unfinished.discard(self)
+
+
+class _Submitted(Job[bytes]):
+    """The outcome of an operation. Satisfies `Receiver`."""
+
+    def done(self) -> bool:
+        return self.is_done
+
+    def set_result(self, result: bytes, /) -> None:
+        self.succeed(result)
+
+    def set_exception(self, exception: RequestFailed, /) -> None:
+        self.fail(exception)
 
 
 class ClientThread:
@@ -59,9 +80,14 @@ class ClientThread:
     def begin(self, work: Work[_Result]) -> Job[_Result]:
         """Run a coroutine, after `connected` and before `stop`. It sees the caller's context variables, and so its
         timeouts."""
-        job: Job[_Result] = Job(self._loop)
-        self._jobs.add(job)
+        job: Job[_Result] = Job(self._loop, self._jobs)
         self._loop.call_soon_threadsafe(self._begin, job, work)
+        return job
+
+    def submit(self, operation: bytes, only_reads: bool, timeout: float | None) -> Job[bytes]:
+        """Start an operation, as `AsyncClient.submit` does. This saves the task that `begin` makes."""
+        job = _Submitted(self._loop, self._jobs)
+        self._loop.call_soon_threadsafe(self.connected.result().submit_all, ((operation, only_reads, job),), timeout)
         return job
 
     def is_current(self) -> bool:
@@ -95,7 +121,7 @@ class ClientThread:
         _of_the_parent.append(self)
         if not self.ended.is_done:
             self.connected.result().let_go()
-        for job in self._jobs:
+        for job in self._jobs.copy():
             job.is_of_parent = True
             job.fail(RequestFailed("the process was forked during the call: only the parent gets its outcome"))
         self.ended.succeed(None)
@@ -112,7 +138,6 @@ class ClientThread:
             job.fail(error)
         else:
             job.succeed(task.result())
-        self._jobs.remove(job)
 
     def _run(self, connecting: AbstractAsyncContextManager[AsyncClient]) -> None:
         try:

@@ -12,8 +12,8 @@ import asyncio
 import math
 import sys
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from threading import Thread
 from typing import Any, Final, Generic, TypeVar
@@ -102,26 +102,25 @@ class Outcome(Generic[_Result]):
         wake, sleep = _for_a_greenlet() if is_cooperative and _is_patched() else _for_a_thread()
         left = math.inf if seconds is None else seconds
         deadline = time.monotonic() + left
-        with self._telling(wake):
+        self._listeners.append(wake)
+        try:
             while not self.is_done and left >= 0:
                 sleep(min(left, _WAIT_SECONDS_MAX))
                 left = deadline - time.monotonic()
+        finally:
+            self._listeners.remove(wake)
         return self.is_done
 
     async def wait_in_task(self) -> None:
         """Wait until it is done, while the caller's event loop goes on."""
         is_done = asyncio.Event()
-        with self._telling(partial(asyncio.get_running_loop().call_soon_threadsafe, is_done.set)):
+        wake = partial(asyncio.get_running_loop().call_soon_threadsafe, is_done.set)
+        self._listeners.append(wake)
+        try:
             if not self.is_done:
                 await is_done.wait()
-
-    @contextmanager
-    def _telling(self, listener: Callable[[], object]) -> Iterator[None]:
-        self._listeners.append(listener)
-        try:
-            yield
         finally:
-            self._listeners.remove(listener)
+            self._listeners.remove(wake)
 
 
 def _for_a_thread() -> tuple[Callable[[], object], Callable[[float], object]]:

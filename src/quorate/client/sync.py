@@ -10,6 +10,7 @@ from __future__ import annotations
 import atexit
 import os
 import sys
+from collections.abc import Callable
 from functools import partial
 from types import TracebackType
 from typing import Any, Final, Self, TypeVar, overload
@@ -18,12 +19,13 @@ from weakref import WeakSet
 from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS, connect
 from quorate.client.client_thread import ClientThread, Job, Work
 from quorate.client.handover import real_reentrant_lock, refuse_at_exit
-from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, timeout_of
-from quorate.client.waiting import CLOSED, ClientLimits, Operation
+from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, attempts, seconds_to_send, timeout_of
+from quorate.client.waiting import CLOSED, ClientLimits, Operation, bytes_of
 from quorate.client.watches import Watch
 from quorate.errors import RequestFailed
 from quorate.objects.classes import NAMES
 from quorate.objects.opened import Pending, call_of_all, deletion, open_object, perform
+from quorate.objects.room import NO_ROOM
 from quorate.service_import import connecting
 
 _Class = TypeVar("_Class")
@@ -56,12 +58,12 @@ class Client:
     def invoke(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """Have *operation* ordered and executed by a service of bytes, and return its result. *timeout* is in seconds;
         None waits for ever. Raises a `RequestFailed`, whose class says whether a retry is safe."""
-        return self._call(lambda client: client.invoke(operation, timeout))
+        return self._submit(bytes_of(operation), False, seconds_to_send(timeout))
 
     def query(self, operation: Operation, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The result of *operation*, which only reads. The read is linearizable, and is ordered only if that is needed
         (see `AsyncClient.submit`)."""
-        return self._call(lambda client: client.query(operation, timeout))
+        return self._submit(bytes_of(operation), True, seconds_to_send(timeout))
 
     def open(self, cls: type[_Class], name: str, *, timeout: float | None = INVOKE_SECONDS) -> _Class:
         """The replicated object of this class and name (`quorate.replicated`). It need not be created: it begins with
@@ -116,7 +118,10 @@ class Client:
 
     def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The answer to an operation on replicated objects."""
-        return self._call(lambda client: client.ask_later(operation, only_reads, timeout))
+        timeouts = attempts(timeout)
+        while (answer := self._submit(operation, only_reads, next(timeouts))) == NO_ROOM:
+            pass
+        return answer
 
     async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The same for a caller in an event loop, which goes on meanwhile."""
@@ -152,6 +157,9 @@ class Client:
 
     def _begin(self, work: Work[_Result]) -> Job[_Result]:
         """Run a coroutine in the client's thread."""
+        return self._hand_over(lambda thread: thread.begin(work))
+
+    def _hand_over(self, start: Callable[[ClientThread], Job[_Result]]) -> Job[_Result]:
         refuse_at_exit()
         if self._thread.is_current():
             raise RequestFailed(_IN_OWN_THREAD)
@@ -164,15 +172,14 @@ class Client:
                 thread.connected.wait(is_cooperative=False)  # it does not wait for the network
                 thread.connected.result()
                 self._thread, self._is_forked = thread, False
-            return self._thread.begin(work)
+            return start(self._thread)
 
     def _call(self, work: Work[_Result]) -> _Result:
         """Run a coroutine in the client's thread and wait for it."""
-        job = self._begin(work)
-        try:
-            return job.result()
-        finally:
-            job.cancel()  # after Ctrl-C, or a timeout of gevent
+        return _result_of(self._begin(work))
+
+    def _submit(self, operation: bytes, only_reads: bool, timeout: float | None) -> bytes:
+        return _result_of(self._hand_over(lambda thread: thread.submit(operation, only_reads, timeout)))
 
     def _note_fork(self) -> None:
         """This process was forked. Another thread of the parent may have held the lock just then."""
@@ -180,6 +187,13 @@ class Client:
         if not self._is_forked:
             self._is_forked = True
             self._thread.leave_to_parent()
+
+
+def _result_of(job: Job[_Result]) -> _Result:
+    try:
+        return job.result()
+    finally:
+        job.cancel()  # after Ctrl-C, or a timeout of gevent
 
 
 _clients: Final[WeakSet[Client]] = WeakSet()
