@@ -6,10 +6,13 @@ PySyncObj keep their state in memory here, as PySyncObj does by default.
 
 from __future__ import annotations
 
+import argparse
 import importlib
+import json
 import logging
 import os
 import signal
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -23,7 +26,9 @@ from typing import Final, NamedTuple
 from quorate.local.addresses import LOOPBACK, free_ports
 
 HERE: Final = Path(__file__).parent
-SECONDS: Final = 2.0
+SECONDS: Final = 1.0
+ROUNDS: Final = 7
+"""A figure is the median of so many."""
 PATIENCE: Final = 10.0
 THREADS: Final = 64
 Deposit = Callable[[str, int], int]
@@ -123,8 +128,8 @@ def observe(system: str, source: str, bank: Bank) -> Row:
     deadline = time.monotonic() + PATIENCE
     while _outcome(lambda: bank.deposit("begin", 1)) != "answers" and time.monotonic() < deadline:
         time.sleep(0.1)
-    alone = _count(lambda: bank.deposit("alice", 1), 1)
-    together = _count(lambda: bank.deposit("bob", 1), THREADS)
+    alone = statistics.median_low(_count(lambda: bank.deposit("alice", 1), 1) for _ in range(ROUNDS))
+    together = statistics.median_low(_count(lambda: bank.deposit("bob", 1), THREADS) for _ in range(ROUNDS))
     os.kill(bank.leader(), signal.SIGKILL)
     began = time.monotonic()
     while (outcome := _outcome(lambda: bank.deposit("alice", 1))) != "answers" and time.monotonic() < began + PATIENCE:
@@ -162,6 +167,11 @@ def _outcome(call: Callable[[], object]) -> str:
 
 def main() -> None:
     """Print the comparison as a table."""
+    parser = argparse.ArgumentParser(
+        "python -m benchmarks.banks", description=__doc__, epilog="example: %(prog)s --json"
+    )
+    parser.add_argument("--json", action="store_true", help="print the rows as JSON")
+    options = parser.parse_args()
     sys.path.insert(0, str(HERE))
     logging.disable()  # PySyncObj tells of the failed withdrawal without end
     rows = []
@@ -173,6 +183,9 @@ def main() -> None:
         print(f"running {source} ...", file=sys.stderr, flush=True)
         with tempfile.TemporaryDirectory() as folder, start(Path(folder)) as bank:
             rows.append(observe(system, source, bank))
+    if options.json:
+        print(json.dumps([row._asdict() for row in rows], indent=2))
+        return
     print("| | lines | deposits a second | of 64 threads | after `kill -9` of the leader it | who withdraws too much |")
     print("|---|---:|---:|---:|---|---|")
     for row in rows:
