@@ -140,5 +140,5 @@ def test_such_a_record_is_no_argument_and_does_no_harm_in_a_removed_field(bank_o
     old = sys.modules[bank.path.stem].Paid(1)
     bank.switch(f"y: list = []\n{take}", paid("unit: str"))
     bank["a"].do("self.y.append(1)")
-    with pytest.raises(TypeError, match="has the client another version"):
+    with pytest.raises(TypeError, match="does the client use another version"):
         bank["a"].take(old)
