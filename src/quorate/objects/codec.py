@@ -93,18 +93,13 @@ def read(
 def read_and_judge(
     written: bytes | msgspec.Raw, scope: Scope, mutables: list[Any] | None = None, *, is_plain: bool = False
 ) -> tuple[Any, str]:
-    """The value as `read` gives it, and a sentence if a record in it no longer fits its class. Such a record is read as
+    """The value as `read` gives it, and a sentence if a record in it has lost its class. Such a record is read as
     a stand-in, which passes an annotation such as `Any`, and which `isinstance` silently misses."""
     reader = _Reader(scope, is_plain=is_plain)
     value = reader.read(written)
     if mutables is not None:
         mutables += (part for part, _ in reader._mutables)
     return value, reader.problem
-
-
-def problem_of(value: Any, scope: Scope) -> str:
-    """The sentence of `read_and_judge` for a value that was read before, such as one field of a row."""
-    return read_and_judge(write(value), scope)[1]
 
 
 def read_arguments(written: bytes | msgspec.Raw, scope: Scope) -> tuple[Any, str]:
@@ -381,10 +376,11 @@ class _Reader:
         layout = self._scope.find(parts.name, parts.module)
         made = None if layout is None else layout.try_to_put_together(parts)
         if layout is None or made is None:
-            if layout is not None and not self.problem:
-                self.problem = f"a `{parts.name}` does not fit the present class of that name"
             unknown = plain(parts) if self._is_plain else stand_in(parts, is_mutable=bool(is_mutable))
-            if not self._is_plain and parts.name in self._scope.renamed:
+            if layout is not None:
+                self.problem = self.problem or f"a `{parts.name}` does not fit the present class of that name"
+            elif not self._is_plain and parts.name in self._scope.renamed:
+                self.problem = self.problem or f"a `{parts.name}` is of a class that the service no longer has"
                 unknown.later_names = self._scope.renamed[parts.name]
             return unknown
         if self._repeated_max is not None and layout.validate is not None:

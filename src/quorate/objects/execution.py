@@ -123,7 +123,7 @@ class Execution:
             if stored is None or not inspect.isfunction(getattr(stored.kind.cls, timer.method, None)):
                 raise LookupError("the version in force has no such method")
             method = method_named(stored.kind.cls, timer.method)
-            arguments = arguments_of(timer, method, stored.scope)
+            arguments = arguments_of(timer, method, stored.scope, is_strict=stored.is_strict)
         except Exception as error:
             mark_outdated(error)
             raise

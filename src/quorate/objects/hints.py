@@ -25,7 +25,7 @@ import msgspec
 
 from quorate.objects import codec
 from quorate.objects.forms import FORMS
-from quorate.objects.instances import MEMBER, Layout, Parts, StandIn, is_model, layout_of, parts_of
+from quorate.objects.instances import MEMBER, Layout, Parts, Scope, StandIn, is_model, layout_of, parts_of
 
 _BINARY: Final = (bytes, bytearray, memoryview)
 _NUMBERS: Final[dict[type, tuple[type, ...]]] = {
@@ -407,6 +407,12 @@ class Record(Type):
             return self.name
         fields = (f"{name}: {field.describe(inside | {self.cls})}" for name, field in self.fields.items())
         return f"{self.name}({', '.join(fields)})"
+
+
+def check_classes(value: Any, scope: Scope) -> None:
+    """Raise Misfit if a value that was read, and converted since, still has a record that has lost its class."""
+    if problem := codec.read_and_judge(codec.write(value), scope)[1]:
+        raise Misfit(problem)
 
 
 def _check_all(declared: Type, values: Iterable[Any], step: str) -> None:

@@ -512,7 +512,7 @@ def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[
 Homes = dict[str, list[list[str]]]
 """By name, for each class of that name, the modules that it has been in (`objects.moves`)."""
 Renamed = dict[str, list[str]]
-"""For the name of a class that is gone, those that it may have had since (`objects.moves`)."""
+"""For the name of a class that is gone, those that it may have had since, if any (`objects.moves`)."""
 
 
 class Scope:

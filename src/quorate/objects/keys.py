@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
@@ -18,7 +18,7 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.codec import DEPTH_MAX, write
-from quorate.objects.instances import EXTRA, FIELDS_SET, ITEMS, MEMBER, PRIVATE, StandIn, parts_of
+from quorate.objects.instances import EXTRA, FIELDS_SET, ITEMS, MEMBER, PRIVATE, Renamed, StandIn, parts_of
 from quorate.objects.rows import encode
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
@@ -60,6 +60,20 @@ def classes_in_key(key: Any) -> Iterator[tuple[str, int]]:
         else:
             yield from [(parts.name, crc32(write(fields[ITEMS])))] if ITEMS in fields else ()
             yield from classes_in_key(parts.base)
+
+
+def changed_classes(key: Any, stored: Mapping[str, int], renamed: Renamed) -> list[str]:
+    """The classes of a key that have changed since keys were stored with these checksums, also by a new name."""
+    later = {new for old, names in renamed.items() if any(_is_of(one, old) for one in stored) for new in names}
+    return [
+        name.partition(".")[0]
+        for name, checksum in classes_in_key(key)
+        if stored.get(name, checksum) != checksum or (name not in stored and any(_is_of(name, new) for new in later))
+    ]
+
+
+def _is_of(name: str, cls: str) -> bool:
+    return f"{name}.".startswith(f"{cls}.")
 
 
 def _normal(key: Any, room: int) -> Any:

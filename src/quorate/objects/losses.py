@@ -6,9 +6,9 @@ import inspect
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-from quorate.objects import timers
-from quorate.objects.hints import classes_of
-from quorate.objects.instances import Layout, layout_of
+from quorate.objects import codec, timers
+from quorate.objects.hints import Scalar
+from quorate.objects.instances import Scope, layout_of
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.rows import Rows
@@ -36,42 +36,61 @@ def _renamed_classes(rows: Rows, before: Served, after: Served) -> Iterator[str]
 
 
 def _reordered_tuples(before: Served, after: Served) -> Iterator[str]:
-    for stored in after.classes.values():
-        for old, new in _changed_records(before.classes.get(stored.name), stored.kind.classes):
-            if new.base is tuple and list(new.fields)[: len(old.fields)] != list(old.fields):
+    for stored in filter(lambda one: one.name in before.classes, after.classes.values()):
+        for new in filter(None, map(layout_of, dict.fromkeys(stored.kind.classes))):
+            old = before.classes[stored.name].scope.find(new.name, new.module)
+            if old is not None and new.base is tuple and list(new.fields)[: len(old.fields)] != list(old.fields):
                 yield f"state format 2 stored a {new.name} by position: keep its fields in order, and add to the end"
 
 
 def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]:
-    methods = {}
-    for (name, method, *parameters), count in timers.awaited(rows).items():
+    methods, awaited, held = {}, timers.awaited(rows), _Held()
+    for (name, method, *parameters), count in awaited.items():
         cls: Any = after.classes[name].kind.cls if name in after.classes else None
         found = timers.method_named(cls, method) if inspect.isfunction(getattr(cls, method, None)) else None
         if found is None or not found.types.keys() - found.defaults.keys() <= set(parameters) <= found.types.keys():
             yield f"{count} timers wait for {name}.{method}({', '.join(parameters)}): {_KEEP_IT}"
             return
         methods[name, method] = found
-        for problem in _renamed_fields(before.classes.get(name), found):
-            yield f"{count} timers wait for {name}.{method}, and {problem}: keep both fields until they have run"
+        if sum(awaited.values()) > _TIMERS_TRIED and name in before.classes:
+            held.add_all(_possible_classes(before.classes[name], found))
     for timer in timers.some(rows, _TIMERS_TRIED):
+        codec.read(timer.arguments, held)
         try:
-            timers.arguments_of(timer, methods[timer.kind, timer.method], after.classes[timer.kind].scope)
+            timers.arguments_of(
+                timer, methods[timer.kind, timer.method], after.classes[timer.kind].scope, is_strict=True
+            )
         except TypeError as error:
             yield f"a timer that is set could not call {error}: {_KEEP_IT}"
             return
+    for problem in _renamed_fields(held.names, before.scope, after.scope):
+        yield f"timers hold values of a class that has changed. {problem}: keep both fields until they have run"
 
 
-def _renamed_fields(before: StoredClass | None, method: Method) -> Iterator[str]:
+class _Held(Scope):
+    """Finds no class, and notes the names and modules of those that values name."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.names: Final[set[tuple[str, str]]] = set()
+
+    def find(self, name: str, module: str) -> None:
+        self.names.add((name, module))
+
+    def add_all(self, classes: Iterable[type]) -> None:
+        self.names.update((layout.name, layout.module) for layout in filter(None, map(layout_of, classes)))
+
+
+def _possible_classes(before: StoredClass, method: Method) -> Iterable[type]:
+    """What a timer may hold that is not tried. Any annotation but a scalar one may admit further classes."""
+    return () if all(isinstance(one, Scalar) for one in method.types.values()) else before.kind.classes
+
+
+def _renamed_fields(names: Iterable[tuple[str, str]], before: Scope, after: Scope) -> Iterator[str]:
     """Timers have no migrations. The new field of a record would have its default, and not the old one's value."""
-    for old, new in _changed_records(before, classes_of(method.types.values())):
-        lost, gained = old.fields.keys() - new.fields.keys(), new.fields.keys() - old.fields.keys()
-        if lost and gained:
-            yield f"{new.name} has lost `{min(lost)}` and gained `{min(gained)}`"
-
-
-def _changed_records(before: StoredClass | None, classes: Iterable[type]) -> Iterator[tuple[Layout, Layout]]:
-    """Those of these classes whose fields have changed, as they were and as they are."""
-    for new in filter(None, map(layout_of, dict.fromkeys(classes))):
-        old = None if before is None else before.scope.find(new.name, new.module)
-        if old is not None and list(old.fields) != list(new.fields):
-            yield old, new
+    for name, module in sorted(names):
+        old = before.find(name, module)
+        for new in filter(None, (after.find(one, module) for one in (name, *after.renamed.get(name, ())))):
+            fields = new.fields.keys() if old is None else old.fields.keys()
+            if (lost := fields - new.fields.keys()) and (gained := new.fields.keys() - fields):
+                yield f"{new.name} has lost `{min(lost)}` and gained `{min(gained)}`"

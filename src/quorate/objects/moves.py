@@ -42,7 +42,7 @@ def renamed_after(renamed: Renamed, before: Set[str], after: Set[str]) -> Rename
         new = set()
     earlier = {name: {*later, *(() if gone.isdisjoint(later) else new)} for name, later in renamed.items()}
     names = earlier | dict.fromkeys(gone, new)
-    return {name: sorted(later) for name, later in sorted(names.items()) if later and name not in after}
+    return {name: sorted(later) for name, later in sorted(names.items()) if name not in after}
 
 
 def _modules_by_name(kinds: Iterable[Kind]) -> dict[str, set[str]]:

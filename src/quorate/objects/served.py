@@ -27,7 +27,8 @@ class Served:
         self._earlier: Final[dict[tuple[str, str, int], StoredClass]] = {}
         self.trouble: NotReady | None = None
         """This replica lacks the version of a migration. A method must not be able to catch that."""
-        scope, exact = self._scope_of(kinds), self._scope_of(kinds, is_exact=True)
+        self.scope: Final = self._scope_of(kinds)
+        exact = self._scope_of(kinds, is_exact=True)
         is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
         self.classes: Final[dict[str, StoredClass]] = {}
         """By the names under which they are stored."""
@@ -38,7 +39,7 @@ class Served:
                 stored = StoredClass(kind, name, history_of_built_in(kind), 0, exact, self._in_version, is_neutral=True)
             else:
                 history = catalogue.classes[name]
-                stored = StoredClass(kind, name, history, history.level, scope, self._in_version, is_lenient)
+                stored = StoredClass(kind, name, history, history.level, self.scope, self._in_version, is_lenient)
             self.classes[name] = stored
         self._by_class: Final = {
             one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()

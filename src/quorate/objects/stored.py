@@ -24,7 +24,7 @@ from quorate.objects.classes import Kind
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents
 from quorate.objects.format_2.classes import SHAPE
-from quorate.objects.hints import ANY, Misfit, type_of
+from quorate.objects.hints import ANY, Misfit, check_classes, type_of
 from quorate.objects.instances import Scope
 from quorate.objects.migrations import Declared, History, Migration
 from quorate.objects.outdated import as_one_call
@@ -245,8 +245,8 @@ class StoredClass:
                 if value is not None or name not in kind.containers:
                     value = value if shape == declared.shape else self._adapted(name, value)
                     declared.check(value)
-                    if problem and self.is_strict and (own := codec.problem_of(value, self.scope)):
-                        raise Misfit(own)
+                    if problem and self.is_strict:
+                        check_classes(value, self.scope)
                 fields.values[name] = value
             except Misfit as misfit:
                 fields.misfits[name] = misfit

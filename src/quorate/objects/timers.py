@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from quorate.objects import codec
-from quorate.objects.hints import ANY
+from quorate.objects.hints import ANY, Misfit, check_classes
 from quorate.objects.instances import Scope
 from quorate.objects.methods import Method
 from quorate.objects.rows import Rows, encode, next_number
@@ -59,14 +59,20 @@ def method_named(cls: type, name: str) -> Method:
     return Method(cls, name, getattr(cls, name))
 
 
-def arguments_of(timer: Timer, method: Method, scope: Scope) -> dict[str, Any]:
-    """Those whose annotation has changed since are converted. Raises TypeError if the method does not take them."""
-    bound: dict[str, Any] = codec.read(timer.arguments, scope)
+def arguments_of(timer: Timer, method: Method, scope: Scope, *, is_strict: bool) -> dict[str, Any]:
+    """Those whose annotation has changed since are converted. Raises TypeError if the method does not take them, or
+    if it *is_strict* and a record has lost its class."""
+    bound, problem = codec.read_and_judge(timer.arguments, scope)
     types = {name: method.types.get(name, ANY) for name in timer.parameters}
     changed = {name: one for name, one in types.items() if one.shape != timer.parameters[name]}
     bound |= {name: one.adapt(bound[name], strictly=True) for name, one in changed.items()}
     method.check(bound)
-    return bound
+    for name, value in bound.items() if problem and is_strict else ():
+        try:
+            check_classes(value, scope)
+        except Misfit as misfit:
+            raise TypeError(f"{method.title}: {misfit.at(name)}") from None
+    return dict(bound)
 
 
 def next_due(rows: Rows) -> int | None:

@@ -13,7 +13,7 @@ from typing import Any, Final, Self
 import msgspec
 
 from quorate.objects import codec
-from quorate.objects.hints import ANY, Misfit, Type, classes_of, type_of
+from quorate.objects.hints import ANY, Misfit, Type, check_classes, classes_of, type_of
 from quorate.objects.instances import OpenScope, Scope
 from quorate.objects.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
@@ -68,8 +68,8 @@ class Contents:
                 value = self.value.adapt(value, strictly=not self.is_lenient)
         try:
             self.value.check(value)
-            if problem and self.is_strict and (own := codec.problem_of(value, self.scope)):
-                raise Misfit(own)
+            if problem and self.is_strict:
+                check_classes(value, self.scope)
         except Misfit as misfit:
             field = self.title.rpartition(".")[2]
             raise TypeError(
@@ -77,6 +77,16 @@ class Contents:
                 f"method `def upgrade_{field}(old)` that returns the new value"
             ) from None
         return value
+
+    def read_key(self, written: bytes) -> Any:
+        """A key. Raises TypeError if it has lost its class."""
+        key, problem = codec.read_and_judge(written, self.scope)
+        if problem and self.is_strict:
+            raise TypeError(
+                f"a key of {self.title} was stored by an older version: {problem}; give the class a method "
+                "`def upgrade(self, old: dict)` that fills a new field from the old one"
+            )
+        return key
 
     def write(self, value: Any, owners: codec.Owners | None = None) -> bytes:
         """The bytes of a value. Raises TypeError if it cannot be stored, or is not what the class declares."""

@@ -29,7 +29,7 @@ from quorate.objects.containers.base import NEW, UNWRITTEN, Container
 from quorate.objects.forms import EVERY_SECOND, Form, add_form, paired, pairs_in_a_row
 from quorate.objects.hints import VARIABLE, Misfit
 from quorate.objects.instances import StandIn, member_name, parts_of
-from quorate.objects.keys import OWN_PLACE, classes_in_key, place_of
+from quorate.objects.keys import OWN_PLACE, changed_classes, classes_in_key, place_of
 from quorate.objects.rows import ALIAS, Entry, encode, new_prefix, read_entry
 
 _Key = TypeVar("_Key")
@@ -182,12 +182,10 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         if not is_untyped and not contents.is_lenient:
             hash(key)
         place = place_of(key)
-        if head.classes and (
-            changed := [name for name, one in classes_in_key(key) if head.classes.get(name, one) != one]
-        ):
+        if head.classes and (changed := changed_classes(key, head.classes, contents.scope.renamed)):
             raise TypeError(
-                f"the keys of {contents.title} were stored when {min(changed).partition('.')[0]} had other fields or "
-                "members: copy its items to a new field or object"
+                f"the keys of {contents.title} were stored when {min(changed)} had other fields or members, or "
+                "another name: copy its items to a new field or object"
             )
         entry = self._entry(head, place)
         if entry is None and head.count and (head.prefix is None or is_untyped):
@@ -219,7 +217,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             return self._keys[place]
         if entry.key is None:
             return contents.key.read_format_2(place)
-        return codec.read(entry.key or place, contents.scope)
+        return contents.read_key(entry.key or place)
 
     def _add(self, place: bytes, key: Any) -> None:
         contents, head = self._contents, self._head()

@@ -1,0 +1,122 @@
+"""A record whose class has changed never turns into a dictionary, even where no annotation names that class."""
+
+import sys
+
+import pytest
+
+from objects.test_migrations import bank_of  # noqa: F401 - a fixture
+from objects.test_narrowed_unions import CLASSES, head
+from quorate.objects import losses
+
+
+def paid(more="", name="Paid", field="n: int"):
+    frozen = head("dataclass", name).replace(f"@dataclass\nclass {name}", f"@dataclass(frozen=True)\nclass {name}")
+    return frozen.replace("    n: int\n", f"    {field}\n    {more}\n")
+
+
+UNTYPED = {
+    "Any": ("x: typing.Any = None", "self.x = [Paid(1)]", "self.x[0]"),
+    "list": ("x: list = []", "self.x.append(Paid(1))", "self.x[0]"),
+    "dict": ("x: dict[int, typing.Any] = {}", "self.x[0] = Paid(1)", "self.x[0]"),
+    "Log": ("x: quorate.Log[typing.Any] = quorate.Log()", "self.x.append(Paid(1))", "self.x[0]"),
+    "Map": ("x: quorate.Map[int, list] = quorate.Map()", "self.x[0] = [Paid(1)]", "self.x[0][0]"),
+    "set": ("x: set = set()", "self.x.add(Paid(1))", "next(iter(self.x))"),
+    "key": ("x: quorate.Map[typing.Any, int] = quorate.Map()", "self.x[Paid(1)] = 0", "next(iter(self.x))"),
+    "Dict": (
+        "pass",
+        "quorate.open_object(quorate.Dict, 'd')[0] = Paid(1)",
+        "quorate.open_object(quorate.Dict, 'd')[0]",
+    ),
+}
+
+
+CHANGES = {
+    "a required field": (paid("unit: str"), "`Paid` does not fit"),
+    "another name": (paid(name="Payment"), "`Paid` is of a class that the service no longer has"),
+    "no class": (head("dataclass"), "`Paid` is of a class that the service no longer has"),
+}
+
+
+@pytest.mark.parametrize("change", CHANGES)
+@pytest.mark.parametrize("place", UNTYPED)
+def test_a_record_that_has_lost_its_class_is_refused_under_any_annotation(bank_of, place, change):  # noqa: F811
+    bank, (body, store, value), (changed, problem) = bank_of("pass"), UNTYPED[place], CHANGES[change]
+    bank.switch(body, paid())
+    bank["a"].do(store)
+    bank.switch(body, changed)
+    with pytest.raises(TypeError, match=problem):
+        bank["a"].show(f"type({value})")
+    bank.switch(body, paid("unit: str = 'EUR'"))
+    assert bank["a"].show(value) == "Paid(n=1, unit='EUR')"
+
+
+@pytest.mark.parametrize("annotation", ["typing.Any", "list", "list[{}]"])
+@pytest.mark.parametrize(
+    ("name", "field"), [("Paid", "n: int; unit: str"), ("Paid", "m: int = 0"), ("Payment", "m: int = 0")]
+)
+def test_an_upgrade_that_would_spoil_the_argument_of_a_timer_is_refused(bank_of, annotation, name, field):  # noqa: F811
+    bank, body = bank_of("pass"), f"def _ring(self, value: {annotation}): ..."
+    bank.switch(body.format("Paid"), paid())
+    bank["a"].do("quorate.call_later(5, self._ring, [Paid(1)])")
+    with pytest.raises(ValueError, match="timer"):
+        bank.switch(body.format(name), paid(name=name, field=field))
+    bank.switch(body.format("Paid"), paid("unit: str = 'EUR'"))
+
+
+def test_timers_that_an_upgrade_does_not_try_may_hold_any_class(bank_of, monkeypatch):  # noqa: F811
+    bank, body = bank_of("pass"), "def _ring(self, value): ..."
+    bank.switch(body, paid())
+    bank["a"].do("quorate.call_later(1, self._ring, 0); quorate.call_later(5, self._ring, Paid(1))")
+    monkeypatch.setattr(losses, "_TIMERS_TRIED", 1)
+    with pytest.raises(ValueError, match="Paid has lost `n` and gained `m`"):
+        bank.switch(body, paid(field="m: int = 0"))
+
+
+def test_a_record_that_no_timer_holds_may_change(bank_of):  # noqa: F811
+    bank, body = bank_of("pass"), "def _ring(self, value): ..."
+    bank.switch(body, paid())
+    bank["a"].do("quorate.call_later(1, self._ring, 0)")
+    bank.switch(body, paid(field="m: int = 0"))
+    assert bank["a"].show("Paid()") == "Paid(m=0)"
+
+
+@pytest.mark.parametrize("kind", ["frozen", "named tuple", "enum", "integer enum"])
+def test_a_map_misses_no_key_whose_class_has_a_new_name(bank_of, kind):  # noqa: F811
+    def switch(name, body="x: quorate.Map[typing.Any, int] = quorate.Map()"):
+        bank.switch(body, paid(name=name) if kind == "frozen" else head(kind, name))
+        return CLASSES.get(kind, CLASSES["dataclass"])[1].replace("NAME", name)
+
+    bank = bank_of("pass")
+    bank["a"].do(f"self.x[{switch('Paid')}] = 1")
+    key = switch("Payment")
+    with pytest.raises(TypeError, match="stored when Payment had other fields or members, or another name"):
+        bank["a"].show(f"self.x.get({key})")
+    migration = f"def upgrade(self, old): self.y.update(({key}, one) for _, one in old['x'].items())"
+    switch("Payment", f"y: quorate.Map[Payment, int] = quorate.Map()\n{migration}")
+    assert bank["a"].show(f"self.y[{key}]") == "1"
+
+
+@pytest.mark.parametrize(
+    ("place", "migration"),
+    [
+        ("list", "def upgrade(self, old): self.x = [Paid(one['n'], 'EUR') for one in old['x']]"),
+        ("Log", "@staticmethod\ndef upgrade_x(old): return Paid(old['n'], 'EUR')"),
+    ],
+)
+def test_a_migration_replaces_such_a_record(bank_of, place, migration):  # noqa: F811
+    bank, (body, store, value) = bank_of("pass"), UNTYPED[place]
+    bank.switch(body, paid())
+    bank["a"].do(store)
+    bank.switch(f"{body}\n{migration}", paid("unit: str"))
+    assert bank["a"].show(value) == "Paid(n=1, unit='EUR')"
+
+
+def test_such_a_record_is_no_argument_and_does_no_harm_in_a_removed_field(bank_of):  # noqa: F811
+    bank, take = bank_of("pass"), "def take(self, value): ..."
+    bank.switch(f"x: list = []\n{take}", paid())
+    bank["a"].do("self.x.append(Paid(1))")
+    old = sys.modules[bank.path.stem].Paid(1)
+    bank.switch(f"y: list = []\n{take}", paid("unit: str"))
+    bank["a"].do("self.y.append(1)")
+    with pytest.raises(TypeError, match="does the client use another version"):
+        bank["a"].take(old)
