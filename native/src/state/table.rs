@@ -235,11 +235,12 @@ impl Table {
     fn revert<'py>(&mut self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyBytes>>> {
         let mut keys = Vec::new();
         for (number, before) in std::mem::take(&mut self.changed) {
-            let place = self.leaves.place(number);
-            let mut leaf = place.take().unwrap_or_default();
+            let mut leaf = self.leaves.take(number).unwrap_or_default();
             keys.extend(before.changed_keys(&leaf).map(|key| PyBytes::new(py, key)));
             before.bring_back(&mut leaf);
-            *place = Some(leaf).filter(|leaf| !leaf.is_empty());
+            if !leaf.is_empty() {
+                *self.leaves.place(number) = Some(leaf);
+            }
         }
         self.keys = self.keys_before;
         Ok(keys)
@@ -372,7 +373,7 @@ impl Table {
 
     /// Holds the string of a Redis key in msgpack again, after Python has changed its entry. The contents stay the same.
     pub fn write_back(&mut self, py: Python<'_>, address: Address, key: &[u8]) -> PyResult<()> {
-        let Some(leaf) = self.leaves.place(address.leaf) else { return Ok(()) };
+        let Some(leaf) = self.leaves.get_mut(address.leaf) else { return Ok(()) };
         let Some(item) = leaf.find(address.mark, key) else { return Ok(()) };
         if let Some(written) = self.values.written_back(py, item)? {
             leaf.put(address.mark, written.look(), |_| ());
@@ -383,13 +384,12 @@ impl Table {
     /// Removes a key. Returns whether it was there.
     pub fn remove(&mut self, key: &[u8]) -> bool {
         let address = self.address_of(key);
-        let place = self.leaves.place(address.leaf);
-        let Some(leaf) = place else { return false };
+        let Some(leaf) = self.leaves.get_mut(address.leaf) else { return false };
         if !leaf.remove(address.mark, key, |present| self.changed.keep(address, present)) {
             return false;
         }
         if leaf.is_empty() {
-            *place = None;
+            self.leaves.take(address.leaf);
         }
         self.keys -= 1;
         true
@@ -514,7 +514,7 @@ impl Table {
         let held = self.leaves.from(first as u32).map(|(leaf, _)| leaf);
         leaves.extend(held.take_while(|leaf| u64::from(*leaf) >> span == u64::from(number)));
         for leaf in leaves {
-            let present = self.leaves.place(leaf).take().unwrap_or_default();
+            let present = self.leaves.take(leaf).unwrap_or_default();
             self.keys -= present.len();
             self.changed.keep_leaf(leaf, present);
         }

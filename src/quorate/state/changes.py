@@ -21,20 +21,33 @@ class Index:
     in tuples: those of bytes alone are not looked at by the garbage collector, whose pauses would grow with the table.
     """
 
-    __slots__ = ("_bits", "_groups", "shape")
+    __slots__ = ("_bits", "_groups", "hidden", "shape")
 
     def __init__(self, shape: Shape) -> None:
         self.shape = shape
         self._bits = shape.bits
         self._groups: list[dict[int, Keys]] = [{} for _ in range(shape.leaves >> shape.bits)]
         """By their parent, so that the leaves that exist are found in order without a walk over all."""
+        self.hidden: dict[int, Keys] = {}
+        """Leaves whose keys are all gone, and which are not hashed yet. Else each walk would pass them again."""
 
     def keys(self, leaf: int) -> Keys:
         """The keys of a leaf in ascending order."""
-        return self._groups[leaf >> self._bits].get(leaf, ())
+        return self._groups[leaf >> self._bits].get(leaf) or self.hidden.get(leaf, ())
+
+    def hide(self, leaf: int) -> None:
+        """Leave an existing leaf out of `all_keys` and `leaves_from`, until it changes or is shown again."""
+        self.hidden[leaf] = self._groups[self._group_of(leaf)].pop(leaf)
+
+    def show(self, leaf: int) -> None:
+        """One of its keys may be back."""
+        if leaf in self.hidden:
+            self._groups[self._group_of(leaf)][leaf] = self.hidden.pop(leaf)
 
     def add(self, leaf: int, key: bytes) -> None:
         """Note that *leaf* holds *key*."""
+        if self.hidden:
+            self.show(leaf)
         group = self._groups[self._group_of(leaf)]
         keys = group.get(leaf, ())
         position = bisect_left(keys, key)
@@ -43,6 +56,7 @@ class Index:
 
     def replace(self, leaf: int, keys: Keys) -> None:
         """Note that *leaf* holds just *keys*, which are in ascending order."""
+        self.hidden.pop(leaf, None)
         group = self._groups[self._group_of(leaf)]
         if keys:
             group[leaf] = keys
@@ -51,12 +65,12 @@ class Index:
 
     def all_keys(self) -> Iterator[bytes]:
         """The keys of all leaves in order."""
-        return chain.from_iterable(group[leaf] for group in self._groups for leaf in sorted(group))
+        return chain.from_iterable(group[leaf] for group in self._groups if group for leaf in sorted(group))
 
     def leaves_from(self, leaf: int) -> list[int]:
         """Existing leaves in order from number *leaf* on: at least one, if there is one, but not all of them."""
         for group in islice(self._groups, min(self._group_of(leaf), len(self._groups)), None):
-            if leaves := sorted(number for number in group if number >= leaf):
+            if group and (leaves := sorted(number for number in group if number >= leaf)):
                 return leaves
         return []
 

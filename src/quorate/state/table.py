@@ -101,6 +101,8 @@ class Table(Generic[Value]):
         before = self._changes.before
         if key not in before:
             before[key] = self._values.get(key)
+        elif self._index.hidden and key not in self._values:
+            self._index.show(self._shape.leaf_of(key))
         self._values[key] = value
 
     def modify(self, key: bytes) -> Value | None:
@@ -142,6 +144,8 @@ class Table(Generic[Value]):
         """All keys in the table's order. The table must not change meanwhile."""
         self._learn_new_keys()
         keys = list(self._index.all_keys())
+        if len(keys) > 2 * len(self._values):
+            return iter(self.scan(0, sys.maxsize)[1])  # that hides what is gone
         return iter(keys) if len(keys) == len(self._values) else filter(self._values.__contains__, keys)
 
     def select(self, is_wanted: Callable[[bytes], object]) -> list[bytes]:
@@ -150,8 +154,7 @@ class Table(Generic[Value]):
         found = list(filter(is_wanted, self._values))
         if len(found) * _KEYS_SORTED_AS_FAST < len(self._values):
             return [key for _, key in sorted(zip(self._shape.leaves_of(found), found, strict=True))]
-        self._learn_new_keys()
-        return list(filter(set(found).__contains__, self._index.all_keys()))
+        return list(filter(set(found).__contains__, self))
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
         """At least *count* keys from *cursor* on, as whole leaves, and the cursor for the next call. 0 begins and
@@ -164,7 +167,9 @@ class Table(Generic[Value]):
         while leaves := self._index.leaves_from(max(cursor, 0)):
             for leaf in leaves:
                 found = [key for key in self._index.keys(leaf) if key in self._values]
-                if found and len(keys) >= count:
+                if not found:
+                    self._index.hide(leaf)
+                elif len(keys) >= count:
                     return leaf, keys
                 keys += found
             cursor = leaves[-1] + 1
@@ -256,6 +261,8 @@ class Table(Generic[Value]):
     def revert(self) -> Collection[bytes]:
         """Go back to the newest checkpoint, or to the beginning. Returns the keys that had changed since."""
         changed = self._changes.before
+        for leaf in list(self._index.hidden):
+            self._index.show(leaf)
         for key, value in changed.items():
             if value is None:
                 self._values.pop(key, None)
