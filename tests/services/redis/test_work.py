@@ -388,12 +388,53 @@ def test_no_function_of_lua_takes_much_longer_than_it_is_charged():
     assert {loop: slower for loop, slower in slow.items() if slower} == {}
 
 
-def test_long_strings_with_equal_hashes_are_charged():
-    """Lua does not hash the byte before the last. Without a charge these take time with the square of their number."""
-    script = "local long = string.rep('x', 1000) for i = 1000, 1999 do local _ = long .. %s end return 1"
-    subject = with_budget(Subject(), 50_000_000)
-    assert b"needs more work" in subject.ask("EVAL", script % "i .. '.'", 0)
-    assert subject.ask("EVAL", script % "(i % 9) .. '.'", 0) == b":1\r\n"
+MAKERS = [
+    *("long .. n .. '.'", "string.format('%s%d.', long, n)", "table.concat({long, n, '.'})", "cjson.encode({n, long})"),
+    *("cmsgpack.pack(long, n % 256, n > 1255, n > 1511, 1)", "struct.pack('>c0I2B', long, n, 1)"),
+    *("string.gsub(n, '.+', long .. '%0.')", "string.rep(string.format('%-95d', n), 30)"),
+]
+
+
+@pytest.mark.parametrize("maker", MAKERS)
+def test_long_strings_with_equal_hashes_are_charged(maker):
+    """Lua does not hash the bytes before the last. Without a charge these take time with the square of their number."""
+    script = "local long = string.rep('x', 1000) for i = 1000, 1999 do local n = " + "{} local _ = {} end return 1"
+    subject, budget = Subject(), Limits().work
+    many, few = (measure(subject, command("EVAL", script.format(n, maker), 0), budget) for n in ("i", "1000"))
+    assert many[2] == few[2] == b":1\r\n"
+    assert many[1] - few[1] > 10_000_000
+
+
+@pytest.mark.parametrize("reader", ["cjson.decode(ARGV[1])", "for _ in string.gmatch(ARGV[1], '[^,]+') do end"])
+def test_such_strings_are_charged_when_they_are_parts_of_another(reader):
+    subject, budget = Subject(), Limits().work
+    texts = [b"[%b]" % b",".join(b'"%b%d."' % (b"x" * 200, 1000 + i % n) for i in range(1000)) for n in (1000, 1)]
+    many, few = (measure(subject, command("EVAL", f"{reader} return 1", 0, text), budget) for text in texts)
+    assert many[2] == few[2] == b":1\r\n"
+    assert many[1] - few[1] > 10_000_000
+
+
+@pytest.mark.parametrize("size", [60, 500])
+@pytest.mark.parametrize("differs_late", [False, True])
+def test_such_strings_are_charged_as_arguments(size, differs_late):
+    digits = [b"x".join(b"%c" % digit for digit in b"%05d" % number) for number in range(60_000)]
+    alike = [(b"x" * (size - 10) + one + b"x") if differs_late else (one + b"x" * (size - 9)) for one in digits]
+    subject = with_budget(Subject(), 300_000_000)
+    assert b"needs more work" in subject.ask("EVAL", "return #ARGV", 0, *alike)
+    assert subject.ask("EVAL", "return #ARGV", 0, *alike[:1000]) == b":1000\r\n"
+
+
+@pytest.mark.parametrize("words", ["'scan', 0", "'randomkey'", "'keys', '*'"])
+@pytest.mark.parametrize("left", [0, 1])
+def test_keys_that_are_gone_cost_no_time(words, left):
+    subject, count = Subject(), 40_000
+    subject.ask("MSET", *range(2 * count))
+    subject.ask("RANDOMKEY")
+    subject.ask("DEL", *range(2 * left, 2 * count, 2))
+    subject.ask("KEYS", "*")
+    script, budget = command("EVAL", f"while true do redis.call({words}) end", 0), 5 * BUDGET
+    seconds = min(measure(with_budget(subject, budget), script, budget)[0] for _ in range(3))
+    assert seconds / seconds_of_a_unit() / budget < SLOWER_MAX
 
 
 def random_commands(random, count):

@@ -32,6 +32,10 @@ _AN_ARGUMENT: Final = 200
 _A_BYTE: Final = 4
 """The work of starting a script."""
 _LISTED_MAX: Final = 32
+_HASHED_BYTES: Final = 32
+_EARLY: Final = 64
+_A_COMPARISON: Final = 8
+"""The work of comparing two strings that differ in their first `_EARLY` bytes."""
 _PARTS: Final = ("limits", "guards", "replies", "redis", "strings", "tables", "numbers", "basics")
 _MODULES: Final = ("bit", "cjson", "cmsgpack", "library", "patterns", "struct")
 _OUT_OF_WORK, _OUT_OF_MEMORY = 1, 2
@@ -123,6 +127,20 @@ _ANSWERS: Final[dict[bytes, Callable[..., object]]] = {
 }
 
 
+def _work_of_equal_hashes(texts: set[bytes]) -> int:
+    """What `guard made` (lua/guards.lua) charges for strings that a script makes, for those that it is given."""
+    by_hash: dict[tuple[int, bytes], list[bytes]] = {}
+    for text in texts:
+        if (step := len(text) // _HASHED_BYTES + 1) > 1:
+            by_hash.setdefault((len(text), text[: step - 2 : -step]), []).append(text)
+    work = 0
+    for (size, _), alike in by_hash.items():
+        if len(alike) > 1:
+            differ_early = len({text[:_EARLY] for text in alike}) == len(alike)
+            work += len(alike) ** 2 // 2 * (_A_COMPARISON + (0 if differ_early else size // 8))
+    return work
+
+
 class Sandbox:
     """Runs the scripts of one service, one at a time."""
 
@@ -166,6 +184,8 @@ class Sandbox:
         keys, arguments = given or ((), ())
         size = sum(map(len, keys)) + sum(map(len, arguments))
         work.spend(_START + _AN_ARGUMENT * (len(keys) + len(arguments)) + _A_BYTE * size)
+        if len(keys) + len(arguments) > _LISTED_MAX:
+            work.spend(_work_of_equal_hashes({*keys, *arguments}))
         if is_alone or self._state is None:
             self._begin_anew()
         if size + len(bytecode) > _LONG:

@@ -82,6 +82,14 @@ guards["guard made"] = function(text)
     charge(counts[hash] * (30 + size / 8))
 end
 
+-- The same for a string that a library has made, which it returns.
+function box.noted(text, ...)
+    if #text > HASHED_WELL then
+        guards["guard made"](text)
+    end
+    return text, ...
+end
+
 guards["guard values"] = function(...)
     charge(30 * select("#", ...))
 end

@@ -3,7 +3,7 @@
 local box = ...
 local charge, for_scripts, number_of, reserve, text_of = box.charge, box.for_scripts, box.number_of, box.reserve, box.text_of
 local byte, find, gsub, rep, sub = string.byte, string.find, string.gsub, string.rep, string.sub
-local select, type = select, type
+local noted, select, type = box.noted, select, type
 
 local BUFFERED = 4 -- Lua builds a long string in pieces, which stay in memory: so many times its length
 
@@ -19,7 +19,7 @@ for _, name in ipairs({ "lower", "upper", "reverse" }) do
     charged[name] = function(text)
         text = text_of(text, 1)
         reserve(BUFFERED * #text, 2)
-        return plain(text)
+        return noted(plain(text))
     end
     strings[name] = for_scripts(charged[name], name)
 end
@@ -30,7 +30,7 @@ for _, name in ipairs({ "format", "char" }) do
         reserve(BUFFERED * box.size_of({ ... }, select("#", ...)), 1)
         local result = plain(...)
         charge(10 * #result)
-        return result
+        return noted(result)
     end, name)
 end
 
@@ -38,6 +38,7 @@ function charged.sub(text, first, last)
     local part = sub(text, first, last)
     if #part > 64 then
         reserve(#part, 1)
+        noted(part)
     end
     return part
 end
@@ -62,7 +63,7 @@ strings.rep = for_scripts(function(text, count)
         return "" -- Lua itself would count up to two billion for nothing
     end
     reserve(#text * count, 5)
-    return rep(text, count)
+    return noted(rep(text, count))
 end, "rep")
 
 -- The modules search with patterns that pass each character once.
@@ -78,13 +79,13 @@ end
 function charged.gsub(text, pattern, replace)
     local size = BUFFERED * #text
     reserve(size, 5)
-    return gsub(text, pattern, type(replace) ~= "function" and replace or function(...)
+    return noted(gsub(text, pattern, type(replace) ~= "function" and replace or function(...)
         local part = replace(...)
         size = size + BUFFERED * #part
         reserve(size, 0)
         charge(BUFFERED * #part)
         return part
-    end)
+    end))
 end
 
 local function find_plain(text, pattern, init)

@@ -37,7 +37,7 @@ function box.charged.table.concat(list, separator, first, last)
         size = size + #separator + (type(value) == "string" and #value or 24)
     end
     box.reserve(3 * size, 2) -- Lua joins the pieces several times
-    return concat(list, separator, first, last)
+    return box.noted(concat(list, separator, first, last))
 end
 tables.concat = for_scripts(box.charged.table.concat, "concat")
 
