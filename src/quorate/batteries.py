@@ -19,6 +19,7 @@ formats: a new field or public method in them would be answered differently by o
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from copy import deepcopy
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Generic, TypeVar
@@ -27,7 +28,7 @@ import quorate
 from quorate.blocking import Leased, Steps, in_steps, of_client, or_else, sent_as, span_of, waits
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
-from quorate.objects.opened import method_of, watched_as
+from quorate.objects.opened import method_of, watched_as, without_types
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -59,6 +60,19 @@ class Dict(Generic[K, V]):
             del self.entries[key]
         return is_there
 
+    def _compare_and_set(self, key: K, expected: V | None, value: V) -> Steps[bool]:
+        """A client converts a value that was stored before its class changed, and replicas cannot. So if they see a
+        difference, the client looks whether it would see one too."""
+        is_set = yield quorate.call(self.compare_and_set, key, expected, value)
+        if is_set or expected is None or type(expected) in (int, float, str, bytes):
+            return bool(is_set)
+        untyped = without_types(self)
+        stored = yield quorate.call(untyped.get, key)
+        if (method_of(self.set).types["value"].adapt(deepcopy(stored)) == expected) is not True:
+            return False
+        return bool((yield quorate.call(untyped.compare_and_set, key, stored, value)))
+
+    @in_steps(_compare_and_set)
     def compare_and_set(self, key: K, expected: V | None, value: V) -> bool:
         """Atomically set a key to *value* if its value is *expected*. None expects the key to be absent. Returns
         whether it was set."""

@@ -1,9 +1,13 @@
 """A record whose class has changed never turns into a dictionary, even where no annotation names that class."""
 
 import sys
+from dataclasses import make_dataclass
+from enum import Enum
+from typing import NamedTuple
 
 import pytest
 
+import quorate
 from objects.test_migrations import bank_of  # noqa: F401 - a fixture
 from objects.test_narrowed_unions import CLASSES, head
 from quorate.objects import losses
@@ -120,3 +124,55 @@ def test_such_a_record_is_no_argument_and_does_no_harm_in_a_removed_field(bank_o
     bank["a"].do("self.y.append(1)")
     with pytest.raises(TypeError, match="does the client use another version"):
         bank["a"].take(old)
+
+
+def test_two_classes_are_renamed_at_once_while_a_timer_holds_one(bank_of):  # noqa: F811
+    bank, body = bank_of("pass"), "def _ring(self, value: {}): ..."
+    bank.switch(body.format("Paid"), paid())
+    bank["a"].do("quorate.call_later(5, self._ring, Paid(1))")
+    bank.switch(body.format("Payment"), paid(name="Payment").replace("class Entry", "class Line"))
+    assert bank["a"].show("Payment(1), Line('x')") == "(Payment(n=1), Line(text='x'))"
+
+
+def record(name, hint=int):
+    return make_dataclass(name, [("n", hint)], frozen=True)
+
+
+def named_tuple(name):
+    return NamedTuple(name, [("n", int)])
+
+
+RENAMED = {
+    "record": (record("Sku")(1), record("Article")(1)),
+    "named tuple": (named_tuple("Sku")(1), named_tuple("Article")(1)),
+    "enum": (Enum("State", "NEW").NEW, Enum("Phase", "NEW").NEW),
+}
+CONVERTED = RENAMED | {"annotation": (record("User", list[str])(["x", "x"]), record("User", set[str])({"x"}))}
+
+
+@pytest.mark.parametrize("change", CONVERTED)
+def test_compare_and_set_takes_what_get_has_converted(quorate_cluster, change):
+    old, new = CONVERTED[change]
+    quorate_cluster.open(quorate.Dict[str, type(old)], "d")["k"] = old
+    values = quorate_cluster.open(quorate.Dict[str, type(new) | None], "d")
+    assert values["k"] == new
+    assert not values.compare_and_set("absent", new, None)
+    assert [values.compare_and_set("k", new, None) for _ in range(2)] == [True, False]
+
+
+@pytest.mark.parametrize("change", RENAMED)
+def test_the_ready_made_classes_refuse_keys_whose_class_a_client_has_renamed(quorate_cluster, change):
+    old, new = RENAMED[change]
+    quorate_cluster.open(quorate.Dict[type(old), int], "d")[old] = 1
+    quorate_cluster.open(quorate.Set[type(old)], "s").add(old)
+    values, items = (quorate_cluster.open(*one) for one in ((quorate.Dict[type(new), int], "d"), (quorate.Set, "s")))
+    for use in (values.get, lambda key: values.set(key, 2), items.has, items.add):
+        with pytest.raises(TypeError, match="use keys of one class"):
+            use(new)
+    assert values.items() == [(new, 1)]
+
+
+def test_two_enums_with_equal_values_may_be_parts_of_one_key(quorate_cluster):
+    colour, size = Enum("Colour", "RED BLUE"), Enum("Size", "SMALL LARGE")
+    items = quorate_cluster.open(quorate.Set, "s")
+    assert all(map(items.add, [colour.RED, (colour.RED, size.LARGE), (colour.BLUE, size.SMALL), size.LARGE]))

@@ -5,6 +5,7 @@ import random
 import sys
 import time
 from collections import Counter, defaultdict, deque
+from contextlib import nullcontext
 from dataclasses import dataclass, make_dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -215,7 +216,8 @@ def test_values_of_classes_that_replicas_lack_stay_apart(pair):
     if pair[1] != 1:  # an older client sends a member as its value
         values["k"] = values[pair[0]] = pair[0]
         assert not values.compare_and_set("k", pair[1], None)
-        assert pair[1] not in values
+        with pytest.raises(TypeError, match="use keys of one class") if pair[0] == UserId(1) else nullcontext():
+            assert pair[1] not in values
 
 
 def test_models_differ_by_their_extra_fields():

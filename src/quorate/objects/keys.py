@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 from zlib import crc32
 from zoneinfo import ZoneInfo
@@ -44,36 +44,56 @@ def place_of(key: Any) -> bytes:
     return write(key) if type(key) in OWN_PLACE else encode(_normal(key, DEPTH_MAX // 2))
 
 
-def classes_in_key(key: Any) -> Iterator[tuple[str, int]]:
-    """Checksums of what the place of a key takes from its classes: the fields of records, and the values of members.
-    If one of them changes, stored keys have other places than the keys that equal them."""
+class Mark(NamedTuple):
+    """A checksum of what the place of a key takes from one class."""
+
+    cls: str
+    name: str
+    """That of the class, and for an enum that of a member too."""
+    checksum: int
+
+
+def marks_of(key: Any) -> Iterator[Mark]:
+    """What the place of a key takes from its classes: the fields of records, and the values of members. If one of them
+    changes, stored keys have other places than the keys that equal them."""
     if type(key) in (tuple, list, frozenset, set):
-        yield from (found for part in key for found in classes_in_key(part))
+        yield from (found for part in key for found in marks_of(part))
     elif (parts := parts_of(key)) is not None:
-        fields = parts.attributes or {}
+        cls, fields = parts.name, parts.attributes or {}
         if not parts.base:
-            yield parts.name, crc32(write(compared := _compared(key, fields)))
-            yield from classes_in_key([fields.get(name) for name in compared])
+            yield Mark(cls, cls, crc32(write(compared := _compared(key, fields))))
+            yield from marks_of([fields.get(name) for name in compared])
         elif MEMBER in fields:
-            yield f"{parts.name}.{fields[MEMBER]}", (value := crc32(place_of(parts.base[0])))
-            yield f"{parts.name}.{value}", crc32(write(fields[MEMBER]))
+            yield Mark(cls, f"{cls}.{fields[MEMBER]}", value := crc32(place_of(parts.base[0])))
+            yield Mark(cls, f"{cls}.{value}", crc32(write(fields[MEMBER])))
         else:
-            yield from [(parts.name, crc32(write(fields[ITEMS])))] if ITEMS in fields else ()
-            yield from classes_in_key(parts.base)
+            yield from [Mark(cls, cls, crc32(write(fields[ITEMS])))] if ITEMS in fields else ()
+            yield from marks_of(parts.base)
 
 
-def changed_classes(key: Any, stored: Mapping[str, int], renamed: Renamed) -> list[str]:
-    """The classes of a key that have changed since keys were stored with these checksums, also by a new name."""
-    later = {new for old, names in renamed.items() if any(_is_of(one, old) for one in stored) for new in names}
-    return [
-        name.partition(".")[0]
-        for name, checksum in classes_in_key(key)
-        if stored.get(name, checksum) != checksum or (name not in stored and any(_is_of(name, new) for new in later))
-    ]
+def changed_classes(marks: Sequence[Mark], stored: Mapping[str, int], renamed: Renamed) -> Iterator[str]:
+    """The classes of a key that have changed since keys were stored with these marks, if only in their names."""
+    for mark in marks:
+        if stored.get(mark.name, mark.checksum) != mark.checksum or (
+            mark.name not in stored
+            and any(mark.cls in later and _has_class(stored, old) for old, later in renamed.items())
+        ):
+            yield mark.cls
 
 
-def _is_of(name: str, cls: str) -> bool:
-    return f"{name}.".startswith(f"{cls}.")
+def lookalikes(marks: Sequence[Mark], stored: Mapping[str, int]) -> Iterator[str]:
+    """The classes of a key that are new, while another one with their fields or members is stored. Replicas do not hear
+    when a client renames a class, so it may be that one."""
+    for mark in marks:
+        if mark.name not in stored and not _has_class(stored, mark.cls):
+            member = mark.name.removeprefix(mark.cls)
+            alike = (name for name, checksum in stored.items() if checksum == mark.checksum and name.endswith(member))
+            if any(not any(_has_class([name], own.cls) for own in marks) for name in alike):
+                yield mark.cls
+
+
+def _has_class(names: Iterable[str], cls: str) -> bool:
+    return any(f"{name}.".startswith(f"{cls}.") for name in names)
 
 
 def _normal(key: Any, room: int) -> Any:

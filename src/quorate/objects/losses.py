@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterable, Iterator
+from operator import itemgetter
 from typing import Any, Final
 
 from quorate.objects import codec, timers
@@ -90,7 +91,10 @@ def _renamed_fields(names: Iterable[tuple[str, str]], before: Scope, after: Scop
     """Timers have no migrations. The new field of a record would have its default, and not the old one's value."""
     for name, module in sorted(names):
         old = before.find(name, module)
-        for new in filter(None, (after.find(one, module) for one in (name, *after.renamed.get(name, ())))):
-            fields = new.fields.keys() if old is None else old.fields.keys()
-            if (lost := fields - new.fields.keys()) and (gained := new.fields.keys() - fields):
-                yield f"{new.name} has lost `{min(lost)}` and gained `{min(gained)}`"
+        later = [new for one in (name, *after.renamed.get(name, ())) if (new := after.find(one, module))]
+        if old is None or not later:
+            continue
+        # Of several classes that were renamed at once, it has become the one that is most like it.
+        _, new = min(((len(one.fields.keys() ^ old.fields.keys()), one) for one in later), key=itemgetter(0))
+        if (lost := old.fields.keys() - new.fields.keys()) and (gained := new.fields.keys() - old.fields.keys()):
+            yield f"{new.name} has lost `{min(lost)}` and gained `{min(gained)}`"

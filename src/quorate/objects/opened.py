@@ -167,6 +167,12 @@ def open_object(cls: type[_Class], name: str, cluster: Cluster) -> _Class:
     return cast(_Class, opened)
 
 
+def without_types(opened: _Class) -> _Class:
+    """The same object, as `quorate.Dict` for a `quorate.Dict[str, Job]`. It converts no result."""
+    inside = vars(opened)[_OPENED]
+    return cast(_Class, open_object(inside.kind.cls, inside.name, inside.cluster))
+
+
 def call_of_all(cls: type[Any], cluster: Cluster, name: str, call: str, arguments: tuple[Any, ...]) -> Pending[Any]:
     """A call that every class has (`objects.classes.EVERY`)."""
     kind = kind_of(get_origin(cls) or cls)

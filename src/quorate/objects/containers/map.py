@@ -29,7 +29,7 @@ from quorate.objects.containers.base import NEW, UNWRITTEN, Container
 from quorate.objects.forms import EVERY_SECOND, Form, add_form, paired, pairs_in_a_row
 from quorate.objects.hints import VARIABLE, Misfit
 from quorate.objects.instances import StandIn, member_name, parts_of
-from quorate.objects.keys import OWN_PLACE, changed_classes, classes_in_key, place_of
+from quorate.objects.keys import OWN_PLACE, changed_classes, lookalikes, marks_of, place_of
 from quorate.objects.rows import ALIAS, Entry, encode, new_prefix, read_entry
 
 _Key = TypeVar("_Key")
@@ -45,7 +45,7 @@ class _Head(msgspec.Struct, array_like=True):
     prefix: bytes | None = None
     """None: it is the key of the head, as in state format 2."""
     classes: dict[str, int] = {}
-    """What the places of its keys have taken from their classes (`keys.classes_in_key`)."""
+    """What the places of its keys have taken from their classes (`keys.marks_of`)."""
 
 
 _read_head: Final = msgspec.msgpack.Decoder(_Head).decode
@@ -182,11 +182,8 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         if not is_untyped and not contents.is_lenient:
             hash(key)
         place = place_of(key)
-        if head.classes and (changed := changed_classes(key, head.classes, contents.scope.renamed)):
-            raise TypeError(
-                f"the keys of {contents.title} were stored when {min(changed)} had other fields or members, or "
-                "another name: copy its items to a new field or object"
-            )
+        if head.classes:
+            self._refuse_changed_classes(key, head)
         entry = self._entry(head, place)
         if entry is None and head.count and (head.prefix is None or is_untyped):
             return self._find_in_format_2(head, key) or (place, None)
@@ -199,6 +196,20 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             names = f"a {_class_name(key)} and a {_class_name(other)}"
             raise TypeError(f"{contents.title} cannot tell apart {names} with the same value: use keys of one type")
         return place, None
+
+    def _refuse_changed_classes(self, key: Any, head: _Head) -> None:
+        """Such a key would silently miss its entry."""
+        contents, marks = self._contents, list(marks_of(key))
+        for cls in sorted(changed_classes(marks, head.classes, contents.scope.renamed)):
+            raise TypeError(
+                f"the keys of {contents.title} were stored when {cls} had other fields or members, or another name: "
+                "copy its items to a new field or object"
+            )
+        for cls in sorted(lookalikes(marks, head.classes)) if contents.key is VARIABLE else ():
+            raise TypeError(
+                f"{contents.title} has keys of another class with the fields or members of {cls}: use keys of one "
+                "class, and if that has another name now, copy its items to a new object"
+            )
 
     def _find_in_format_2(self, head: _Head, key: Any) -> tuple[bytes, Entry] | None:
         for one in (key, self._contents.key.adapt(key)):
@@ -240,7 +251,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
             self._rows.put(self._prefix(head) + entry.alias, place)
         head.count, head.last = head.count + 1, place
         if written and len(head.classes) < _CLASSES_MAX:
-            head.classes |= sorted(classes_in_key(key))[:_CLASSES_MAX]
+            head.classes |= sorted(mark[1:] for mark in marks_of(key))[:_CLASSES_MAX]
         self._rows.put(self._head_key, encode(head))
         self._keys[place] = key
 
