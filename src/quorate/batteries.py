@@ -19,7 +19,6 @@ formats: a new field or public method in them would be answered differently by o
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from copy import deepcopy
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Generic, TypeVar
@@ -28,7 +27,7 @@ import quorate
 from quorate.blocking import Leased, Steps, in_steps, of_client, or_else, sent_as, span_of, waits
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
-from quorate.objects.opened import method_of, watched_as, without_types
+from quorate.objects.opened import AsStored, method_of, watched_as, without_types
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -66,11 +65,10 @@ class Dict(Generic[K, V]):
         is_set = yield quorate.call(self.compare_and_set, key, expected, value)
         if is_set or expected is None or type(expected) in (int, float, str, bytes):
             return bool(is_set)
-        untyped = without_types(self)
-        stored = yield quorate.call(untyped.get, key)
-        if (method_of(self.set).types["value"].adapt(deepcopy(stored)) == expected) is not True:
+        stored, converted = yield AsStored(quorate.call(self.get, key))
+        if converted != expected:
             return False
-        return bool((yield quorate.call(untyped.compare_and_set, key, stored, value)))
+        return bool((yield quorate.call(without_types(self).compare_and_set, key, stored, value)))
 
     @in_steps(_compare_and_set)
     def compare_and_set(self, key: K, expected: V | None, value: V) -> bool:

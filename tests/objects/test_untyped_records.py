@@ -1,7 +1,7 @@
 """A record whose class has changed never turns into a dictionary, even where no annotation names that class."""
 
 import sys
-from dataclasses import make_dataclass
+from dataclasses import field, make_dataclass
 from enum import Enum
 from typing import NamedTuple
 
@@ -158,6 +158,23 @@ def test_compare_and_set_takes_what_get_has_converted(quorate_cluster, change):
     assert values["k"] == new
     assert not values.compare_and_set("absent", new, None)
     assert [values.compare_and_set("k", new, None) for _ in range(2)] == [True, False]
+
+
+JOBS = {
+    "a new field": [("state", str, field(default="new"))],
+    "a field that the constructor does not set": [("state", str, field(default="new", init=False))],
+}
+
+
+@pytest.mark.parametrize("is_typed", [False, True])
+@pytest.mark.parametrize("change", JOBS)
+def test_a_field_that_is_not_stored_matches_only_its_default(quorate_cluster, change, is_typed):
+    job = make_dataclass("Job", [("n", int), *JOBS[change]])
+    jobs, running = quorate_cluster.open(quorate.Dict[str, job] if is_typed else quorate.Dict, "d"), job(1)
+    quorate_cluster.open(quorate.Dict, "d")["k"] = make_dataclass("Job", [("n", int)])(1)
+    running.state = "running"
+    assert not jobs.compare_and_set("k", running, job(2))
+    assert [jobs.compare_and_set("k", job(1), job(2)) for _ in range(2)] == [True, False]
 
 
 @pytest.mark.parametrize("change", RENAMED)

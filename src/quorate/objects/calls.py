@@ -20,7 +20,7 @@ from uuid import UUID
 import msgspec
 
 from quorate.objects import codec
-from quorate.objects.instances import FIELDS_SET, PRIVATE, StandIn, UnknownRecord, parts_of, plain
+from quorate.objects.instances import EXTRA, FIELDS_SET, PRIVATE, StandIn, UnknownRecord, parts_of, plain
 
 PLAIN: Final = frozenset({int, str, bytes, float, bool, type(None), datetime, date, time, timedelta, Decimal, UUID})
 """Types whose values have no set inside."""
@@ -86,13 +86,12 @@ def encode_all(value: Any, parts: Iterable[Any]) -> bytes:
 
 def stands_for(stored: Any, given: Any) -> bool:
     """Whether *given* is *stored* as a client reads it. The two need not be equal: a client restores the types that
-    state format 2 has dropped, and fills in the fields that a record's class has gained."""
+    state format 2 has dropped. A record with further fields is another one, as only the client knows their defaults."""
     if stored == given:
         return True
     if isinstance(given, UnknownRecord) and isinstance(stored, dict) and (stored or isinstance(stored, StandIn)):
         is_of_its_class = not isinstance(stored, StandIn) or stored.parts.name == given.parts.name
-        names = (name for name in stored if name != FIELDS_SET and (stored[name] is not None or name != PRIVATE))
-        return is_of_its_class and all(name in given and stands_for(stored[name], given[name]) for name in names)
+        return is_of_its_class and stands_for(_compared_fields(stored), _compared_fields(given))
     if isinstance(stored, list | tuple) and isinstance(given, list | tuple):
         return len(stored) == len(given) and all(map(stands_for, stored, given))
     if type(stored) is type(given) is dict and stored.keys() == given.keys():
@@ -106,6 +105,12 @@ def stands_for(stored: Any, given: Any) -> bool:
             return codec.write(stored) == codec.write(given)
         return type(stored) is not float and encode(stored) == encode(given)
     return False
+
+
+def _compared_fields(record: dict[str, Any]) -> dict[str, Any]:
+    """Without pydantic's own attributes, where they say nothing."""
+    hidden = {FIELDS_SET, *(name for name in (EXTRA, PRIVATE) if not record.get(name))}
+    return {name: value for name, value in record.items() if name not in hidden}
 
 
 def _has_instances(value: Any) -> bool:

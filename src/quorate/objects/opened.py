@@ -32,7 +32,7 @@ from quorate.objects.classes import DELETE, EVERY, FIELDS, OF_SERVICE, Kind, kin
 from quorate.objects.exceptions import read_exception
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.hints import classes_of, type_of
-from quorate.objects.instances import OpenScope
+from quorate.objects.instances import OpenScope, Scope
 from quorate.objects.methods import Method
 
 _Class = TypeVar("_Class")
@@ -134,6 +134,17 @@ class _WatchedAs(Pending[Any]):
         return self._other._result(written, has_types)[0] if has_types else super()._result(written, has_types)
 
 
+class AsStored(Pending[tuple[Any, Any]]):
+    """A call whose result comes twice: without any class of this client's, and as usual."""
+
+    def __init__(self, call: Pending[Any]) -> None:
+        super().__init__(call._opened, call.method, call._arguments)
+
+    def _result(self, written: msgspec.Raw, has_types: bool) -> Any:
+        stored = codec.read(written, Scope()) if has_types else msgspec.msgpack.decode(written)
+        return stored, super()._result(written, has_types)
+
+
 def watched_as(name: str) -> Callable[[_Function], _Function]:
     """Let a watch of a method follow the method *name*, whose result is a tuple that begins with this one's. So it also
     yields when the rest of that tuple changes."""
@@ -168,7 +179,7 @@ def open_object(cls: type[_Class], name: str, cluster: Cluster) -> _Class:
 
 
 def without_types(opened: _Class) -> _Class:
-    """The same object, as `quorate.Dict` for a `quorate.Dict[str, Job]`. It converts no result."""
+    """The same object, as `quorate.Dict` for a `quorate.Dict[str, Job]`. It takes any arguments."""
     inside = vars(opened)[_OPENED]
     return cast(_Class, open_object(inside.kind.cls, inside.name, inside.cluster))
 
