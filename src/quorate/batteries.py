@@ -63,7 +63,7 @@ class Dict(Generic[K, V]):
         """A client converts a value that was stored before its class changed, and replicas cannot. So if they see a
         difference, the client looks whether it would see one too."""
         is_set = yield quorate.call(self.compare_and_set, key, expected, value)
-        if is_set or expected is None or type(expected) in (int, float, str, bytes):
+        if is_set or expected is None or type(expected) in (int, str, bytes):
             return bool(is_set)
         stored, converted = yield AsStored(quorate.call(self.get, key))
         if converted != expected:

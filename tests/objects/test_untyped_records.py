@@ -2,6 +2,7 @@
 
 import sys
 from dataclasses import field, make_dataclass
+from decimal import Decimal
 from enum import Enum
 from typing import NamedTuple
 
@@ -147,7 +148,10 @@ RENAMED = {
     "named tuple": (named_tuple("Sku")(1), named_tuple("Article")(1)),
     "enum": (Enum("State", "NEW").NEW, Enum("Phase", "NEW").NEW),
 }
-CONVERTED = RENAMED | {"annotation": (record("User", list[str])(["x", "x"]), record("User", set[str])({"x"}))}
+CONVERTED = RENAMED | {
+    "number": (Decimal("19.99"), 19.99),
+    "annotation": (record("User", list[str])(["x", "x"]), record("User", set[str])({"x"})),
+}
 
 
 @pytest.mark.parametrize("change", CONVERTED)

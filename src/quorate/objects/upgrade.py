@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections import deque
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Set
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
@@ -24,31 +24,48 @@ from quorate.objects.stored import Fields, StoredClass, has_types, shapes_in, wi
 def migrate(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
     """Let an object go through the migrations that it has missed, and store it. Returns its row."""
     seen: dict[str, Any] = {}
-    containers: Collection[str] = stored.history.containers
+    dropped: Set[str] = set()
     for level, migration in stored.missed_by(row):
         if migration.replaced is not None and shapes_in(row) != migration.replaced.fields:
-            row = stored.in_version(stored, migration.replaced, partial(_completed, rows=rows, key=key, row=row))
+            complete = partial(_completed, rows=rows, key=key, row=row, dropped=dropped)
+            row, dropped = stored.in_version(stored, migration.replaced, complete)
         if migration.target and has_types(row):
+            _empty(stored, rows, key, dropped & {migration.target})
             move = partial(StoredClass.move_out, rows=rows, key=key, row=row, name=migration.target, level=level - 1)
-            row = stored.run_migration(migration, move)
+            row, dropped = stored.run_migration(migration, move), dropped - {migration.target}
         elif not migration.target:
-            run = partial(_upgrade, rows=rows, key=key, row=row, seen=seen, migration=migration)
+            run = partial(_upgrade, rows=rows, key=key, row=row, seen=seen, dropped=dropped, migration=migration)
             written, containers = stored.run_migration(migration, run)
-            row = with_level(written, level)
-    for name in (name for name in stored.history.containers if name not in containers):
-        stored.container(rows, key, name).clear()
+            row, dropped = with_level(written, level), stored.history.containers.keys() - containers
+    _empty(stored, rows, key, dropped)
     rows.put(key, row)
     return row
 
 
-def _completed(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
-    """The row as this version would have written it, had the object been used: a migration expects that."""
+def _empty(stored: StoredClass, rows: Rows, key: bytes, names: Set[str]) -> None:
+    """Empty containers that a migration has dropped. That waits, as the next migration may still read them from `old`,
+    but only until a version has a container of that name again."""
+    for name in sorted(names):
+        stored.container(rows, key, name).clear()
+
+
+def _completed(stored: StoredClass, rows: Rows, key: bytes, row: bytes, dropped: Set[str]) -> tuple[bytes, Set[str]]:
+    """The row as this version would have written it, had the object been used: a migration expects that. Also the
+    containers that are still dropped."""
+    _empty(stored, rows, key, dropped & stored.kind.containers.keys())
     fields = stored.read(row)
-    return row if fields.misfits else stored.assemble(rows, key, fields).stored_alone()
+    row = row if fields.misfits else stored.assemble(rows, key, fields).stored_alone()
+    return row, dropped - stored.kind.containers.keys()
 
 
 def _upgrade(
-    stored: StoredClass, rows: Rows, key: bytes, row: bytes, seen: dict[str, Any], migration: Migration
+    stored: StoredClass,
+    rows: Rows,
+    key: bytes,
+    row: bytes,
+    seen: dict[str, Any],
+    dropped: Set[str],
+    migration: Migration,
 ) -> tuple[bytes, Collection[str]]:
     """Run this version's `upgrade`. Returns the row, and the names of the containers that the version has."""
     before = stored if migration.replaced is None else replace(stored, level=migration.replaced.level)
@@ -68,6 +85,7 @@ def _upgrade(
     given = {name: one for name, one in fields.values.items() if name in kind.containers or not is_of_format_2}
     writer = stored if has_types(row) else replace(stored, is_lenient=True)  # `old` has lists for sets then
     changed = ChangedRows(rows)  # the containers of `old` stay as they were meanwhile
+    _empty(stored, changed, key, dropped & kind.containers.keys())
     loaded = writer.assemble(changed, key, Fields(given, {}, {}))
     defaults = [name for name in kind.fields if name not in given and name not in kind.containers]
     run = partial(_call_upgrade, kind.upgrades[""], loaded.instance, old, may_return=is_of_format_2)

@@ -1,0 +1,35 @@
+"""An object that sleeps through versions ends as one that is used under each of them."""
+
+from itertools import product
+
+import pytest
+
+from objects.test_migrations import bank_of  # noqa: F401 - a fixture
+
+FIELDS = {"none": "", "dict": "x: dict[str, int] = {}", "Map": "x: quorate.Map[str, int] = quorate.Map()"}
+MIGRATIONS = {
+    "-": "",
+    "upgrade": "@quorate.migration('{0}')\ndef upgrade(self, old): self.n += {0}",
+    "entries": "@staticmethod\n@quorate.migration('{0}')\ndef upgrade_x(old): return old + {0}",
+}
+COURSES = [
+    *(
+        ("Map", ("none", "upgrade"), ("Map", one), last)
+        for one, last in product(MIGRATIONS, [("Map", "upgrade"), ("Map", "-")])
+    ),
+    *(("dict", ("dict", "upgrade"), ("Map", one), ("Map", last)) for one, last in product(MIGRATIONS, repeat=2)),
+]
+
+
+@pytest.mark.parametrize("course", COURSES, ids=str)
+def test_a_map_that_goes_or_comes_between_migrations(bank_of, course):  # noqa: F811
+    first, *later = course
+    bank = bank_of(f"n: int = 0\n{FIELDS[first]}")
+    for name in ("awake", "asleep"):
+        bank[name].do("self.x['k'] = 5")
+    for number, (field, migration) in enumerate(later, start=1):
+        bank.switch(f"n: int = 0\nv{number}: int = 0\n{FIELDS[field]}\n{MIGRATIONS[migration].format(number)}")
+        bank["awake"].do("pass")
+    awake, asleep = (bank[name].show("self.n, dict(self.x)") for name in ("awake", "asleep"))
+    assert asleep == awake
+    assert ("'k'" in awake) == (first == "dict")
