@@ -25,6 +25,7 @@ from quorate.errors import require
 from quorate.messages.tree import EMPTY, Path, leaf_digest
 from quorate.state.changes import Changes, Index
 from quorate.state.codec import Codec, Value
+from quorate.state.compaction import compact
 from quorate.state.tree import HashTree, Shape
 
 _decode_leaf = msgspec.msgpack.Decoder(list).decode
@@ -151,6 +152,7 @@ class Table(Generic[Value]):
     def select(self, is_wanted: Callable[[bytes], object]) -> list[bytes]:
         """The wanted keys, in the table's order. It is five times quicker than looking at each key in that order, as
         neighbours in the order are far apart in memory."""
+        compact(self._values)
         found = list(filter(is_wanted, self._values))
         if len(found) * _KEYS_SORTED_AS_FAST < len(self._values):
             return [key for _, key in sorted(zip(self._shape.leaves_of(found), found, strict=True))]

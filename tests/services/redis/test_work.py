@@ -424,7 +424,7 @@ def test_such_strings_are_charged_as_arguments(size, differs_late):
     assert subject.ask("EVAL", "return #ARGV", 0, *alike[:1000]) == b":1000\r\n"
 
 
-@pytest.mark.parametrize("words", ["'scan', 0", "'randomkey'", "'keys', '*'"])
+@pytest.mark.parametrize("words", ["'scan', 0", "'randomkey'", "'keys', '*'", "'keys', 'x*'"])
 @pytest.mark.parametrize("left", [0, 1])
 def test_keys_that_are_gone_cost_no_time(words, left):
     subject, count = Subject(), 40_000
@@ -432,9 +432,28 @@ def test_keys_that_are_gone_cost_no_time(words, left):
     subject.ask("RANDOMKEY")
     subject.ask("DEL", *range(2 * left, 2 * count, 2))
     subject.ask("KEYS", "*")
+    assert is_as_quick_as_charged(subject, words)
+
+
+def is_as_quick_as_charged(subject, words):
     script, budget = command("EVAL", f"while true do redis.call({words}) end", 0), 5 * BUDGET
     seconds = min(measure(with_budget(subject, budget), script, budget)[0] for _ in range(3))
-    assert seconds / seconds_of_a_unit() / budget < SLOWER_MAX
+    return seconds / seconds_of_a_unit() / budget < SLOWER_MAX
+
+
+@pytest.mark.parametrize(("add", "remove"), [("ZADD", "ZREM"), ("HSET", "HDEL"), ("SADD", "SREM")])
+def test_elements_that_are_gone_cost_no_time(add, remove):
+    subject, count = Subject(), 100_000
+    subject.ask(add, "k", *(word for number in range(count) for word in (number, number)))
+    subject.ask(remove, "k", *range(3, count))
+    assert is_as_quick_as_charged(subject, "'copy', 'k', 'other', 'replace'")
+
+
+def test_keys_that_have_expired_are_charged_where_they_are_passed_over():
+    subject, count = Subject(), 20_000
+    subject.run(b"".join(command("SET", number, 1, "PX", 100_000) for number in range(count)))
+    subject.time += 200_000_000
+    assert measure(subject, command("RANDOMKEY"), Limits().work)[1] > 300 * count
 
 
 def random_commands(random, count):

@@ -29,8 +29,9 @@ from quorate.redis.engine.settings import EVENTS, LONGEST, SharedSettings
 from quorate.redis.engine.splitting import A_SPLIT_ELEMENT, LARGE, MOST_WHOLE, LargeKeys, elements_in, has_outgrown
 from quorate.redis.engine.values import Entry, EntryCodec
 from quorate.redis.engine.watcher import Watcher, wanted_events
-from quorate.redis.engine.work import LONG_STRING, Work
+from quorate.redis.engine.work import A_LOOK_AT_A_DEADLINE, LONG_STRING, Work
 from quorate.state import Forest, PlainCodec, Shape, Table
+from quorate.state.compaction import compact
 
 Kind = TypeVar("Kind")
 
@@ -275,6 +276,7 @@ class Database:
         """Those of *keys* that have not expired. The table has to hold all of them."""
         if not self._schedule.is_behind:
             return keys
+        self._work.owe(A_LOOK_AT_A_DEADLINE * len(keys))
         deadline_of, now = self.deadlines.get, self._clock.milliseconds
         return [key for key in keys if deadline_of(key, now) >= now]
 
@@ -282,6 +284,7 @@ class Database:
         """How many keys there are, and how many of them expire later."""
         expired = 0
         if self._schedule.is_behind:
+            compact(self.deadlines)
             expired = sum(map(self._clock.milliseconds.__gt__, self.deadlines.values()))
         return len(self.table) - expired, len(self.deadlines) - expired
 

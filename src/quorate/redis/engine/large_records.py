@@ -15,6 +15,7 @@ from sortedcontainers import SortedList
 from quorate.redis.engine.pages import Paged, same_as
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.values import MemberSet
+from quorate.state.compaction import compact
 
 RECORDS_A_PAGE = 16
 _A_REMOVED_RECORD: Final = 2000
@@ -85,6 +86,8 @@ class Records(Paged):
         place, last = self.positions.pop(name), self.names.pop()
         if place < len(self.names):
             self.names[place], self.positions[last] = last, place
+        compact(self.contents)
+        compact(self.positions)
 
     def _assign(self, name: Any, contents: Any) -> None:
         self._has_gone(name, self.contents[name])

@@ -14,6 +14,8 @@ AN_ARGUMENT: Final = 300
 """What every command costs, besides one unit for each byte of its arguments and of its reply."""
 AN_ADDITION: Final = 5000
 """What XADD costs besides that, and ZADD of one member."""
+A_LOOK_AT_A_DEADLINE: Final = 500
+"""To list a key, and to see whether it has expired."""
 A_NEW_BYTE: Final = 8
 """What a byte costs that a command adds to the data and that no client has sent. So the budget bounds memory too."""
 LONG_STRING: Final = 64 << 10

@@ -187,7 +187,12 @@ local function ask_for_module(question, ...)
 end
 
 local function make(name, is_shared)
-    return box.read_only(box.modules[name](ask_for_module, charge_steps, for_scripts, nothing), is_shared)
+    local module = box.modules[name](ask_for_module, charge_steps, for_scripts, nothing)
+    if name == "struct" then -- not in its own file, whose steps state format 2 counts
+        local unpack = module.unpack
+        module.unpack = function(layout, data, init) return unpack(layout, data, box.whole(init, 3)) end
+    end
+    return box.read_only(module, is_shared)
 end
 
 -- Job queues use these in every script, and making them takes longer than most scripts do. Only cjson remembers anything.

@@ -124,6 +124,18 @@ function box.number_of(value, number)
     return tonumber(value or false) or number and expected("number", value, number)
 end
 
+-- An optional position or count. Lua drops its fraction.
+function box.whole(value, number)
+    if value == nil then
+        return nil
+    end
+    value = box.number_of(value, number)
+    if value > -2 ^ 31 and value < 2 ^ 31 then
+        return value - value % (value < 0 and -1 or 1)
+    end
+    return value > 0 and 2 ^ 31 - 1 or 1 - 2 ^ 31
+end
+
 local function line_of_script()
     for level = 3, 200 do
         local info = getinfo(level, "Sl")

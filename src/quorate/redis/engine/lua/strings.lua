@@ -3,7 +3,7 @@
 local box = ...
 local charge, for_scripts, number_of, reserve, text_of = box.charge, box.for_scripts, box.number_of, box.reserve, box.text_of
 local byte, find, gsub, rep, sub = string.byte, string.find, string.gsub, string.rep, string.sub
-local noted, select, type = box.noted, select, type
+local noted, select, type, whole = box.noted, select, type, box.whole
 
 local BUFFERED = 4 -- Lua builds a long string in pieces, which stay in memory: so many times its length
 
@@ -93,8 +93,8 @@ local function find_plain(text, pattern, init)
     if #pattern > 256 then
         charge(#text * a_place)
     end
-    init = as_number(init)
     local first, last = find(text, pattern, init, true)
+    init = init and (init < 0 and #text + init or init)
     local passed = (last or #text) - (init and init > 0 and init <= #text and init or 0)
     charge(passed > 0 and passed * a_place or 0)
     if first then
@@ -106,14 +106,18 @@ end
 -- Matching a pattern can take time without end, inside one instruction. So patterns are matched by Lua code, whose steps
 -- count. A search for plain text is left to Lua itself.
 for _, name in ipairs({ "find", "match", "gmatch", "gsub" }) do
-    strings[name] = for_scripts(function(text, pattern, ...)
+    strings[name] = for_scripts(function(text, pattern, third, fourth)
         text, pattern = text_of(text, 1), text_of(pattern, 2)
-        local init, is_plain = ...
         charge(30 * #pattern)
-        if name == "find" and (is_plain or not find(pattern, "[%^%$%*%+%?%.%(%[%%%-]")) then
-            return find_plain(text, pattern, init)
+        if name == "gsub" then
+            fourth = whole(fourth, 4)
+        elseif name ~= "gmatch" then
+            third = whole(third, 3)
         end
-        return box.instance("patterns")[name](text, pattern, ...)
+        if name == "find" and (fourth or not find(pattern, "[%^%$%*%+%?%.%(%[%%%-]")) then
+            return find_plain(text, pattern, third)
+        end
+        return box.instance("patterns")[name](text, pattern, third, fourth)
     end, name)
 end
 strings.gfind = strings.gmatch
