@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from quorate.nesting import call_nested
 from quorate.objects import codec
+from quorate.objects.classes import Kind
 from quorate.objects.containers.base import Container
 from quorate.objects.hints import Misfit
 from quorate.objects.instances import UnknownRecord
@@ -77,10 +78,7 @@ def _upgrade(
     seen |= old
 
     kind, is_of_format_2 = stored.kind, migration.of_format_2 is not None
-    for name in (name for name in kind.fields if name not in kind.containers):
-        if isinstance(old.get(name), Container) and old[name].is_attached and old[name]:
-            fields.values.pop(name, None)
-            fields.misfits[name] = Misfit(f"it was a {type(old[name]).__name__}")
+    _note_former_containers(kind, fields, old)
     # Under state format 2 a migration began with the defaults, and it may rely on that.
     given = {name: one for name, one in fields.values.items() if name in kind.containers or not is_of_format_2}
     writer = stored if has_types(row) else replace(stored, is_lenient=True)  # `old` has lists for sets then
@@ -100,6 +98,14 @@ def _upgrade(
     row = loaded.stored_alone()
     changed.pass_on()
     return row, kind.containers
+
+
+def _note_former_containers(kind: Kind, fields: Fields, old: _Old) -> None:
+    """A plain field that was a `Map` or a `Log` with entries does not fit: `upgrade` has to set it."""
+    for name in (name for name in kind.fields if name not in kind.containers):
+        if isinstance(old.get(name), Container) and old[name].is_attached and old[name]:
+            fields.values.pop(name, None)
+            fields.misfits[name] = Misfit(f"it was a {type(old[name]).__name__}")
 
 
 def _call_upgrade(upgrade: Callable[..., Any], instance: Any, old: _Old, *, may_return: bool) -> None:
