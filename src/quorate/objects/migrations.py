@@ -38,6 +38,10 @@ _BACK_OR_ON: Final = (
     "{title} has the fields that it had before its last migration, and not that migration. To go back, use the files "
     "of version {version} unchanged. To go on, keep the migration in this version"
 )
+_FOLLOWED: Final = (
+    "{title} is an earlier migration, and the one after it expects other fields. To correct it, go back to version "
+    "{version} with its files unchanged, correct it there, and then go forward again"
+)
 _NEAR_MISS: Final = (
     "{title} looks like a migration, and is none: call its parameter `old`, and the object `self`. If it is something "
     "else, rename it"
@@ -200,7 +204,8 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
         for one in migrations[history.level : known]:
             one.is_abandoned = one.is_abandoned or one not in own
     level, history.level = history.level, _level_of(history, own, shapes, version)
-    objections += _unclear_direction(history, kind, shapes) + _stranded_entries(history, kind, level)
+    objections += _late_corrections(history, kind, own, shapes) or _unclear_direction(history, kind, own, shapes)
+    objections += _stranded_entries(history, kind, level)
     for one in own:
         _note_version(one, history, kind, version, is_new=one not in migrations[:level])
         one.after = shapes[one.target]
@@ -287,13 +292,24 @@ def _level_of(history: History, own: list[Migration], shapes: dict[str, int], ve
     return level
 
 
-def _unclear_direction(history: History, kind: Kind, shapes: dict[str, int]) -> list[str]:
+def _late_corrections(history: History, kind: Kind, own: list[Migration], shapes: dict[str, int]) -> list[str]:
+    """A correction runs with the class of its own version. A migration after it would get fields that it never knew."""
+    objections = []
+    for one in own:
+        later = history.migrations[history.migrations.index(one) + 1 : history.level]
+        following = next((other for other in later if other.target == one.target and not other.is_abandoned), None)
+        if following is not None and following.replaced is not None and following.before != shapes[one.target]:
+            objections.append(_FOLLOWED.format(title=_title_of(kind, one.target), version=following.replaced.version))
+    return objections
+
+
+def _unclear_direction(history: History, kind: Kind, own: list[Migration], shapes: dict[str, int]) -> list[str]:
     """A version that drops the last migration, and has the fields from before it, may mean to go back or to go on."""
     last = {one.target: one for one in history.migrations[: history.level] if not one.is_abandoned}
     return [
         _BACK_OR_ON.format(title=kind.cls.__name__, version=one.replaced.version)
         for target, one in last.items()
-        if target not in kind.upgrades and one.replaced is not None
+        if one not in own and one.replaced is not None
         if shapes.get(target) == one.before != history.shapes.get(target) and one.before != one.after
     ]
 
