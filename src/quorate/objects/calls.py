@@ -108,7 +108,7 @@ def stands_for(stored: Any, given: Any) -> bool:
 
 
 def _compared_fields(record: dict[str, Any]) -> dict[str, Any]:
-    """Without pydantic's own attributes, where they say nothing."""
+    """The fields of a record, without pydantic's list of set fields and its empty extra or private attributes."""
     hidden = {FIELDS_SET, *(name for name in (EXTRA, PRIVATE) if not record.get(name))}
     return {name: value for name, value in record.items() if name not in hidden}
 

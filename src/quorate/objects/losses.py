@@ -46,6 +46,7 @@ def _reordered_tuples(before: Served, after: Served) -> Iterator[str]:
 
 def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]:
     methods, awaited, held = {}, timers.awaited(rows), _Held()
+    has_untried = sum(awaited.values()) > _TIMERS_TRIED
     for (name, method, *parameters), count in awaited.items():
         cls: Any = after.classes[name].kind.cls if name in after.classes else None
         found = timers.method_named(cls, method) if inspect.isfunction(getattr(cls, method, None)) else None
@@ -53,7 +54,7 @@ def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]
             yield f"{count} timers wait for {name}.{method}({', '.join(parameters)}): {_KEEP_IT}"
             return
         methods[name, method] = found
-        if sum(awaited.values()) > _TIMERS_TRIED and name in before.classes:
+        if has_untried and name in before.classes:
             held.add_all(_possible_classes(before.classes[name], found))
     for timer in timers.some(rows, _TIMERS_TRIED):
         codec.read(timer.arguments, held)

@@ -44,8 +44,8 @@ def migrate(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
 
 
 def _empty(stored: StoredClass, rows: Rows, key: bytes, names: Set[str]) -> None:
-    """Empty containers that a migration has dropped. That waits, as the next migration may still read them from `old`,
-    but only until a version has a container of that name again."""
+    """Empty containers that a migration has dropped. The next migration may still read them from `old`, so this is done
+    after the last one, or as soon as a version has a container of that name again."""
     for name in sorted(names):
         stored.container(rows, key, name).clear()
 

@@ -198,7 +198,7 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return place, None
 
     def _refuse_changed_classes(self, key: Any, head: _Head) -> None:
-        """Such a key would silently miss its entry."""
+        """Raise TypeError if a key's class has changed since keys were stored, as it would silently miss its entry."""
         contents, marks = self._contents, list(marks_of(key))
         for cls in sorted(changed_classes(marks, head.classes, contents.scope.renamed)):
             raise TypeError(
