@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import gc
-import time
-from functools import cache
 from random import Random
 
 import msgspec
@@ -22,58 +19,25 @@ from quorate.redis.rdb.packed import write_listpack
 from quorate.redis.rdb.payload import seal
 from quorate.redis.rdb.writing import write_length, write_string
 from services.redis.conftest import Subject, command
+from services.redis.measuring import (
+    BUDGET,
+    SLOWER_MAX,
+    functions_of_lua,
+    measure,
+    seconds_of_a_unit,
+    too_slow,
+    with_budget,
+)
 from services.redis.random_commands import TEMPLATES, random_command
 
 MB = 1 << 20
-BUDGET = 10_000_000
-SLOWER_MAX = 12
-"""No unit of work may take so many times as long as one of a script that sets keys."""
 AGAIN = b"-%b\r\n" % POSTPONED.encode()
 ENDLESS = " while true do end"
-
-
-def with_budget(subject, budget=BUDGET):
-    """A service with the same state and a smaller budget."""
-    subject.service._limits = Limits(work=budget)
-    subject.service.execute = lambda operation, context: subject.service.go_on(operation, context, None)
-    return subject
 
 
 def transact(subject, commands):
     subject.asked += 1
     return subject.service.execute(encode_operation(Transaction(0, 2, commands, [])), subject.context())
-
-
-def measure(subject, commands, budget=BUDGET):
-    """The processor time of an operation, the work that it was charged, and its reply."""
-    gc.disable()
-    try:
-        start = time.process_time()
-        reply = subject.run(commands)
-        seconds = time.process_time() - start
-    finally:
-        gc.enable()
-    charged = budget - min(subject.service._keyspace.work.left, 0 if b"operation_work_ms" in reply else budget)
-    return seconds, budget if b"needs more work" in reply else charged, reply
-
-
-@cache
-def seconds_of_a_unit():
-    subject, script = with_budget(Subject()), command("EVAL", "for i = 1, 1e9 do redis.call('set', i, i) end", 0)
-    return sorted(measure(subject, script)[0] for _ in range(5))[2] / BUDGET
-
-
-def too_slow(subject, commands, budget=BUDGET):
-    """How many times slower than it should be the operation is, if that is too much three times."""
-    for attempt in range(3):
-        if attempt:
-            seconds_of_a_unit.cache_clear()  # the machine may have become slower since
-        seconds, charged, _ = measure(subject, commands, budget)
-        subject.service.revert()
-        slower = seconds / seconds_of_a_unit() / (charged + BUDGET // 10)
-        if slower < SLOWER_MAX:
-            return None
-    return round(slower)
 
 
 @pytest.fixture(scope="module")
@@ -372,16 +336,7 @@ CODE = [
 
 def test_no_function_of_lua_takes_much_longer_than_it_is_charged():
     subject = with_budget(Subject())
-    listing = """local names = {}
-        for name, value in pairs(_G) do names[#names + 1] = type(value) == 'function' and name or nil end
-        for name in string.gmatch('string table math coroutine redis cjson cmsgpack struct bit', '%a+') do
-            for field, value in pairs(_G[name]) do
-                names[#names + 1] = type(value) == 'function' and name .. '.' .. field or nil
-            end
-        end
-        return table.concat(names, ' ')"""
-    names = subject.ask("EVAL", listing, 0).split(b"\r\n")[1].decode().split()
-    assert len(names) > 110
+    names = functions_of_lua()
     loops = [f"pcall(function() {code} end)" for code in CODE]
     loops += [" ".join(f"pcall({name}, {each})" for each in ARGUMENTS) for name in names]
     slow = {loop[:60]: too_slow(subject, command("EVAL", f"{VALUES} while true do {loop} end", 0)) for loop in loops}
@@ -403,6 +358,9 @@ def test_long_strings_with_equal_hashes_are_charged(maker):
     many, few = (measure(subject, command("EVAL", script.format(n, maker), 0), budget) for n in ("i", "1000"))
     assert many[2] == few[2] == b":1\r\n"
     assert many[1] - few[1] > 10_000_000
+    small = with_budget(Subject(), 50_000_000)
+    assert b"needs more work" in small.ask("EVAL", script.format("i", maker), 0)
+    assert small.ask("EVAL", script.format("i % 9", maker), 0) == b":1\r\n"
 
 
 @pytest.mark.parametrize("reader", ["cjson.decode(ARGV[1])", "for _ in string.gmatch(ARGV[1], '[^,]+') do end"])
