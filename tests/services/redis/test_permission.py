@@ -109,6 +109,21 @@ def test_nothing_that_looks_at_all_keys(words: str) -> None:
     assert execute(service, "EXISTS", "secret", prefixes=()) == b":1\r\n"
 
 
+@pytest.mark.parametrize("state_format", [2, 3])
+def test_the_scripts_of_others_cannot_be_flushed_from_format_3_on(state_format: int) -> None:
+    service = RedisService()
+
+    def ask(*words: str, prefixes: tuple[bytes, ...] = PREFIXES) -> bytes:
+        operation = encode_operation(Pipeline(0, 2, command(*words)))
+        return service.execute(operation, context(prefixes)._replace(state_format=state_format))
+
+    digest = ask("SCRIPT", "LOAD", "return 1", prefixes=()).split()[1].decode()
+    refusal = b"-NOPERM this user has no permissions to run the 'script|flush' command\r\n"
+    assert ask("SCRIPT", "FLUSH") == (refusal if state_format == 3 else b"+OK\r\n")
+    assert ask("SCRIPT", "EXISTS", digest) == b"*1\r\n:%d\r\n" % (state_format == 3)
+    assert ask("SCRIPT", "FLUSH", prefixes=()) == b"+OK\r\n"
+
+
 def test_each_command_of_a_pipeline_and_of_a_transaction_is_judged() -> None:
     service = RedisService()
     commands = command("SET", "a:1", "x") + command("SET", "c", "x") + command("GET", "a:1")

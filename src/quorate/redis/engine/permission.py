@@ -2,7 +2,7 @@
 
 Stricter than Redis in one point: what concerns all keys, whatever they are called (KEYS, SCAN, RANDOMKEY, FLUSHALL,
 FLUSHDB, SWAPDB, CONFIG SET, and what changes libraries of functions), is refused to a client that has prefixes.
-DBSIZE and INFO, which count keys, are not.
+So is SCRIPT FLUSH, by `scripting.script`. DBSIZE and INFO, which count keys, are not.
 """
 
 from __future__ import annotations

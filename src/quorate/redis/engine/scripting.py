@@ -9,6 +9,7 @@ from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.errors import (
     NOT_AN_INTEGER,
     CommandError,
+    no_permission_for,
     unknown_subcommand,
     wrong_arity,
 )
@@ -66,6 +67,8 @@ def script(call: Call, arguments: list[bytes]) -> bytes:
         case b"flush":
             if len(rest) > 1 or (rest and rest[0].lower() not in (b"async", b"sync")):
                 raise CommandError("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
+            if call.prefixes and call.keyspace.clock.state_format >= 3:  # the scripts are those of all clients
+                raise no_permission_for("script|flush")
             call.keyspace.scripts.clear()
             return OK
         case b"load" if len(rest) == 1:
