@@ -50,10 +50,13 @@ def test_no_setting_of_cjson_outlasts_a_script(subject):
         "local seen = {} for name, set in pairs(%s) do if name:find('code_') then %s end end return cjson.encode(seen)"
     )
     look = each % ("%s", "seen[name] = {set()}")
+    change = "local now = set() if now == true or now == false then set(not now) else set(7) end"
     new = subject.ask("EVAL", look % "cjson.new()", 0)
     assert new.count(b"code_") == 7
     for ending in ("", "error('own')"):
-        subject.ask("EVAL", (each % ("cjson", "set(77, 77, 77)")).replace("return", f"{ending} return"), 0)
+        script = "cjson.encode_sparse_array(nil, 7, 7) " + each % ("cjson", change + " seen[name] = {set()}")
+        changed = subject.ask("EVAL", script.replace("return", f"{ending} return"), 0)
+        assert (b"own" if ending else b"[true,7,7]") in changed
         assert subject.ask("EVAL", look % "cjson", 0) == new
 
 
@@ -107,7 +110,8 @@ def test_no_key_is_placed_by_its_address(subject, script):
     [
         ("local t = {} function t:f(a, b, c, ...) end", b"at most 3 named parameters"),
         ("return unpack({1}, 0, 2^31 - 1)", b"too many results to unpack"),
-        ("return struct.unpack('d', '12345678', -3)", b"offset out of range"),
+        ("return struct.unpack('d', '12345678', -3)", b"data string too short"),
+        ("return struct.unpack('bc0d', '\\250' .. '12345678')", b"offset out of range"),
         ("error('not enough memory', 0)", b"-ERR not enough memory script:"),
         ("coroutine.yield()", b"attempt to yield across"),
         ("error(setmetatable({}, {__index = function() while true do end end}))", b"-ERR unknown error"),

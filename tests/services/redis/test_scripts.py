@@ -340,9 +340,16 @@ def test_a_script_cannot_close_the_parenthesis_of_the_guard(key: str) -> None:
     assert evaluate(f"local t = {{}} t[{key}] = 1").startswith(b"-ERR Error compiling")
 
 
-@pytest.mark.parametrize("call", ["math.randomseed(0/0)", "math.randomseed({})", "redis.acl_check_cmd({})"])
-def test_a_wrong_argument_is_an_error_of_the_script(call: str) -> None:
-    assert b"bad argument #1" in Subject().ask("EVAL", call, 0)
+@pytest.mark.parametrize(
+    ("call", "problem"),
+    [
+        ("math.randomseed(0/0)", b"bad argument #1"),
+        ("math.randomseed({})", b"bad argument #1"),
+        ("redis.acl_check_cmd({})", b"arguments must be strings or integers script:"),
+    ],
+)
+def test_a_wrong_argument_is_an_error_of_the_script(call: str, problem: bytes) -> None:
+    assert problem in Subject().ask("EVAL", call, 0)
 
 
 @pytest.mark.parametrize("places", ["0, 2^31 - 1", "-2^31, 2^31 - 1", "-2^31", "2^31, 2^32", "'0', '2147483647'"])

@@ -75,8 +75,8 @@ class _Function:
         """The first register that the function itself never uses."""
         self._is_main = is_main
         self._names: dict[bytes, int] = {}
-        self._commands: set[int] = set()
-        """The registers that were given a field `call` or `pcall`, and were not called since."""
+        self._raising: set[int] = set()
+        """The registers that were given `error`, or a field `call` or `pcall`, and were not called since."""
 
     def _call(self, guard: bytes, operands: list[int], at: int | None = None, results: int = 0) -> Iterator[int]:
         at = self._free if at is None else at
@@ -138,13 +138,20 @@ class _Function:
     def field(self, word: int, a: int, b: int, c: int) -> list[int]:
         """t.call"""
         if c >= _CONSTANT and self.constants[c - _CONSTANT] in _COMMAND_NAMES:
-            self._commands.add(a)
+            self._raising.add(a)
+        return [word]
+
+    def variable(self, word: int, a: int, b: int, c: int) -> list[int]:
+        """A global variable."""
+        if self.constants[word >> 14] == _ERROR:
+            self._raising.add(a)
         return [word]
 
     def call(self, word: int, a: int, b: int, c: int) -> list[int]:
-        """`return redis.call(...)` is no tail call here. Lua would forget the line, which an error has to name."""
-        keeps_line = word & 63 == Op.TAILCALL and (self._is_main or a in self._commands)
-        self._commands.discard(a)
+        """`return redis.call(...)` and `return error(...)` are no tail calls here. Lua would forget the line, which an
+        error has to name."""
+        keeps_line = word & 63 == Op.TAILCALL and (self._is_main or a in self._raising)
+        self._raising.discard(a)
         return [_instruction(Op.CALL, a, b) if keeps_line else word]
 
 
@@ -153,6 +160,7 @@ def _text_constant(text: bytes) -> bytes:
 
 
 _COMMAND_NAMES: Final = (_text_constant(b"call"), _text_constant(b"pcall"))
+_ERROR: Final = _text_constant(b"error")
 _Guards = dict[int, Callable[[_Function, int, int, int, int], list[int]]]
 _TRUSTED: Final[_Guards] = {Op.CONCAT: _Function.concatenation}
 _GUARDS: Final[_Guards] = {
@@ -161,6 +169,7 @@ _GUARDS: Final[_Guards] = {
     **dict.fromkeys((Op.CALL, Op.TAILCALL), _Function.call),
     Op.CONCAT: _Function.new_string,
     Op.FORPREP: _Function.loop,
+    Op.GETGLOBAL: _Function.variable,
     Op.GETTABLE: _Function.field,
     Op.POW: _Function.power,
     Op.SETTABLE: _Function.key,

@@ -36,7 +36,7 @@ _HASHED_BYTES: Final = 32
 _EARLY: Final = 64
 _A_COMPARISON: Final = 8
 """The work of comparing two strings that differ in their first `_EARLY` bytes."""
-_PARTS: Final = ("limits", "guards", "replies", "redis", "strings", "tables", "numbers", "basics")
+_PARTS: Final = ("limits", "arguments", "guards", "replies", "redis", "strings", "tables", "numbers", "basics")
 _MODULES: Final = ("bit", "cjson", "cmsgpack", "library", "patterns", "struct")
 _OUT_OF_WORK, _OUT_OF_MEMORY = 1, 2
 """Why the sandbox has ended a script."""
@@ -128,7 +128,10 @@ _ANSWERS: Final[dict[bytes, Callable[..., object]]] = {
 
 
 def _work_of_equal_hashes(texts: set[bytes]) -> int:
-    """What `guard made` (lua/guards.lua) charges for strings that a script makes, for those that it is given."""
+    """The work of giving these keys and arguments to Lua, which hashes at most 32 bytes of a string and compares it
+    with all earlier ones of the same hash. A comparison is short if they differ early, and else may read them whole.
+
+    Strings that a script makes are charged by `guard made` (lua/guards.lua), at rates of its own."""
     by_hash: dict[tuple[int, bytes], list[bytes]] = {}
     for text in texts:
         if (step := len(text) // _HASHED_BYTES + 1) > 1:

@@ -2,7 +2,11 @@
 
 local box = ...
 local ask, charge, for_scripts, globals, settle, shown_by = box.ask, box.charge, box.for_scripts, box.globals, box.settle, box.shown_by
+local bad_argument, int_of, integer_of, number_of = box.bad_argument, box.int_of, box.integer_of, box.number_of
+local optional, text_of = box.optional, box.text_of
 local error, format, next, pcall, rawget, select, tonumber, tostring, type = error, string.format, next, pcall, rawget, select, tonumber, tostring, type
+
+local INT_MAX = 2 ^ 31 - 1
 
 local nothing = newproxy() -- cjson.null
 
@@ -10,7 +14,7 @@ local nothing = newproxy() -- cjson.null
 local function to_text(value)
     local kind = type(value)
     if kind == "number" then
-        charge(300)
+        charge(box.NUMBER_TO_TEXT)
         return tostring(value)
     elseif kind == "string" or kind == "boolean" or kind == "nil" then
         return tostring(value)
@@ -30,6 +34,10 @@ local function to_text(value)
     return names[value]
 end
 box.to_text = to_text
+
+function box.charged.tostring(value)
+    return type(value) == "number" and text_of(value) or tostring(value)
+end
 
 function box.charged.tonumber(value, base)
     if type(value) == "string" and #value > 16 then
@@ -52,7 +60,7 @@ function globals.tonumber(...)
 end
 
 local checked_select = for_scripts(function(...)
-    box.number_of((...))
+    number_of((...))
     return select(...)
 end, "select")
 
@@ -75,6 +83,28 @@ function globals.pairs(list)
     return checked_next, list, nil -- a script must not get the table behind a view
 end
 
+-- Lua's own iterator would convert a place that is text without paying.
+local plain_step, checked_ipairs = ipairs({}), for_scripts(ipairs, "ipairs")
+local checked_step = for_scripts(function(...)
+    local list, place = ...
+    return plain_step(list, int_of(place, 2, select("#", ...)))
+end, "?")
+
+local function step(list, place)
+    if type(place) == "number" and type(list) == "table" then
+        return plain_step(list, place)
+    end
+    return checked_step(list, place)
+end
+
+function globals.ipairs(...)
+    local list = ...
+    if type(list) ~= "table" then
+        checked_ipairs(...)
+    end
+    return step, list, 0
+end
+
 globals.rawget = for_scripts(function(list, key) return rawget(shown_by(list), key) end, "rawget")
 
 globals.rawset = for_scripts(function(list, key, value)
@@ -84,6 +114,14 @@ globals.rawset = for_scripts(function(list, key, value)
 end, "rawset")
 
 ----------------------------------------------------------------------------------------------------------- errors
+
+local level_of = for_scripts(int_of, "error")
+
+-- Lua's own would convert a level that is text without paying. This function is one more level.
+function globals.error(problem, level)
+    level = level == nil and 1 or level_of(level, 2)
+    error(problem, level > 0 and math.min(level + 1, INT_MAX) or 0)
+end
 
 -- The error of a command is a table. Those who catch it get its text, as in Redis.
 local function with_text(...)
@@ -118,7 +156,7 @@ end
 ------------------------------------------------------------------------------------------------------------- code
 
 local function compile(text, name)
-    local compiled = ask("compile", text, name == nil and text or box.text_of(name, 2))
+    local compiled = ask("compile", text, name == nil and text or text_of(name, 2))
     if string.byte(compiled) ~= 27 then
         return nil, string.sub(compiled, 2)
     end
@@ -128,7 +166,7 @@ local function compile(text, name)
 end
 
 globals.loadstring = for_scripts(function(text, name)
-    return compile(box.text_of(text, 1), name)
+    return compile(text_of(text, 1), name)
 end, "loadstring")
 
 globals.load = for_scripts(function(read, name)
@@ -186,28 +224,144 @@ local function ask_for_module(question, ...)
     return ask(question, ...) or error("offset out of range", 0)
 end
 
-local function make(name, is_shared)
-    local module = box.modules[name](ask_for_module, charge_steps, for_scripts, nothing)
-    if name == "struct" then -- not in its own file, whose steps state format 2 counts
-        local unpack = module.unpack
-        module.unpack = function(layout, data, init) return unpack(layout, data, box.whole(init, 3)) end
+local function unchanged(body)
+    return body
+end
+
+local function int_between(least, most)
+    return optional(function(value, place, count)
+        value = int_of(value, place, count)
+        if value < least or value > most then
+            bad_argument(1, "expected integer between " .. least .. " and " .. most) -- cjson always names the first
+        end
+        return value
+    end)
+end
+
+-- A setting of cjson: a boolean, or one of these words.
+local function one_of(words)
+    return optional(function(value, place, count)
+        if type(value) == "boolean" then
+            return value
+        end
+        value = text_of(value, place, count)
+        if words[value] == nil then
+            box.reserve(2 * #value, 1)
+            bad_argument(place, "invalid option '" .. value .. "'")
+        end
+        return words[value]
+    end)
+end
+
+-- It has no sign in C, so a negative one lies behind all data.
+local function offset_of(value, place, count)
+    local offset = integer_of(value, place, count)
+    if offset == 0 then
+        bad_argument(place, "offset must be 1 or greater")
     end
-    return box.read_only(module, is_shared)
+    return offset < 0 and INT_MAX or offset
+end
+
+local switch, amount = one_of({ on = true, off = false }), int_between(0, INT_MAX)
+local depth = { int_between(1, INT_MAX), is_strict = true }
+local one_number, two_numbers, numbers = { number_of }, { number_of, number_of }, { number_of, rest = number_of }
+
+-- How the modules of Redis, which are written in C, take their arguments (see `box.converting`). Ours are shared with
+-- state format 2, whose results must stay, so their own files cannot do this. Those not listed take any value.
+local SIGNATURES = {
+    bit = {
+        tobit = one_number, bnot = one_number, bswap = one_number, band = numbers, bor = numbers, bxor = numbers,
+        lshift = two_numbers, rshift = two_numbers, arshift = two_numbers, rol = two_numbers, ror = two_numbers,
+        tohex = { number_of, function(value, place, count) return count > 1 and number_of(value, place, count) end },
+    },
+    cjson = {
+        encode_sparse_array = { switch, amount, amount, is_strict = true },
+        encode_max_depth = depth,
+        decode_max_depth = depth,
+        encode_number_precision = { int_between(1, 14), is_strict = true },
+        encode_keep_buffer = { switch, is_strict = true },
+        encode_invalid_numbers = { one_of({ on = true, off = false, null = "null" }), is_strict = true },
+        decode_invalid_numbers = { switch, is_strict = true },
+    },
+    cmsgpack = {
+        unpack = { text_of },
+        unpack_one = { text_of, optional(integer_of) },
+        unpack_limit = { text_of, integer_of, optional(integer_of) },
+    },
+    struct = { pack = { text_of, passes_rest = true }, unpack = { text_of, text_of, optional(offset_of) }, size = { text_of } },
+}
+
+local offer
+
+-- What else differs from the modules of Redis.
+local adapt = {}
+
+function adapt.cjson(module)
+    local new, keeps_buffer = module.new, true
+    function module.new()
+        return offer("cjson", new())
+    end
+    function module.encode_keep_buffer(keeps)
+        keeps_buffer = keeps or keeps == nil and keeps_buffer
+        return keeps_buffer
+    end
+end
+
+function adapt.cmsgpack(module)
+    local unpack_limit = module.unpack_limit
+    function module.unpack_limit(data, limit, offset)
+        if limit == 0 and (offset or 0) == 0 then
+            return module.unpack(data)
+        end
+        return unpack_limit(data, limit, offset)
+    end
+end
+
+-- `size` passes over the letters and digits that are no options, though `pack` and `unpack` refuse them.
+function adapt.struct(module)
+    local size, gsub = module.size, box.charged.string.gsub
+    function module.size(layout)
+        layout = gsub(" " .. layout, "[^%AbBcdfhHiIlLsTx]", " ")
+        return size((gsub(layout, "([^iIc!%d])%d+", "%1")))
+    end
+end
+
+-- The module as scripts get it: its functions convert their arguments, and their errors name the place in the script.
+function offer(name, module)
+    if adapt[name] then
+        adapt[name](module)
+    end
+    local offered = {}
+    for field, value in next, module do
+        local signature = SIGNATURES[name][field]
+        if type(value) == "function" then
+            value = for_scripts(signature and box.converting(value, signature) or value, field)
+        end
+        offered[field] = value
+    end
+    return offered
+end
+
+-- Returns the view for scripts, and the module behind it.
+local function make(name, is_shared)
+    local module = box.modules[name](ask_for_module, charge_steps, unchanged, nothing) -- `offer` does `for_scripts`
+    return box.read_only(offer(name, module), is_shared), module
 end
 
 -- Job queues use these in every script, and making them takes longer than most scripts do. Only cjson remembers anything.
-local shared = {}
+local shared, cjson = {}, nil
 
 function box.share_modules()
-    shared.cjson, shared.cmsgpack = make("cjson", true), make("cmsgpack", true)
+    shared.cjson, cjson = make("cjson", true)
+    shared.cmsgpack = make("cmsgpack", true)
 end
 
 function box.reset_modules()
-    local cjson = shared.cjson
     cjson.encode_sparse_array(false, 2, 10)
     cjson.encode_max_depth(1000)
     cjson.decode_max_depth(1000)
     cjson.encode_number_precision(14)
+    cjson.encode_keep_buffer(true)
     cjson.encode_invalid_numbers(false)
     cjson.decode_invalid_numbers(true)
 end
@@ -217,12 +371,12 @@ function box.instance(name)
     box.instances = box.instances or {}
     local instances = box.instances
     if not instances[name] then
-        instances[name] = shared[name] or name == "patterns" and box.modules[name](charge_steps, for_scripts) or make(name)
+        instances[name] = shared[name] or name == "patterns" and box.modules[name](charge_steps, box.for_gmatch) or make(name)
     end
     return instances[name]
 end
 
-for _, name in ipairs({ "_VERSION", "assert", "error", "getmetatable", "ipairs", "rawequal", "setmetatable", "type" }) do
+for _, name in ipairs({ "_VERSION", "assert", "getmetatable", "rawequal", "setmetatable", "type" }) do
     globals[name] = _G[name]
 end
 globals.tostring = to_text

@@ -82,7 +82,8 @@ guards["guard made"] = function(text)
     charge(counts[hash] * (30 + size / 8))
 end
 
--- The same for a string that a library has made, which it returns.
+-- Charges for a long string that a library function has made, as `guard made` does after `..`. Short ones are not
+-- counted. Returns its arguments.
 function box.noted(text, ...)
     if #text > HASHED_WELL then
         guards["guard made"](text)

@@ -99,43 +99,6 @@ function box.fail(text)
     error({ err = text })
 end
 
-function box.bad_argument(number, problem)
-    error("bad argument #" .. number .. " to '' (" .. problem .. ")", 0)
-end
-
-local function expected(kind, value, number)
-    box.bad_argument(number, kind .. " expected, got " .. (value == nil and "no value" or type(value)))
-end
-
-function box.text_of(value, number)
-    local kind = type(value)
-    if kind == "number" then
-        charge(500)
-        return value .. ""
-    end
-    return kind == "string" and value or expected("string", value, number)
-end
-
--- nil if it is none and *number*, its place among the arguments, is not given.
-function box.number_of(value, number)
-    if type(value) == "string" then
-        charge(100 + 5 * #value)
-    end
-    return tonumber(value or false) or number and expected("number", value, number)
-end
-
--- An optional position or count. Lua drops its fraction.
-function box.whole(value, number)
-    if value == nil then
-        return nil
-    end
-    value = box.number_of(value, number)
-    if value > -2 ^ 31 and value < 2 ^ 31 then
-        return value - value % (value < 0 and -1 or 1)
-    end
-    return value > 0 and 2 ^ 31 - 1 or 1 - 2 ^ 31
-end
-
 local function line_of_script()
     for level = 3, 200 do
         local info = getinfo(level, "Sl")

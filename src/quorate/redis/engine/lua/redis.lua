@@ -19,6 +19,9 @@ local function run_command(...)
         if kind == "number" then
             -- Both give the same digits, but the first is five times as quick.
             local is_whole = word % 1 == 0 and word ~= 0 and word < 1e15 and word > -1e15
+            if not is_whole then
+                charge(box.NUMBER_TO_TEXT)
+            end
             word = format(is_whole and "%d" or "%.17g", word)
             words[index] = word
         elseif kind ~= "string" then
@@ -43,6 +46,15 @@ local function run_command(...)
     return (read_reply(reply, 1))
 end
 
+local function is_text(value)
+    return type(value) == "string" or type(value) == "number"
+end
+
+-- Redis takes what is no number for 0.
+local function integer_or_zero(value)
+    return box.integer_of(box.number_of(value) or 0)
+end
+
 local function single_field(name)
     return function(...)
         local text = ...
@@ -65,7 +77,6 @@ local redis = {
     pcall = run_command,
     error_reply = single_field("err"),
     status_reply = single_field("ok"),
-    set_repl = function() end,
 }
 
 function redis.call(...)
@@ -80,13 +91,13 @@ function redis.sha1hex(...)
     if select("#", ...) ~= 1 then
         fail("ERR wrong number of arguments")
     end
-    local text = text_of((...), 1)
+    local text = is_text((...)) and text_of((...), 1) or ""
     charge(3 * #text)
     return ask("sha1", text)
 end
 
 function redis.setresp(...)
-    local version = ...
+    local version = integer_or_zero((...))
     if select("#", ...) ~= 1 then
         fail("ERR redis.setresp() requires one argument.")
     elseif version ~= 2 and version ~= 3 then
@@ -95,13 +106,25 @@ function redis.setresp(...)
     box.script_protocol = version
 end
 
+-- All replicas run a script, so the flags change nothing.
+function redis.set_repl(...)
+    local flags = integer_or_zero((...))
+    if select("#", ...) ~= 1 then
+        fail("ERR redis.set_repl() requires two arguments.") -- the words of Redis, which wants one too
+    elseif flags < 0 or flags > redis.REPL_ALL then
+        fail("ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.")
+    end
+end
+
 function redis.log(...)
-    local level = ...
+    local level = box.number_of((...))
     if select("#", ...) < 2 then
         fail("ERR redis.log() requires two arguments or more.")
-    elseif type(level) ~= "number" then
+    elseif not level then
         fail("ERR First argument must be a number (log level).")
-    elseif level < 0 or level > 3 then
+    end
+    level = box.integer_of(level)
+    if level < 0 or level > 3 then
         fail("ERR Invalid debug level.")
     end
 end
@@ -109,9 +132,12 @@ end
 function redis.acl_check_cmd(...)
     local words, count = { ... }, select("#", ...)
     if count == 0 then
-        fail("ERR Please specify at least one argument for this redis.acl_check_cmd() call")
+        fail("ERR Please specify at least one argument for this redis lib call")
     end
     for index = 1, count do
+        if not is_text(words[index]) then
+            fail("ERR Lua redis lib command arguments must be strings or integers")
+        end
         words[index] = text_of(words[index], index)
     end
     reserve(box.size_of(words, count) + 200 * count, 3)

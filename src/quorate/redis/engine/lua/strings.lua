@@ -3,15 +3,21 @@
 local box = ...
 local charge, for_scripts, number_of, reserve, text_of = box.charge, box.for_scripts, box.number_of, box.reserve, box.text_of
 local byte, find, gsub, rep, sub = string.byte, string.find, string.gsub, string.rep, string.sub
-local noted, select, type, whole = box.noted, select, type, box.whole
+local int_of, integer_of, noted, select, type = box.int_of, box.integer_of, box.noted, select, type
 
 local BUFFERED = 4 -- Lua builds a long string in pieces, which stay in memory: so many times its length
+local ESCAPE = byte("%")
+local RANGE_TO_ESCAPE = "%-%%[%%%]]"
 
-local strings, charged = { len = string.len }, box.charged.string
+local strings, charged = {}, box.charged.string
 
--- Lua would convert a string to a number itself, without paying.
-local function as_number(value)
-    return type(value) == "string" and number_of(value) or value
+local checked_len = for_scripts(function(...)
+    return #text_of((...), 1, select("#", ...))
+end, "len")
+
+function strings.len(...)
+    local text = ...
+    return type(text) == "string" and #text or checked_len(...)
 end
 
 for _, name in ipairs({ "lower", "upper", "reverse" }) do
@@ -44,7 +50,7 @@ function charged.sub(text, first, last)
 end
 
 strings.sub = for_scripts(function(text, first, last)
-    return charged.sub(text_of(text, 1), number_of(first, 2), as_number(last))
+    return charged.sub(text_of(text, 1), integer_of(first, 2), last ~= nil and integer_of(last, 3) or -1)
 end, "sub")
 
 local function counted(...)
@@ -54,7 +60,8 @@ end
 box.counted = counted
 
 strings.byte = for_scripts(function(text, first, last)
-    return counted(byte(text_of(text, 1), as_number(first), as_number(last)))
+    text, first = text_of(text, 1), first == nil and 1 or integer_of(first, 2)
+    return counted(byte(text, first, last == nil and first or integer_of(last, 3)))
 end, "byte")
 
 strings.rep = for_scripts(function(text, count)
@@ -94,13 +101,89 @@ local function find_plain(text, pattern, init)
         charge(#text * a_place)
     end
     local first, last = find(text, pattern, init, true)
-    init = init and (init < 0 and #text + init or init)
-    local passed = (last or #text) - (init and init > 0 and init <= #text and init or 0)
+    init = init < 0 and #text + init or init
+    local passed = (last or #text) - (init > 0 and init <= #text and init or 0)
     charge(passed > 0 and passed * a_place or 0)
     if first then
         return first, last
     end
     return nil
+end
+
+-- State format 2 shares patterns.lua, so that file cannot change. The next functions adapt what it reads unlike Lua.
+
+-- Lua takes the zero byte that ends a string for the character that a last `%` escapes.
+local function replacement_of(replace)
+    if type(replace) ~= "string" then
+        return replace
+    end
+    local last = #replace
+    while last > 0 and byte(replace, last) == ESCAPE do
+        last = last - 1
+    end
+    if (#replace - last) % 2 == 0 then
+        return replace
+    end
+    reserve(#replace, 2)
+    return replace .. "\0"
+end
+
+-- The place of the `]` that ends the set which begins at *first*, if there is one.
+local function end_of_set(pattern, first)
+    local at = sub(pattern, first + 1, first + 1) == "^" and first + 2 or first + 1
+    repeat
+        at = at + (byte(pattern, at) == ESCAPE and 2 or 1)
+    until at > #pattern or sub(pattern, at, at) == "]"
+    return at <= #pattern and at or nil
+end
+
+-- The same set without ranges. Lua itself says what is in it.
+local function spelled_out(set)
+    charge(256 * (200 + 4 * #set))
+    local members = {}
+    for code = 0, 255 do
+        local member = string.char(code)
+        if find(member, set) then
+            members[#members + 1] = code == 0 and "%z" or find(member, "%w") and member or "%" .. member
+        end
+    end
+    return #members == 0 and "[^%z%Z]" or "[" .. table.concat(members) .. "]"
+end
+
+-- A `%` that ends a range, as in `[+-%%]`, is an escape while Lua looks for the end of the set, but not while it matches.
+local function with_plain_sets(pattern)
+    if not find(pattern, RANGE_TO_ESCAPE) then
+        return pattern
+    end
+    local parts, at = {}, 1
+    while at <= #pattern do
+        local two = sub(pattern, at, at + 1)
+        local last = two == "%b" and at + 3 or byte(two) == ESCAPE and at + 1 or at
+        if sub(two, 1, 1) == "[" then
+            last = end_of_set(pattern, at)
+        end
+        if not last then
+            parts[#parts + 1] = "[" -- it has no end, whatever follows
+            break
+        end
+        local part = sub(pattern, at, last)
+        parts[#parts + 1] = sub(part, 1, 1) == "[" and find(part, RANGE_TO_ESCAPE) and spelled_out(part) or part
+        at = last + 1
+    end
+    return box.charged.table.concat(parts)
+end
+
+local function unless_nil(...)
+    if (...) ~= nil then
+        return ...
+    end
+end
+
+-- An iterator of gmatch that has come to its end returns nothing, not nil.
+function box.for_gmatch(step)
+    return for_scripts(function()
+        return unless_nil(step())
+    end)
 end
 
 -- Matching a pattern can take time without end, inside one instruction. So patterns are matched by Lua code, whose steps
@@ -110,14 +193,14 @@ for _, name in ipairs({ "find", "match", "gmatch", "gsub" }) do
         text, pattern = text_of(text, 1), text_of(pattern, 2)
         charge(30 * #pattern)
         if name == "gsub" then
-            fourth = whole(fourth, 4)
+            third, fourth = replacement_of(third), fourth == nil and #text + 1 or int_of(fourth, 4)
         elseif name ~= "gmatch" then
-            third = whole(third, 3)
+            third = third == nil and 1 or integer_of(third, 3)
         end
         if name == "find" and (fourth or not find(pattern, "[%^%$%*%+%?%.%(%[%%%-]")) then
             return find_plain(text, pattern, third)
         end
-        return box.instance("patterns")[name](text, pattern, third, fourth)
+        return box.instance("patterns")[name](text, with_plain_sets(pattern), third, fourth)
     end, name)
 end
 strings.gfind = strings.gmatch

@@ -1,27 +1,28 @@
 -- The table `table`, and `unpack`. They take time with the length of a list, and charge for that.
 
 local box = ...
-local charge, check_writable, counted, for_scripts, number_of = box.charge, box.check_writable, box.counted, box.for_scripts, box.number_of
+local charge, check_writable, counted, for_scripts, int_of = box.charge, box.check_writable, box.counted, box.for_scripts, box.int_of
 local compare = box.guards["guard compare"]
 local concat, insert, rawget, remove, select, type, unpack = table.concat, table.insert, rawget, table.remove, select, type, unpack
 
 local MOVED = 15 -- the work of moving an element
+local NUMBER_BYTES_MAX = 24
 local PLACE_MAX = 2 ^ 29 -- Lua 5.1 counts places in 32 bits, and writes beyond its stack if that overflows
 
 local tables = { getn = table.getn, setn = table.setn }
 
 local function check_table(list)
     if type(list) ~= "table" then
-        box.bad_argument(1, "table expected, got " .. (list == nil and "no value" or type(list)))
+        box.expected("table", list, 1)
     end
 end
 
 local function place_of(value, number)
-    local place = number_of(value, number)
+    local place = int_of(value, number)
     if not (place > -PLACE_MAX and place < PLACE_MAX) then
         box.bad_argument(number, "position out of bounds")
     end
-    return place - place % (place < 0 and -1 or 1)
+    return place
 end
 
 function box.charged.table.concat(list, separator, first, last)
@@ -31,10 +32,14 @@ function box.charged.table.concat(list, separator, first, last)
     local size = 0
     for index = first, last do
         local value = rawget(list, index)
-        if value == nil then
+        if type(value) == "string" then
+            size = size + #separator + #value
+        elseif type(value) == "number" then
+            charge(box.NUMBER_TO_TEXT)
+            size = size + #separator + NUMBER_BYTES_MAX
+        else
             break
         end
-        size = size + #separator + (type(value) == "string" and #value or 24)
     end
     box.reserve(3 * size, 2) -- Lua joins the pieces several times
     return box.noted(concat(list, separator, first, last))
@@ -45,8 +50,10 @@ tables.insert = for_scripts(function(list, ...)
     check_table(list)
     check_writable(list)
     if select("#", ...) == 2 then
-        local moved = #list - place_of((...), 2) -- also elements that do not exist
-        charge(moved > 0 and moved * MOVED or 0)
+        local place, value = ...
+        place = place_of(place, 2)
+        charge(place < #list and (#list - place) * MOVED or 0) -- also for elements that do not exist
+        return insert(list, place, value)
     end
     return insert(list, ...)
 end, "insert")
@@ -67,7 +74,7 @@ end
 -- What Lua's own functions call has to be written in Lua, or their loops would not be counted.
 local function in_lua(callback)
     if type(callback) ~= "function" then
-        box.bad_argument(2, "function expected, got " .. (callback == nil and "no value" or type(callback)))
+        box.expected("function", callback, 2)
     end
     return function(one, other)
         charge(50)
@@ -102,7 +109,7 @@ function box.charged.unpack(list, first, last)
     if first == nil and last == nil then
         return counted(unpack(list)) -- each argument takes the room of a result
     end
-    first, last = first == nil and 1 or number_of(first, 2), last == nil and #list or number_of(last, 3)
+    first, last = first == nil and 1 or int_of(first, 2), last == nil and #list or int_of(last, 3)
     if not (first > -PLACE_MAX and first < PLACE_MAX and last > -PLACE_MAX and last < PLACE_MAX) then
         error("too many results to unpack", 0)
     end
