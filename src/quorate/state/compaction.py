@@ -1,4 +1,8 @@
-"""Dictionaries of Python keep the slots of deleted keys until they grow again, and each walk or copy passes them."""
+"""Shrinks a dictionary that has lost most of its keys.
+
+Python frees the slots of deleted keys only when an insertion resizes the dictionary. Until then, iterating over it or
+copying it takes time in proportion to its former size.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ _BYTES_MIN: Final = 4096
 
 
 def compact(items: dict[Any, Any]) -> None:
-    """Free those slots if there are many. The order stays."""
+    """Rebuild the dictionary in place if it takes far more memory than its keys need. Their order stays."""
     if sys.getsizeof(items) > _BYTES_MIN + _BYTES_A_KEY_MAX * len(items):
         kept = list(items.items())
         items.clear()
