@@ -147,6 +147,13 @@ def test_timers_end_with_their_object(replica):
     assert a.state()[1] == ["new"]
 
 
+def test_the_timer_of_a_deleted_object_is_cancelled_already(replica):
+    a = replica.open(Purse, "a")
+    number = a.set(1, "old")
+    replica.delete(a)
+    assert a.cancel(number) is False
+
+
 def test_a_timer_that_is_undone_runs_again_and_once(replica):
     a = replica.open(Purse, "a")
     a.set(1, "x")

@@ -112,7 +112,7 @@ class Execution:
 
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""
-        if self._rows.get(f"{timer.kind}/{timer.name}".encode() + _LIFE) != timer.life:
+        if not self._has_its_object(timer):
             return
         try:
             stored = self._served.classes.get(timer.kind)
@@ -128,6 +128,9 @@ class Execution:
             mark_outdated(error)
             raise
         as_one_call(self._run, stored, timer.name, method, arguments, lambda _: b"")
+
+    def _has_its_object(self, timer: Timer) -> bool:
+        return bool(self._rows.get(f"{timer.kind}/{timer.name}".encode() + _LIFE) == timer.life)
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
         self._used, self._changes, self._timer_arguments = {}, self._rows.changes, []
@@ -289,7 +292,8 @@ class Execution:
     def cancel_timer(self, number: int) -> bool:
         """Whether the timer was still set."""
         self._refuse_in_migration()
-        return type(number) is int and timers.remove(self._rows, number) is not None
+        timer = timers.remove(self._rows, number) if type(number) is int else None
+        return timer is not None and self._has_its_object(timer)
 
     def _used_as(self, instance: object) -> _Used:
         self._refuse_in_migration()
