@@ -34,9 +34,10 @@ MAY_IMPORT: dict[str, set[str]] = {
     "net": {"auth", "config", "core", "errors", "messages", "native"},
     "state": {"errors", "messages", "native"},
     "storage": {"config", "errors", "folder_sync", "messages", "native"},
+    "store": {"errors", "folder_sync", "messages"},
     "services": {
         *("config", "core", "errors", "folder_sync", "messages", "native", "nesting", "objects", "service_import"),
-        "state",
+        *("state", "store"),
     },
     # Each service has a package. Its engine runs in the replicas.
     "redis": {"services"},
@@ -46,7 +47,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "runtime": {
         "own_command",
         *("auth", "compiled_replica", "config", "core", "errors", "folder", "messages", "native", "net", "services"),
-        *("folder_sync", "storage"),
+        *("folder_sync", "storage", "store"),
     },
     "compiled_replica": {"config", "core", "messages", "native"},
     "local": {"errors", "own_command"},
@@ -56,7 +57,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
     "lab.sim": {
         *("auth", "client", "compiled_replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
-        *("net", "services", "state"),
+        *("net", "services", "state", "store"),
     },
     "lab.run_file": {"core", "errors", "lab.sim", "messages"},
     "lab.page": {
@@ -96,7 +97,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis.migration": {"errors", "gateways", "redis.engine", "redis.gateway", "redis.rdb"},
     "backup": {
         *("auth", "client", "config", "core", "errors", "folder", "messages", "runtime", "service_import"),
-        *("folder_sync", "services", "storage"),
+        *("folder_sync", "services", "storage", "store"),
     },
     "cli": {
         "own_command",
@@ -127,7 +128,10 @@ MAY_IMPORT: dict[str, set[str]] = {
     "testing": {"batteries", "client", "core", "errors", "messages", "objects", "services"},
     "pytest_plugin": {"testing"},
     "former_places": set(),
-    "__init__": {"batteries", "client", "config", "core", "errors", "former_places", "objects", "services", "state"},
+    "__init__": {
+        *("batteries", "client", "config", "core", "errors", "former_places", "objects", "services", "state"),
+        "store",
+    },
 }
 """Which part of the package may import which. A new part has to be given its place here."""
 

@@ -1,0 +1,75 @@
+"""Removes the nodes that no tree needs, a few at a time.
+
+A digest covers its path. So a node is garbage if no kept tree has it at this path, and nothing has to be counted.
+That is checked right before a node is removed. So any node may be suspected, at any time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from quorate.messages.tree import EMPTY, Path, child_digests
+from quorate.store.layout import is_in_tree, is_leaf, node_of
+from quorate.store.nodes import Nodes
+
+SUSPECTS_MAX: Final = 1 << 16
+"""Further suspects are left to a sweep."""
+_KEYS_A_LOOK: Final = 256
+
+
+class Garbage:
+    """Suspects are the roots of trees that were dropped, and what lies below them. A sweep suspects every node on the
+    disk once: it finds the orphans of crashes and of interrupted transfers."""
+
+    def __init__(self, nodes: Nodes) -> None:
+        self._nodes = nodes
+        self._suspects: list[tuple[Path, bytes]] = []
+        self._swept: bytes | None = None
+        """The last key that the sweep has seen; None: there is no sweep."""
+        self._is_sweep_wanted = False
+
+    @property
+    def is_collected(self) -> bool:
+        """Whether there is nothing to do."""
+        return not self._suspects and self._swept is None and not self._is_sweep_wanted
+
+    def suspect(self, path: Path, digest: bytes) -> None:
+        """This node and those below it may be garbage now."""
+        if len(self._suspects) >= SUSPECTS_MAX:
+            self.sweep()
+        elif digest != EMPTY:
+            self._suspects.append((path, digest))
+
+    def sweep(self) -> None:
+        """There may be garbage anywhere."""
+        self._is_sweep_wanted = True
+
+    def collect_one(self, roots: Collection[bytes], leaves: Mapping[Path, bytes]) -> None:
+        """Remove a suspect, unless one of these trees has it, or it is among these leaves. Raises StoreDamaged."""
+        if not self._suspects:
+            self._sweep_on()
+            return
+        nodes, (path, digest) = self._nodes, self._suspects.pop()
+        if is_in_tree(path):
+            kept = {nodes.digest_at(root, path) for root in roots}
+            if digest in kept or digest == leaves.get(path):
+                return
+            if not is_leaf(path):
+                self._suspect_children(path, digest, kept)
+        nodes.remove(path, digest)
+
+    def _suspect_children(self, path: Path, digest: bytes, kept: Collection[bytes]) -> None:
+        needed = {part for other in kept for part in child_digests(self._nodes.inner(path, other))}
+        # The node may be gone already, as two dropped trees may share it.
+        for child, part in enumerate(child_digests(self._nodes.find(path, digest) or b"")):
+            if part not in needed:
+                self.suspect((*path, child), part)
+
+    def _sweep_on(self) -> None:
+        if self._swept is None:
+            self._swept, self._is_sweep_wanted = b"" if self._is_sweep_wanted else None, False
+            return
+        keys = self._nodes.keys_after(self._swept, _KEYS_A_LOOK)
+        self._suspects += map(node_of, keys)
+        self._swept = keys[-1] if keys and keys[-1] > self._swept else None  # rotten keys may be out of order

@@ -1,0 +1,134 @@
+"""The engine of a store on disk: one file of LMDB. No error of that library gets past this module."""
+
+from __future__ import annotations
+
+import errno
+import os
+from itertools import islice
+from pathlib import Path
+from typing import Final
+
+import lmdb
+
+from quorate.folder_sync import sync_folder
+from quorate.store.engine import Changes, Unreadable
+
+STORE_FILE: Final = "store.mdb"
+DAMAGED_FILE: Final = "store.damaged"
+"""What is left of a database that could not be read. It may be somebody's last copy, so it is kept."""
+_MAP_BYTES_MIN: Final = 1 << 30
+_MAP_BYTES_MAX: Final = 1 << 44
+
+
+class LmdbEngine:
+    """The database in a folder, which is made unless *is_read_only*. It satisfies `store.engine.Engine`.
+
+    Raises OSError if the system refuses the file. A damaged file shows when it is used."""
+
+    def __init__(self, folder: Path, *, is_read_only: bool = False) -> None:
+        self.path: Final = folder / STORE_FILE
+        self._is_read_only = is_read_only
+        self._database: lmdb.Environment | None = None
+        self._why_closed = "it is closed"
+        try:
+            self._open()
+        except Unreadable as error:
+            self.close()
+            self._why_closed = str(error)
+
+    def get(self, key: bytes) -> bytes | None:
+        """The value; None: there is none."""
+        try:
+            with self._opened().begin() as transaction:
+                return transaction.get(key)
+        except (lmdb.Error, MemoryError) as error:
+            raise self._translated(error) from error
+
+    def keys_after(self, key: bytes, count: int) -> list[bytes]:
+        """Up to so many of the next keys, in order."""
+        try:
+            with self._opened().begin() as transaction:
+                cursor = transaction.cursor()
+                is_found = cursor.set_range(key + b"\0")
+                return list(islice(cursor.iternext(keys=True, values=False), count)) if is_found else []
+        except lmdb.Error as error:
+            raise self._translated(error) from error
+
+    def write(self, changes: Changes) -> None:
+        """Make the changes in one transaction, and sync it."""
+        try:
+            with self._opened().begin(write=True) as transaction:
+                for key, value in sorted(changes.items()):
+                    if value:
+                        transaction.put(key, value)
+                    else:
+                        transaction.delete(key)
+        except (lmdb.Error, MemoryError) as error:
+            raise self._translated(error) from error
+
+    def renew(self) -> None:
+        """Put the file aside, and begin a new one."""
+        self.close()
+        put_aside(self.path.parent)
+        self._open()
+
+    def close(self) -> None:
+        """Use the file no more."""
+        database, self._database = self._database, None
+        if database is not None:
+            database.close()
+
+    def _open(self) -> None:
+        try:
+            self._database = lmdb.open(
+                os.fspath(self.path),
+                map_size=_map_bytes(self.path.parent),
+                subdir=False,
+                readonly=self._is_read_only,
+                lock=not self._is_read_only,
+                readahead=False,  # it would push what is needed out of memory, once the file is larger than that
+                mode=0o600,
+            )
+            used = (self._database.info()["last_pgno"] + 1) * self._database.stat()["psize"]
+        except lmdb.Error as error:
+            raise self._translated(error) from error
+        if used > _MAP_BYTES_MAX:
+            raise Unreadable(f"{self.path}: its header is rotten")
+        if self.path.stat().st_size < used:
+            # Reading behind the end of a mapped file kills the process. Zeros are found to be damage, if they are read.
+            os.truncate(self.path, used)
+        sync_folder(self.path.parent)
+
+    def _opened(self) -> lmdb.Environment:
+        if self._database is None:
+            raise Unreadable(self._why_closed)
+        return self._database
+
+    def _translated(self, error: Exception) -> Exception:
+        """LMDB passes on the system's errors with their numbers. Its own have negative ones."""
+        if isinstance(error, MemoryError):
+            code = errno.ENOMEM
+        elif isinstance(error, lmdb.MapFullError):
+            code = errno.ENOSPC
+        elif isinstance(error, lmdb.PanicError):  # the disk has refused the header; the file is as it was
+            return OSError(errno.EIO, "a write has failed; restart the replica", os.fspath(self.path))
+        else:
+            code = getattr(error, "code", 0)
+        if code > 0:
+            return OSError(code, os.strerror(code), os.fspath(self.path))
+        return Unreadable(f"{self.path}: {str(error).removeprefix(f'{self.path}: ')}")
+
+
+def put_aside(folder: Path) -> None:
+    """Let no later start use the database in *folder*, if there is one. Raises OSError."""
+    path = folder / STORE_FILE
+    if path.exists():
+        path.replace(folder / DAMAGED_FILE)
+        sync_folder(folder)
+    path.with_name(f"{STORE_FILE}-lock").unlink(missing_ok=True)
+
+
+def _map_bytes(folder: Path) -> int:
+    """LMDB reserves addresses for the largest size that the file may get. Twice its disk leaves that room to grow."""
+    disk = os.statvfs(folder)
+    return min(max(2 * disk.f_blocks * disk.f_frsize, _MAP_BYTES_MIN), _MAP_BYTES_MAX)

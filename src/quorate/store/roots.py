@@ -1,0 +1,40 @@
+"""Which roots a store has to keep: those that the rules hold, and those that a restart may begin with."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+
+class Roots:
+    """The roots of checkpoints by their sequence numbers."""
+
+    def __init__(self, stable: int | None) -> None:
+        self.held: dict[int, bytes] = {}
+        self.stable = stable
+        """The stable checkpoint in the records on disk; None: nothing restarts from this store. The rules release the
+        checkpoint before it earlier than that record is written. Another thread may set it."""
+        self._kept: set[tuple[int, bytes]] = set()
+
+    def hold(self, sequence_number: int, root: bytes) -> None:
+        """A checkpoint is on disk."""
+        self.held[sequence_number] = root
+        self._kept.add((sequence_number, root))
+
+    def release(self, keep: Collection[int]) -> None:
+        """The rules need only these checkpoints."""
+        self.held = {number: root for number, root in self.held.items() if number in keep}
+
+    def kept(self) -> set[bytes]:
+        """The roots whose trees have to stay whole."""
+        return {root for _, root in self._kept}
+
+    def drop(self) -> list[bytes]:
+        """Forget the checkpoints that nobody needs any more, and return their roots."""
+        stable = self.stable
+        dropped = sorted(
+            (number, root)
+            for number, root in self._kept
+            if self.held.get(number) != root and (stable is None or number < stable)
+        )
+        self._kept.difference_update(dropped)
+        return [root for _, root in dropped]

@@ -1,0 +1,107 @@
+"""`Store`: what a service sees of its state on disk."""
+
+from __future__ import annotations
+
+from array import array
+from typing import Final
+from zlib import crc32
+
+from quorate.store import layout
+from quorate.store.tree import Tree
+
+_NESTED_CALLS: Final = 32
+"""No method of a store nests its calls deeper."""
+
+
+class Store:
+    """Rows and numbered blocks of bytes, on disk. Together they may be larger than memory.
+
+    A `StoreService` has one as `self.store`. A wrong type raises `TypeError`, and a wrong size or number
+    `ValueError`, before anything is changed."""
+
+    KEY_BYTES: Final = 1024
+    """The longest key of a row."""
+    BLOCK_BYTES: Final = 65536
+    """The largest block, and the largest value of a row."""
+    BLOCKS: Final = layout.BLOCKS
+    """The number of blocks: 2**30."""
+
+    def __init__(self) -> None:
+        self.tree: Final = Tree()
+        self.checksums: Final = array("I", [0])
+        self.is_asked = False
+
+    def get(self, key: bytes) -> bytes | None:
+        """The value of a row; None: there is none."""
+        _check_key(key)
+        return layout.decode_bucket(self.tree.read(layout.path_of_row(key))).get(key)
+
+    def __contains__(self, key: bytes) -> bool:
+        return self.get(key) is not None
+
+    def put(self, key: bytes, value: bytes) -> None:
+        """Add a row, or replace its value."""
+        _check_key(key)
+        _check_bytes("a value", value, self.BLOCK_BYTES)
+        self._change_row(key, value)
+
+    def delete(self, key: bytes) -> bool:
+        """Remove a row. Returns whether it was there."""
+        _check_key(key)
+        return self._change_row(key, None)
+
+    def read_block(self, number: int) -> bytes:
+        """A block as it was written. One that was never written is empty."""
+        _check_number(number)
+        return self.tree.read(layout.path_of_block(number))
+
+    def write_block(self, number: int, data: bytes) -> None:
+        """Replace a block. An empty one takes no room."""
+        _check_number(number)
+        _check_bytes("a block", data, self.BLOCK_BYTES)
+        self._note_change(b"block %d" % number, data)
+        self.tree.write(layout.path_of_block(number), data)
+
+    def _change_row(self, key: bytes, value: bytes | None) -> bool:
+        self._note_change((b"delete " if value is None else b"put ") + key, value or b"")
+        path = layout.path_of_row(key)
+        rows = layout.decode_bucket(self.tree.read(path))
+        was_there = rows.pop(key, None) is not None
+        if value is not None:
+            rows[key] = value
+        if was_there or value is not None:
+            self.tree.write(path, layout.encode_bucket(rows))
+        return was_there
+
+    def _note_change(self, what: bytes, data: bytes) -> None:
+        """DISK-7: a replay has to write the same."""
+        if self.is_asked:
+            raise RuntimeError(f"`only_reads` says that this operation changes nothing, but it does: {what!r}")
+        self.checksums[0] = crc32(data, crc32(what, self.checksums[0]))
+
+
+def _check_key(key: bytes) -> None:
+    _check_bytes("a key", key, Store.KEY_BYTES)
+    _nest(_NESTED_CALLS)
+
+
+def _check_number(number: int) -> None:
+    if not isinstance(number, int):
+        raise TypeError(f"the number of a block is an int, not {type(number).__name__}")
+    if not 0 <= number < Store.BLOCKS:
+        raise ValueError(f"blocks have the numbers 0 to {Store.BLOCKS - 1}")
+    _nest(_NESTED_CALLS)
+
+
+def _check_bytes(what: str, data: bytes, size_max: int) -> None:
+    if type(data) is not bytes:
+        raise TypeError(f"{what} of a store is bytes, not {type(data).__name__}: encode it, or call bytes() on it")
+    if len(data) > size_max:
+        raise ValueError(f"{what} of a store has at most {size_max} bytes, not {len(data)}: split it, or hash a key")
+
+
+def _nest(calls: int) -> None:
+    """GUARD-5: how deep a method nests its calls depends on what this replica has in memory. So a service that is near
+    Python's limit gets its RecursionError here, at all replicas alike."""
+    if calls:
+        _nest(calls - 1)

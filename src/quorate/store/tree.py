@@ -1,0 +1,297 @@
+"""The leaves of a store as they are now, its checkpoints, and what a replica does with them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
+from typing import Final
+
+from quorate.messages.tree import EMPTY, Path, leaf_digest
+from quorate.store.changes import ChangedLeaves, rebuild
+from quorate.store.engine import Engine, MemoryEngine
+from quorate.store.garbage import Garbage
+from quorate.store.gathering import Gathering, Whole
+from quorate.store.layout import END, is_in_tree, is_leaf
+from quorate.store.nodes import NODE_COST, Nodes, StoreDamaged
+from quorate.store.roots import Roots
+
+CHANGED_BYTES_MAX: Final = 16 << 20
+"""If changed leaves take more memory, they are written before their checkpoint."""
+COST_A_CALL: Final = 512 << 10
+"""One call of `digest` does so much work. That takes about a millisecond."""
+SCRUBBED_A_ROUND: Final = 4 << 20
+COLLECTED_A_ROUND: Final = 256
+_WAIT_SECONDS: Final = 0.0002
+"""So long `digest` waits for the disk. Its caller asks again at once, and would keep a processor busy."""
+_MARK: Final = (END, leaf_digest(END, b"repair"), b"repair")
+"""A node of no tree, which is on disk during a repair: the stable checkpoint may have a root then, and little else."""
+
+
+class Tree:
+    """A leaf is looked for among the changes, then among those of the checkpoint that is being hashed, then in the
+    tree of the newest checkpoint that is hashed. Until `open` everything is in memory.
+
+    It satisfies `core.ports.StoredTree`, and has the methods of a service for checkpoints."""
+
+    def __init__(self) -> None:
+        self._changed = ChangedLeaves()
+        self._has_disk = False
+        self._begin(MemoryEngine(), None)
+
+    def _begin(self, engine: Engine, stable: int | None) -> None:
+        self.nodes = Nodes(engine)
+        self._roots = Roots(stable)
+        self._garbage = Garbage(self.nodes)
+        self._root, self._newest = EMPTY, 0
+        self._frozen: ChangedLeaves | None = None
+        self._work: Iterator[int] | None = None
+        self._gathering: Gathering | None = None
+        self._is_trusted = True
+        self._scrubbed: Path = ()
+        self._opened_at = stable
+
+    def open(self, engine: Engine, sequence_number: int = 0, root: bytes = EMPTY) -> None:
+        """Go on from a stable checkpoint in *engine*. Number 0 is the state that was written so far: the one with
+        which a service begins. Raises OSError."""
+        self._begin(engine, sequence_number)
+        self._has_disk = True
+        if sequence_number:
+            self._start_from(sequence_number, root)
+            with suppress(StoreDamaged):  # it is noted
+                self.nodes.read((), root)
+            if self.nodes.find(*_MARK[:2]):
+                self.nodes.damage = "a repair of the store has not ended"
+                self.distrust()
+            return
+        first = dict(self._changed.contents)
+        self.nodes.keys_after(b"", 1)
+        with suppress(StoreDamaged):
+            self.write_checkpoint(0)
+        if self.nodes.is_unreadable:  # nothing in it is needed
+            engine.renew()
+            self._begin(engine, 0)
+            for path, data in first.items():
+                self._changed.put(path, data)
+            self.write_checkpoint(0)
+
+    @property
+    def root(self) -> bytes:
+        """The digest of the newest checkpoint that is on disk."""
+        return self._root
+
+    def stabilise(self, sequence_number: int) -> None:
+        """No restart will begin before this checkpoint. Another thread may call it."""
+        self._roots.stable = sequence_number
+
+    def _start_from(self, sequence_number: int, root: bytes) -> None:
+        self._changed, self._frozen, self._work = ChangedLeaves(), None, None
+        self._root, self._newest = root, sequence_number
+        self._roots.release(())
+        self._roots.hold(sequence_number, root)
+        if self._roots.stable is not None:  # a replica that recovers may not believe its stable checkpoint
+            self._roots.stable = min(self._roots.stable, sequence_number)
+
+    # ---------------------------------------------------------------------------------------------- leaves
+
+    def read(self, path: Path) -> bytes:
+        """The contents of a leaf. Raises StoreDamaged."""
+        for changes in (self._changed, self._frozen):
+            if changes is not None and path in changes.contents:
+                return changes.contents[path]
+            if changes is not None and path in changes.digests:
+                return self.nodes.read(path, changes.digests[path])
+        return self.nodes.read(path, self.nodes.digest_at(self._root, path))
+
+    def write(self, path: Path, data: bytes) -> None:
+        """Change the contents of a leaf."""
+        changed = self._changed
+        if (before := changed.put(path, data)) is not None:
+            self._garbage.suspect(path, before)
+        if changed.size > CHANGED_BYTES_MAX and self._has_disk:
+            while changed.contents:
+                changed.add_one_to(self.nodes)
+            self.nodes.wait_for_room()
+
+    def revert(self) -> None:
+        """Go back to the newest checkpoint."""
+        for path, digest in self._changed.digests.items():
+            self._garbage.suspect(path, digest)
+        self._changed = ChangedLeaves()
+
+    # ----------------------------------------------------------------------------------------- checkpoints
+
+    def checkpoint(self, sequence_number: int) -> bytes | None:
+        """Freeze the leaves. Returns the digest, if the checkpoint is on disk already."""
+        while self._frozen is not None:
+            self.digest(self._newest)
+        self._newest = sequence_number
+        if not self._changed:
+            self._roots.hold(sequence_number, self._root)
+            self._drop_roots()
+            return self._root
+        self._roots.held.pop(sequence_number, None)
+        self._frozen, self._changed = self._changed, ChangedLeaves()
+        return self.digest(sequence_number)
+
+    def digest(self, sequence_number: int) -> bytes | None:
+        """The digest of a held checkpoint, once it is on disk. Each call does a little of the work. Raises
+        StoreDamaged, and without a writer OSError."""
+        if self._frozen is not None:
+            work, self._work = self._work or self._steps(self._frozen), None  # after an error it begins again
+            spent = 0
+            for cost in work:
+                spent += cost
+                if spent >= COST_A_CALL or not self.nodes.has_room():
+                    self._work = work
+                    break
+        return self._roots.held.get(sequence_number)
+
+    def write_checkpoint(self, sequence_number: int) -> bytes:
+        """Take a checkpoint, and wait for its digest."""
+        digest = self.checkpoint(sequence_number)
+        while digest is None:
+            digest = self.digest(sequence_number)
+        return digest
+
+    def _steps(self, frozen: ChangedLeaves) -> Iterator[int]:
+        nodes = self.nodes
+        while not nodes.has_room():
+            yield COST_A_CALL
+        while frozen.contents:
+            yield frozen.add_one_to(nodes)
+        root = yield from rebuild(nodes, self._root, frozen.digests)
+        # A changed leaf leaves at most one node of each level behind, so the garbage does not pile up.
+        yield from self._collect(8 * len(frozen) + COLLECTED_A_ROUND, root)
+        nodes.flush()
+        while not nodes.is_written(_WAIT_SECONDS):
+            yield COST_A_CALL
+        nodes.raise_if_damaged()
+        self._root, self._frozen = root, None
+        self._roots.hold(self._newest, root)
+
+    def release(self, keep: Collection[int]) -> None:
+        """Forget all checkpoints except the newest, and those under the sequence numbers *keep*."""
+        self._roots.release({*keep, self._newest})
+
+    def fetch(self, sequence_number: int, path: Path) -> bytes | None:
+        """A node of a held checkpoint; None if it is not held, or damaged here."""
+        root = self._roots.held.get(sequence_number)
+        if root is None or not is_in_tree(path):
+            return None
+        try:
+            return self.nodes.read(path, self.nodes.digest_at(root, path))
+        except StoreDamaged:
+            return None
+
+    def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
+        """Replace leaves or empty subtrees, as `Service.install` says. It is for states that fit into memory."""
+        for path, data in leaves.items():
+            if not is_in_tree(path) or (data and not is_leaf(path)):
+                raise ValueError(f"a store has no leaf {list(path)}: this is the state of another service")
+        if () in leaves:
+            self.revert()
+            self._start_from(sequence_number, EMPTY)
+        for depth in sorted({len(path) for path in leaves if path and not is_leaf(path)}):
+            self.write_checkpoint(sequence_number)
+            self._changed.digests = {path: EMPTY for path in leaves if len(path) == depth and not is_leaf(path)}
+            self.write_checkpoint(sequence_number)
+        for path in filter(is_leaf, leaves):
+            self.write(path, leaves[path])
+        self._start_from(sequence_number, self.write_checkpoint(sequence_number))
+
+    # ------------------------------------------------------------------------------- scrubbing and garbage
+
+    @property
+    def damage(self) -> str | None:
+        """What was found damaged; None: nothing."""
+        return self.nodes.damage
+
+    def scrub(self, sequence_number: int) -> None:
+        """Check the next nodes of a held checkpoint, and remove some garbage."""
+        if self._frozen is not None or self._gathering is not None or not self.nodes.is_written(0):
+            return
+        with suppress(StoreDamaged):  # it is noted
+            self._scrubbed = self._check_from(self._scrubbed, self._roots.held.get(sequence_number, EMPTY))
+            for _ in self._collect(COLLECTED_A_ROUND, self._root):
+                pass
+            self.nodes.flush()
+
+    def _check_from(self, start: Path, root: bytes) -> Path:
+        spent = 0
+        for path, _, data in self.nodes.walk(root, start):
+            spent += len(data) + NODE_COST
+            if spent >= SCRUBBED_A_ROUND and path > start:
+                return path
+        return ()
+
+    def _drop_roots(self) -> None:
+        for root in self._roots.drop():
+            self._garbage.suspect((), root)
+
+    def _collect(self, steps: int, newest: bytes) -> Iterator[int]:
+        self._drop_roots()
+        if self._opened_at not in (None, self._roots.stable):
+            # Not earlier: what the process before has left may be the first half of a transfer.
+            self._opened_at = None
+            self._garbage.sweep()
+        roots = {*self._roots.kept(), self._root, newest}
+        for _ in range(steps):
+            if self._garbage.is_collected:
+                return
+            self._garbage.collect_one(roots, self._changed.digests)
+            yield 2 * NODE_COST
+
+    # -------------------------------------------------------------------------------------- state transfer
+
+    def distrust(self) -> None:
+        """The next transfer checks every node on the disk."""
+        self._is_trusted = False
+
+    def gather(self, root: bytes) -> None:
+        """Begin to bring this tree onto the disk. No garbage is removed until it is adopted."""
+        known = [Whole(END, self._root)] if self._is_trusted else []
+        self._gathering = Gathering(self.nodes, root, known if self._gathering is None else self._gathering.known())
+        if self.damage is not None:
+            self.nodes.add(*_MARK)
+
+    def find_lacking(self) -> dict[Path, bytes] | None:
+        """Do a little of the work. Returns further nodes that have to be fetched, with their digests; None: there was
+        nothing to do, as the disk or the peers are behind."""
+        assert self._gathering is not None
+        if self.nodes.is_unreadable and not self._renew(self._gathering.root):
+            return None
+        return self._gathering.look() if self.nodes.has_room() and self._gathering.may_look else None
+
+    def _renew(self, root: bytes) -> bool:
+        try:
+            if not self.nodes.is_written(0):
+                return False
+            self.nodes.renew()
+        except OSError:
+            return False
+        self._gathering = Gathering(self.nodes, root, [])
+        self.nodes.add(*_MARK)
+        return True
+
+    def stage(self, path: Path, digest: bytes, data: bytes) -> None:
+        """A node has come, and has this digest. It goes straight to its final place."""
+        assert self._gathering is not None
+        self._gathering.add(path, digest, data)
+
+    def is_gathered(self) -> bool:
+        """Whether the whole tree is on disk."""
+        if self._gathering is None or not self._gathering.is_complete:
+            return False
+        if self.nodes.find(*_MARK[:2]):
+            self.nodes.remove(*_MARK[:2])
+        self.nodes.flush()
+        return self.nodes.is_written(_WAIT_SECONDS) and not self.nodes.is_unreadable
+
+    def adopt(self, sequence_number: int) -> None:
+        """The gathered tree is the state from now on, and the only checkpoint."""
+        assert self._gathering is not None
+        root, self._gathering = self._gathering.root, None
+        self._start_from(sequence_number, root)
+        self.nodes.repaired()
+        self._is_trusted, self._opened_at = True, None
+        self._garbage.sweep()
