@@ -93,6 +93,42 @@ class Service(Protocol):
         wants none."""
 
 
+class StoredTree(Protocol):
+    """What a service has as `stored_tree` if it keeps its checkpoints on disk itself. A fetched checkpoint goes there
+    node by node, and not through `install`. See `core.staging`."""
+
+    @property
+    def damage(self) -> str | None:
+        """What the service has found damaged; None: nothing. Then it executes nothing until `adopt`."""
+
+    def scrub(self, sequence_number: int) -> None:
+        """Check a little more of a held checkpoint."""
+
+    def distrust(self) -> None:
+        """The next transfer has to check every node on the disk."""
+
+    def gather(self, root: bytes) -> None:
+        """The tree with this digest is fetched from now on, instead of any earlier one."""
+
+    def find_lacking(self) -> Mapping[Path, bytes] | None:
+        """Do a little work, and return further nodes that have to be fetched, with their digests. None: there is
+        nothing to do until nodes come, or the disk catches up."""
+
+    def stage(self, path: Path, digest: bytes, data: bytes) -> None:
+        """Keep a node that was lacking. The caller has checked it."""
+
+    def is_gathered(self) -> bool:
+        """Whether the whole tree is on disk."""
+
+    def adopt(self, sequence_number: int) -> None:
+        """Make the gathered tree the state, forget all held checkpoints, and hold it under *sequence_number*."""
+
+
+def stored_tree_of(service: Service) -> StoredTree | None:
+    """None: the service has its state in memory."""
+    return getattr(service, "stored_tree", None)
+
+
 class Opened(NamedTuple):
     """A frame that is authentic: its sender is the replica or client that the message names."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from quorate.core import checkpoints, epochs, recovery, session_keys, view_change
+from quorate.core import checkpoints, epochs, recovery, session_keys, staging, view_change
 from quorate.core.context import Core
 from quorate.core.log import Phase, Slot, Vote, open_batch
 from quorate.core.new_view import Choice
@@ -61,6 +61,7 @@ def restore_without_votes(core: Core, kept: dict[type, list[Record]]) -> None:
         kept = {KeyRecord: kept.get(KeyRecord, [])}
         core.service.install(0, {(): b""})
     restore_checkpoints(core, kept)
+    staging.check_whole(core)
     restore_keys(core, kept)
 
 

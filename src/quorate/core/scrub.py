@@ -10,7 +10,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate.core import staging
 from quorate.core.context import MILLISECOND, Core
+from quorate.core.ports import stored_tree_of
 from quorate.errors import InvariantViolation
 from quorate.messages.tree import NodeKind, Path, child_digests, kind_of_node
 
@@ -29,6 +31,10 @@ def settle(core: Core) -> None:
     number = core.log.low_watermark
     held = core.checkpoints.held.get(number)
     if held is None or not held.has_state:
+        return
+    if (tree := stored_tree_of(core.service)) is not None:
+        tree.scrub(number)
+        staging.notice_damage(core)
         return
     if number != scrub.sequence_number or not scrub.unread:
         scrub.sequence_number, scrub.unread = number, [((), held.service_digest)]

@@ -20,12 +20,12 @@ from typing import Final
 
 import msgspec
 
-from quorate.core import admission, allowance, checkpoints, epochs, guard, pieces
+from quorate.core import admission, allowance, checkpoints, epochs, guard, pieces, staging
 from quorate.core.admission import Reason
 from quorate.core.context import Core
 from quorate.core.execution import shut_out, undo_tentative
 from quorate.core.normal_case import is_executed
-from quorate.core.ports import Opened
+from quorate.core.ports import Opened, stored_tree_of
 from quorate.core.state import HeldCheckpoint
 from quorate.core.tables import decode_snapshot, encode_snapshot
 from quorate.core.transfer import Node, Transfer
@@ -67,13 +67,15 @@ WRONG_PARTS: Final = "the parts of a node do not make the node that is vouched f
 
 def settle(core: Core) -> None:
     """Begin, go on with, or finish a fetch."""
+    staging.notice_damage(core)
     transfer, stable = core.transfer, core.log.low_watermark
     is_passed = transfer is not None and transfer.sequence_number < stable
     if transfer is None or is_passed or transfer.is_unanswered(core.now):
         transfer = begin(core)
     if transfer is None or transfer.sequence_number < stable:
         return
-    if transfer.is_complete:
+    tree = stored_tree_of(core.service)
+    if transfer.is_complete if tree is None else staging.is_staged(core, transfer, tree):
         finish(core, transfer)
     else:
         ask(core, transfer)
@@ -114,7 +116,8 @@ def begin(core: Core) -> Transfer | None:
     else:
         undo_tentative(core)
         try:
-            core.service.checkpoint(base)
+            if stored_tree_of(core.service) is None:  # a store compares with what it has on disk
+                core.service.checkpoint(base)
         except Exception as error:  # noqa: BLE001 - whatever a service raises
             guard.postpone_checkpoint(core, base, error)
             return None
@@ -263,6 +266,10 @@ def take_node(core: Core, transfer: Transfer, path: Path, data: bytes) -> Reason
 
 def add_node(core: Core, transfer: Transfer, path: Path, node: Node) -> None:
     """Add a node, and want those below it."""
+    if (tree := stored_tree_of(core.service)) is not None:
+        tree.stage(path, node.digest, node.data)
+        transfer.want_no_more(path)
+        return
     transfer.add(path, node)
     if node.kind is NodeKind.INNER:
         want_children(core, transfer, path, node.data)
@@ -323,7 +330,10 @@ def add_root(core: Core, transfer: Transfer, entry: tuple[bytes, bytes]) -> Reas
     transfer.tables, transfer.service_digest = tables, entry[1]
     transfer.note_answer(core.now, core.status_interval)
     transfer.end_parts(ROOT_ENTRY)
-    want_if_different(core, transfer, [((), entry[1], local_digest(core, transfer))])
+    if (tree := stored_tree_of(core.service)) is not None:
+        tree.gather(entry[1])
+    else:
+        want_if_different(core, transfer, [((), entry[1], local_digest(core, transfer))])
     return None
 
 
@@ -364,7 +374,7 @@ def finish(core: Core, transfer: Transfer) -> None:
     sequence_number = transfer.sequence_number
     core.transfer = None
     try:
-        core.service.install(sequence_number, transfer.leaves)
+        install(core, transfer)
     except Exception as error:  # noqa: BLE001 - whatever a service raises
         guard.postpone_checkpoint(core, sequence_number, error)
         core.diverged_at = sequence_number
@@ -396,6 +406,14 @@ def finish(core: Core, transfer: Transfer) -> None:
         if is_executed(core, waiting.request):
             core.waiting.executed(waiting.request)
     core.note("state-fetched", sequence_number=sequence_number, fetched_bytes=transfer.fetched_bytes)
+
+
+def install(core: Core, transfer: Transfer) -> None:
+    """Give the service the leaves that came, unless it has them on its disk."""
+    if (tree := stored_tree_of(core.service)) is not None:
+        tree.adopt(transfer.sequence_number)
+    else:
+        core.service.install(transfer.sequence_number, transfer.leaves)
 
 
 def keep_claims(core: Core, fetched: int) -> None:

@@ -38,6 +38,9 @@ class Node(NamedTuple):
 class Transfer:
     """One fetch: what is wanted, what was asked of whom, and what has come."""
 
+    looks_at: int | None = None
+    """When a service with its state on disk is asked next what it lacks (ST-7)."""
+
     def __init__(self, sequence_number: int, digest: bytes, base: int, before: Transfer | None = None) -> None:
         self.sequence_number: Final = sequence_number
         self.digest: Final = digest
@@ -88,9 +91,10 @@ class Transfer:
         self.answer_due = now + self.patience * status_interval
 
     def pauses(self, now: int) -> list[int]:
-        """How long it takes until peers that rest may be asked again."""
+        """How long it takes until peers that rest may be asked again, or the own disk."""
         is_wanting = self.wanted or self.parted is not None
-        return [until - now for until in self.rests.values() if until > now] if is_wanting else []
+        rests = [until - now for until in self.rests.values() if until > now] if is_wanting else []
+        return rests if self.looks_at is None else [*rests, max(self.looks_at - now, 0)]
 
     def progress(self) -> Progress:
         """How far it is, for people."""
@@ -135,11 +139,15 @@ class Transfer:
 
     def add(self, path: Path, node: Node) -> None:
         """A node is here."""
-        self.wanted.pop(path, None)
-        self.asked.pop(path, None)
         self.came[path] = node
         if node.kind is NodeKind.LEAF:
             self.leaves[path] = node.data
+        self.want_no_more(path)
+
+    def want_no_more(self, path: Path) -> None:
+        """A node is here, or on the service's disk."""
+        self.wanted.pop(path, None)
+        self.asked.pop(path, None)
         self.end_parts(path)
 
     def expect_parts(self, path: Path, digest: bytes, weak: int) -> None:

@@ -7,18 +7,18 @@ import os
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
+from typing import Any
 
 from quorate.messages.records import Record
 from quorate.messages.tree import Path
-from quorate.runtime.disk_writer import VOTES, Keeper
+from quorate.runtime.disk_writer import VOTES, Keeper, States
 from quorate.storage.compiled_votes import CompiledJournal
-from quorate.storage.state import StateLog
 
 
 class CompiledKeeper(Keeper):
     """Commits votes to a `CompiledJournal`."""
 
-    def __init__(self, journal: CompiledJournal, states: StateLog) -> None:
+    def __init__(self, journal: CompiledJournal, states: States) -> None:
         super().__init__(journal, states)
         self._journal = journal
         self.writer = journal.writer
@@ -40,7 +40,7 @@ class CompiledKeeper(Keeper):
             self._is_listening = True
             asyncio.get_running_loop().add_reader(self.writer.fileno(), self._hear)
 
-    def keep_state(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> Future[list[Path]]:
+    def keep_state(self, sequence_number: int, leaves: Mapping[Any, bytes]) -> Future[list[Path]]:
         """Write a state. Records that name one wait for it."""
         self.writer.announce_state()
         state = super().keep_state(sequence_number, leaves)

@@ -18,12 +18,11 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from threading import Event
-from typing import Final, Protocol
+from typing import Any, Final, Protocol
 
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import Path as TreePath
 from quorate.storage.patrol import Damage
-from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
 
 RETRY_SECONDS: Final = 0.5
@@ -56,10 +55,26 @@ class CheckedFile(Protocol):
         """Use the file no more."""
 
 
+class States(Protocol):
+    """Where a keeper writes checkpoints: `storage.state.StateLog`, or `runtime.stored_state.StoredStates`."""
+
+    def write(self, sequence_number: int, changes: Mapping[Any, bytes], /) -> list[TreePath]:
+        """Write what changed. Returns the leaves that have to be written once more."""
+
+    def stabilise(self, sequence_number: int) -> None:
+        """Nobody will go back behind this checkpoint."""
+
+    def look(self, size: int) -> Damage | None:
+        """Check the next piece of the files."""
+
+    def close(self) -> None:
+        """Use the files no more."""
+
+
 class Keeper:
     """The journal and the states of one replica. Its methods are called on the event loop."""
 
-    def __init__(self, journal: CheckedFile, states: StateLog) -> None:
+    def __init__(self, journal: CheckedFile, states: States) -> None:
         self._file = journal
         self._states = states
         self._writers = {name: ThreadPoolExecutor(1, name) for name in (VOTES, STATE)}
@@ -85,7 +100,7 @@ class Keeper:
         Records that name a state are written after that state. The calls come in the order of the commits."""
         raise NotImplementedError
 
-    def keep_state(self, sequence_number: int, leaves: Mapping[TreePath, bytes]) -> Future[list[TreePath]]:
+    def keep_state(self, sequence_number: int, leaves: Mapping[Any, bytes]) -> Future[list[TreePath]]:
         """Write what changed up to a checkpoint. Returns what `StateLog.write` returns, once it is on disk."""
         loop = asyncio.get_running_loop()
         self._newest_state = self._writers[STATE].submit(self._write_state, sequence_number, leaves, loop)
@@ -187,7 +202,7 @@ class Keeper:
 class PythonKeeper(Keeper):
     """Writes votes in a thread of Python."""
 
-    def __init__(self, journal: FileJournal, states: StateLog, is_synced: bool) -> None:
+    def __init__(self, journal: FileJournal, states: States, is_synced: bool) -> None:
         super().__init__(journal, states)
         self._journal = journal
         self._is_synced = is_synced

@@ -20,7 +20,7 @@ from quorate.messages.tree import Path as TreePath
 from quorate.net.framing import frame_bytes_max_of
 from quorate.runtime.changed_settings import refuse_unsafe_changes, stored_in
 from quorate.runtime.compiled_writer import CompiledKeeper
-from quorate.runtime.disk_writer import Keeper, PythonKeeper
+from quorate.runtime.disk_writer import Keeper, PythonKeeper, States
 from quorate.runtime.driver import Driver, Outlet, PatientDriver
 from quorate.runtime.durable_service import KeptService
 from quorate.runtime.hand_over import take_over
@@ -28,13 +28,16 @@ from quorate.runtime.history import keep_classes, record_conditions
 from quorate.runtime.lifetime import has_started, mark_started
 from quorate.runtime.open_links import Roster
 from quorate.runtime.results_file import RESULTS_FILE
+from quorate.runtime.stored_state import StoredStates
 from quorate.services.loading import load_service, resume_service
+from quorate.services.store import tree_of
 from quorate.storage.compiled_votes import CompiledJournal
 from quorate.storage.conditions import Conditions, read_conditions
 from quorate.storage.log_file import Owner
 from quorate.storage.memory import MemoryJournal
 from quorate.storage.state import StateLog
 from quorate.storage.votes import VOTES_FILE, FileJournal
+from quorate.store import lmdb_engine
 
 STORAGE_FOLDER: Final = "storage"
 DAMAGED_FILE: Final = "votes.damaged"
@@ -107,17 +110,28 @@ def find(folder: ReplicaFolder) -> Found:
         journal = FileJournal(place, owner, is_synced)
         _begin_recovery(place, journal)
     conditions = record_conditions(folder, place, owner, service, journal.records())
+    if lost is None and RecoveryRecord(False) in journal.records():
+        lost = "a recovery that was asked for, or begun before, has not ended"
+    return _with_state(Found(service, journal.records(), lost, None, None, conditions), folder, journal)
+
+
+def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Found:
+    """Give the service the state of the stable checkpoint, and a keeper for the next ones."""
+    service, records, lost = found.service, found.records, found.votes_lost
+    place, owner, is_synced = storage_of(folder), owner_of(folder), folder.configuration.settings.durability == "sync"
+    if (tree := tree_of(service)) is not None:
+        stored = StoredStates(tree, place, records, is_synced)
+        keeper = _keeper_of(journal, stored, place, owner, is_synced)
+        stored.write_with(keeper)
+        return found._replace(damage=tree.damage, keeper=keeper)
     states = StateLog(place, owner)
     keeper = _keeper_of(journal, states, place, owner, is_synced)
     kept = KeptService(service, keeper.keep_state)
-    records = journal.records()
-    if lost is None and RecoveryRecord(False) in records:
-        lost = "a recovery that was asked for, or begun before, has not ended"
     stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
     loaded = states.load(stable)
     if stable:
         _begin_with(kept, stable, loaded.leaves, keeper)
-    return Found(kept, records, lost, loaded.damage if stable or lost is None else None, keeper, conditions)
+    return Found(kept, records, lost, loaded.damage if stable or lost is None else None, keeper, found.conditions)
 
 
 def _begin_with(kept: KeptService, stable: int, leaves: Mapping[TreePath, bytes], keeper: Keeper) -> None:
@@ -144,7 +158,7 @@ def _check_settings(folder: ReplicaFolder, records: Sequence[Record]) -> None:
     refuse_unsafe_changes(folder, {} if recorded is None else recorded.settings, stored_in(records))
 
 
-def _keeper_of(journal: FileJournal, states: StateLog, place: Path, owner: Owner, is_synced: bool) -> Keeper:
+def _keeper_of(journal: FileJournal, states: States, place: Path, owner: Owner, is_synced: bool) -> Keeper:
     """Writes what is kept from now on, as quickly as it can be done here."""
     if not native.is_used:
         return PythonKeeper(journal, states, is_synced)
@@ -186,6 +200,16 @@ def let_recover(folder: ReplicaFolder, is_clean: bool) -> None:
     journal = FileJournal(place, owner)
     _begin_recovery(place, journal, records if whole else [])
     journal.close()
+    if is_clean:
+        _put_store_aside(place)
+
+
+def _put_store_aside(place: Path) -> None:
+    """A recovery checks the nodes of a store, and keeps those that are right. But the file may be what is wrong."""
+    try:
+        lmdb_engine.put_aside(place)
+    except OSError as error:
+        raise ConfigurationError(f"{error.filename} cannot be put aside: {error.strerror}; mend its folder") from error
 
 
 def _begin_recovery(place: Path, journal: FileJournal, records: Sequence[Record] = ()) -> None:

@@ -15,7 +15,7 @@ from threading import Event, Thread
 from typing import Final, NamedTuple, ParamSpec, TypeVar
 
 from quorate import native
-from quorate.core.ports import Context, Service
+from quorate.core.ports import Context, Service, stored_tree_of
 from quorate.messages.tree import Path
 from quorate.runtime.attempts import note_operation, show_operation
 from quorate.runtime.service_exits import raise_as_exception
@@ -108,6 +108,7 @@ class WatchedService:
         self.execute = self.execution.execute
         self.only_reads_in = getattr(service, "only_reads_in", None)
         self.compiled = getattr(service, "compiled", None)
+        self.stored_tree = stored_tree_of(service)
 
     @property
     def present(self) -> Call | Present | None:

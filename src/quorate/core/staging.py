@@ -1,0 +1,61 @@
+"""State transfer and repair for a service whose state is on disk, and may be larger than memory (`ports.StoredTree`).
+
+The rules of `state_transfer` stay as they are. But nodes that come are not collected in memory: the service writes
+them to its disk, and says which ones it lacks. It also finds its own damage, whenever it reads a node.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.core.context import Core
+from quorate.core.ports import StoredTree, stored_tree_of
+from quorate.core.transfer import Transfer
+
+DAMAGED: Final = "the store on disk is damaged; what is damaged is fetched"
+DISK_PAUSE: Final = 5_000
+"""Microseconds until a transfer looks again whether the disk has caught up."""
+
+
+def notice_damage(core: Core) -> None:
+    """DISK-8: a replica whose store is damaged executes nothing until it has fetched what is damaged."""
+    tree = stored_tree_of(core.service)
+    if tree is None or tree.damage is None or core.transfer is not None:
+        return
+    if core.checkpoints.hashing is not None:  # it would never get a digest, and no transfer begins before it has one
+        core.checkpoints.hashing = core.guard.checkpoint = core.guard.unfrozen = None
+    if not core.scrub.damaged:
+        core.scrub.note(())
+        core.refuse("STATE", DAMAGED, core.replica_id)
+        core.note("state-damaged", sequence_number=core.log.low_watermark, reason=tree.damage)
+    if core.diverged_at is None:
+        want_state(core)
+
+
+def check_whole(core: Core) -> None:
+    """A replica that recovers checks every node of its stable checkpoint, as a start reads only the root."""
+    tree = stored_tree_of(core.service)
+    if tree is not None and core.log.low_watermark:
+        tree.distrust()
+        if core.diverged_at is None:
+            want_state(core)
+
+
+def want_state(core: Core) -> None:
+    """Have the stable checkpoint or a later one fetched. The number lies below it, so that it is still served: each
+    node is checked before it is sent, and replicas with different damage have to repair one another."""
+    core.diverged_at = max(core.log.low_watermark - 1, 0)
+
+
+def is_staged(core: Core, transfer: Transfer, tree: StoredTree) -> bool:
+    """ST-7: want some more of the nodes that the disk lacks. Returns whether it has the whole checkpoint."""
+    if transfer.tables is None:
+        return False
+    lacking = tree.find_lacking()
+    if lacking is None:
+        transfer.looks_at = core.now + DISK_PAUSE
+    else:
+        transfer.looks_at = core.now
+        transfer.wanted.update(lacking)
+        transfer.note_answer(core.now, core.status_interval)  # nobody is late while the own disk is searched
+    return tree.is_gathered()

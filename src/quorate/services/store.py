@@ -1,0 +1,141 @@
+"""`StoreService`: the base class for a service of your own, whose state is on disk and may be larger than memory."""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable, Collection, Mapping
+from functools import wraps
+from typing import ParamSpec, Self, TypeVar
+
+from quorate.core.ports import Context, Service, stored_tree_of
+from quorate.messages.tree import Path
+from quorate.services.table import _NeedsOrder, _QueryContext
+from quorate.store import Store
+from quorate.store.tree import Tree
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+class StoreService:
+    """A service whose whole state is `self.store`. Derive from it, and write `execute` and `only_reads`.
+
+    State in other places, for example in an attribute, is not part of checkpoints. It is lost when a replica
+    restarts, and then the replicas' answers differ."""
+
+    store: Store
+    """The state: rows by their keys, and numbered blocks."""
+
+    def __new__(cls, *arguments: object, **named: object) -> Self:
+        """Make the store here, so that a subclass may have an `__init__` that does not call this class's."""
+        service = super().__new__(cls)
+        service.store = Store()
+        tree = service.store.tree
+        vars(service).update({name: _guarded(getattr(service, name), tree) for name in ("execute", "query", "tick")})
+        if cls.next_deadline is not StoreService.next_deadline:
+            vars(service)["next_deadline"] = _due_if_damaged(service.next_deadline, tree)
+        return service
+
+    # What a service writes
+
+    def execute(self, operation: bytes, context: Context) -> bytes:
+        """Apply *operation* and return its result as bytes. Every service writes its own."""
+        raise NotImplementedError(f"{type(self).__name__} has no method `execute(self, operation, context)`")
+
+    def only_reads(self, operation: bytes) -> bool:
+        """Whether *operation* changes nothing, whatever the state is. By default every operation may change
+        something."""
+        return False
+
+    def query(self, operation: bytes, context: Context) -> bytes | None:
+        """Answer an operation that only reads at once, by executing it on the present state. If it looks at the time
+        or the seed, it is ordered instead."""
+        if not self.only_reads(operation):
+            return None
+        self.store.is_asked = True
+        try:
+            return self.execute(operation, _QueryContext(*context))
+        except _NeedsOrder:
+            return None
+        finally:
+            self.store.is_asked = False
+
+    def next_deadline(self) -> int | None:
+        """The agreed time, in microseconds since 1970, at which `tick` is called next; None: never. Compute it from
+        the store."""
+        return None
+
+    def tick(self, context: Context) -> None:
+        """The agreed time has reached `next_deadline`: do what is due, and make sure that `next_deadline` moves on."""
+
+    # The same in every service
+
+    @property
+    def stored_tree(self) -> Tree:
+        """What a replica opens, fetches into and scrubs."""
+        return self.store.tree
+
+    @property
+    def stored_checksums(self) -> array[int]:
+        """A checksum of the writes, with which a replica checks its replay."""
+        return self.store.checksums
+
+    def checkpoint(self, sequence_number: int) -> bytes | None:
+        """Freeze the store under *sequence_number*. Returns its digest, or None if it is not on disk yet."""
+        return self.store.tree.checkpoint(sequence_number)
+
+    def digest(self, sequence_number: int) -> bytes | None:
+        """The digest of a held checkpoint; None if it is not on disk yet. Each call does a little of the work."""
+        return self.store.tree.digest(sequence_number)
+
+    def revert(self) -> None:
+        """Go back to the newest checkpoint."""
+        self.store.tree.revert()
+
+    def release(self, keep: Collection[int]) -> None:
+        """Forget all checkpoints except the newest, and those under the sequence numbers *keep*."""
+        self.store.tree.release(keep)
+
+    def fetch(self, sequence_number: int, path: Path) -> bytes | None:
+        """The bytes of a node of a held checkpoint."""
+        return self.store.tree.fetch(sequence_number, path)
+
+    def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
+        """Replace the contents with those of another replica's checkpoint."""
+        self.store.tree.install(sequence_number, leaves)
+
+
+def tree_of(service: Service) -> Tree | None:
+    """The tree of a service on a store; None for any other service."""
+    tree = stored_tree_of(service)
+    return tree if isinstance(tree, Tree) else None
+
+
+def _guarded(method: Callable[P, R], tree: Tree) -> Callable[P, R]:
+    """A damaged store gives no result, even if the service catches the error or raises another one (GUARD-2)."""
+
+    @wraps(method)
+    def guarded(*arguments: P.args, **named: P.kwargs) -> R:
+        try:
+            return method(*arguments, **named)
+        finally:
+            tree.nodes.raise_if_damaged()
+
+    return guarded
+
+
+def _due_if_damaged(next_deadline: Callable[[], int | None], tree: Tree) -> Callable[[], int | None]:
+    """The rules take an error of `next_deadline` for "never", and would leave out a tick that the others run. So a
+    damaged store asks for a tick, which stops the batch."""
+
+    @wraps(next_deadline)
+    def guarded() -> int | None:
+        try:
+            deadline = next_deadline()
+        except Exception:
+            if tree.damage is None:
+                raise
+            return 0
+        return deadline if tree.damage is None else 0
+
+    return guarded
