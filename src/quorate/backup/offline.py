@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path as FilePath
 from typing import BinaryIO, NamedTuple, TypeVar
 
@@ -40,8 +40,10 @@ from quorate.runtime.results_file import RESULTS_FILE
 from quorate.runtime.skipped import Batch, read_skipped
 from quorate.services.emptying import emptied
 from quorate.services.loading import resume_service
+from quorate.services.store import tree_of
 from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
+from quorate.store.lmdb_engine import LmdbEngine
 
 _Value = TypeVar("_Value")
 
@@ -117,7 +119,7 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
             if not one.has_its_votes and not one.stable:
                 continue
             try:
-                result = _write(one, kept, file, tell)
+                result = _write(one, _base_of(one, stack), kept, file, tell)
             except _UnusableState as error:
                 remarks.append(f"{one.replica.path}: {error}")
             else:
@@ -256,10 +258,9 @@ def _supplement(tail: Tail, owner: _Kept, kept: Sequence[_Kept], remarks: list[s
     return Supplement(tail, sources, first_version, _usual(AUTHORITY_FILE, authorities, remarks))
 
 
-def _write(owner: _Kept, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> Result:
+def _write(owner: _Kept, base: _Base, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> Result:
     """Write the backup that begins with the stable checkpoint of *owner*."""
     configuration = owner.replica.configuration
-    base = _base_of(owner)
     certificate = _signatures_under(base, kept, Voucher(configuration))
     if not owner.has_its_votes and len(certificate) < Voucher(configuration).quorum:
         raise _UnusableState("no quorum vouches for its state")  # REC-2
@@ -289,7 +290,7 @@ def _first_version(kept: _Kept) -> str | None:
     return first_version_of(service, storage_of(kept.replica), owner_of(kept.replica), kept.records) or present
 
 
-def _base_of(kept: _Kept) -> _Base:
+def _base_of(kept: _Kept, stack: ExitStack) -> _Base:
     """A replica's stable checkpoint. Before the first one it is the state with which the cluster began."""
     replica, number = kept.replica, kept.stable
     service = resume_service(replica.configuration.service, replica.configuration.settings)
@@ -302,7 +303,11 @@ def _base_of(kept: _Kept) -> _Base:
     if record is None:
         raise _UnusableState(f"its stable checkpoint {number} is not among its records")
     try:
-        emptied(service).install(number, StateLog(storage_of(replica), owner_of(replica)).load(number).leaves)
+        if (tree := tree_of(service)) is not None:
+            engine = stack.enter_context(closing(LmdbEngine(storage_of(replica), is_read_only=True)))
+            tree.open(engine, number, record.service_digest)
+        else:
+            emptied(service).install(number, StateLog(storage_of(replica), owner_of(replica)).load(number).leaves)
     except (StorageDamaged, OSError) as error:
         raise _UnusableState(str(error)) from None
     return _Base(service, Target(number, record.digest), record.service_digest, decode_snapshot(record.tables))

@@ -28,6 +28,7 @@ from quorate.errors import ConfigurationError, NotReady
 from quorate.messages.tree import NodeKind, Path
 from quorate.runtime.service_exits import WithoutExits
 from quorate.services.emptying import emptied
+from quorate.store.tree import Tree
 
 
 class State(NamedTuple):
@@ -37,6 +38,8 @@ class State(NamedTuple):
     tables: TablesSnapshot
     service_digest: bytes
     leaves: dict[Path, bytes]
+    tree: Tree | None = None
+    """The store that has the leaves instead, if the service has one."""
 
 
 class _Skipping(NoAttempts):
@@ -83,7 +86,9 @@ class Executor:
         self._core.tables.restore(state.tables)
         self._service_name = configuration.service
         self._number = state.sequence_number
-        emptied(service).install(self._number, state.leaves)
+        self._tree = state.tree
+        if state.tree is None:
+            emptied(service).install(self._number, state.leaves)
         state.leaves.clear()  # the service needs the memory now
 
     @property
@@ -129,5 +134,7 @@ class Executor:
         """The state as it is now."""
         service, frozen = self._core.service, self._number + 1  # the service may hold this very number already
         digest = digest_of(service, frozen)
+        if self._tree is not None:
+            return State(self._number, self._core.tables.snapshot(), digest, {}, self._tree)
         leaves = {node.path: node.data for node in nodes_of(service, frozen, digest) if node.kind is NodeKind.LEAF}
         return State(self._number, self._core.tables.snapshot(), digest, leaves)

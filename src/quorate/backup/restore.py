@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.files import is_free, new_folder, replace_file
 from quorate.auth.keyfile import PassphraseSource
-from quorate.backup import classes, trust
+from quorate.backup import classes, stored, trust
 from quorate.backup.file import BackupReader, canonical_tables
 from quorate.backup.replay import Difference, Executor, State
 from quorate.backup.verification import Anchor, Summary, verify
@@ -132,7 +132,13 @@ class Restorer:
             raise ConfigurationError(f"{directory} exists and is not an empty folder; choose another")
         _refuse_memory(wanted.settings, directory)
         old = None if wanted.authority is None else trust.open_old_authority(wanted.authority, self._passphrase_of)
-        summary, state = self.state()
+        near = directory.absolute().parent  # the folder itself has to stay empty
+        with stored.filling(self._anchor.configuration, near) as filling:
+            return self._fill_new_folder(directory, wanted, old, *self.state(filling))
+
+    def _fill_new_folder(
+        self, directory: FilePath, wanted: Wanted, old: trust.OldAuthority | None, summary: Summary, state: State
+    ) -> Restored:
         if wanted.passphrase is not None:
             self._passphrase_of = lambda _: wanted.passphrase or ""
         changed = directory if directory.is_dir() else directory.absolute().parent
@@ -162,7 +168,7 @@ class Restorer:
             for folder in (directory, *cluster.replicas()):
                 stack.enter_context(hold_folder(folder))
             _refuse_unfit(cluster, self._reader.configuration.service, may_replace)
-            summary, state = self.state()
+            summary, state = self.state(stack.enter_context(stored.filling(self._anchor.configuration, directory)))
             configuration = replace(cluster.configuration, incarnation=secrets.token_hex(16), restored=True)
             try:
                 restored = self._begin(cluster, configuration, summary, state)
@@ -181,15 +187,20 @@ class Restorer:
         own = "" if folder is None else trust.authorities_in(folder, self._anchor.configuration)
         return self._reader.supplement.authorities + own
 
-    def state(self) -> tuple[Summary, State]:
-        """Verify the backup, and make the state that the cluster is to begin with."""
+    def state(self, filling: stored.Filling | None = None) -> tuple[Summary, State]:
+        """Verify the backup, and make the state that the cluster is to begin with: in *filling*, or in memory."""
         leaves: dict[Path, bytes] = {}
-        summary = verify(self._reader, self._anchor, leaves.__setitem__, self._tell)
+        summary = verify(
+            self._reader, self._anchor, leaves.__setitem__ if filling is None else filling.take, self._tell
+        )
         summary = _chosen_part(summary, self._choices, self._reader.name)
         state = State(summary.sequence_number, self._reader.tables, self._reader.description.service_digest, leaves)
+        if filling is not None:
+            filling.end(state.service_digest)
+            state = state._replace(tree=filling.tree)
         configuration, supplement = summary.configuration, self._reader.supplement
         self._module = classes.unpack(configuration.service, supplement.sources, summary.version)
-        service = load_service(configuration.service, configuration.settings)
+        service = load_service(configuration.service, configuration.settings) if filling is None else filling.service
         if summary.last == summary.sequence_number and not isinstance(service, ObjectsService):
             return summary, state
         executor = Executor(configuration, service, state)
@@ -232,7 +243,7 @@ class Restorer:
             StableRecord(number, digest, certificate),
         ]
         for replica in replicas:
-            _write(replica, number, state.leaves, records)
+            _write(replica, number, state, records)
         state.leaves.clear()  # a replica's rules need the memory now: they read the same state from the disk
         for replica in replicas:
             _read_back(replica, number, digest)
@@ -330,14 +341,17 @@ def _let_in(tables: TablesSnapshot, client: bytes) -> tuple[TablesSnapshot, str 
     return replace(tables, access=encoded), name
 
 
-def _write(replica: ReplicaFolder, number: int, leaves: dict[Path, bytes], records: list[Record]) -> None:
+def _write(replica: ReplicaFolder, number: int, state: State, records: list[Record]) -> None:
     """What the replica finds when it starts; on disk when this returns."""
     place = storage_of(replica)
     make_place(place)
     owner = owner_of(replica)
-    states = StateLog(place, owner)
-    states.write(number, leaves)
-    states.close()
+    if state.tree is not None:
+        stored.copy_tree(state.tree, state.service_digest, place)
+    else:
+        states = StateLog(place, owner)
+        states.write(number, state.leaves)
+        states.close()
     journal = FileJournal(place, owner)
     journal.append(records)
     journal.close()

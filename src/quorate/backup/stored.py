@@ -1,0 +1,87 @@
+"""The state of a service on a store, during a backup or a restore. It goes from disk to disk, node by node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path as FilePath
+from tempfile import TemporaryDirectory
+from typing import Final
+
+from quorate.backup.classes import has_versions
+from quorate.config import ClusterConfiguration
+from quorate.core.ports import Service
+from quorate.errors import BackupRefused, ConfigurationError
+from quorate.messages.tree import Path
+from quorate.services.loading import load_service
+from quorate.services.registry import BUILT_IN
+from quorate.services.store import tree_of
+from quorate.store.lmdb_engine import LmdbEngine
+from quorate.store.nodes import Nodes, StoreDamaged
+from quorate.store.tree import Tree
+
+_LEAVES_A_CHECKPOINT: Final = 4096
+"""A store remembers the digest of each changed leaf until its next checkpoint."""
+
+
+class Filling:
+    """A service whose store gets the leaves of a backup."""
+
+    def __init__(self, service: Service, tree: Tree) -> None:
+        self.service: Final = service
+        self.tree: Final = tree
+        self._count = 0
+        tree.install(0, {(): b""})  # without what its constructor has put in
+
+    def take(self, path: Path, data: bytes) -> None:
+        """The next leaf."""
+        self.tree.write(path, data)
+        self._count += 1
+        if self._count % _LEAVES_A_CHECKPOINT == 0:
+            self._write(self._count)
+
+    def end(self, digest: bytes) -> None:
+        """All leaves have come, and have to make this root."""
+        if self._write(self._count + 1) != digest:
+            raise BackupRefused("the backup's state is not that of a store: restore it with the service that made it")
+
+    def _write(self, number: int) -> bytes:
+        digest = self.tree.write_checkpoint(number)
+        self.tree.release(())
+        self.tree.stabilise(number)
+        return digest
+
+
+@contextmanager
+def filling(configuration: ClusterConfiguration, near: FilePath) -> Iterator[Filling | None]:
+    """The cluster's service on a temporary store, on the disk of *near*. None: it has its state in memory."""
+    service = None
+    if not has_versions(configuration.service) and configuration.service not in BUILT_IN:
+        with suppress(ConfigurationError):  # that is told once the backup is verified
+            service = load_service(configuration.service, configuration.settings)
+    tree = None if service is None else tree_of(service)
+    if service is None or tree is None:
+        yield None
+        return
+    above = next(folder for folder in (near.absolute(), *near.absolute().parents) if folder.is_dir())
+    try:
+        with ExitStack() as stack:
+            folder = stack.enter_context(TemporaryDirectory(prefix=".restoring-", dir=above))
+            tree.open(stack.enter_context(closing(LmdbEngine(FilePath(folder)))))
+            yield Filling(service, tree)
+    except (OSError, StoreDamaged) as error:
+        raise ConfigurationError(
+            f"the state cannot be written to {above}: {error}; it needs room for one copy more than there are replicas"
+        ) from error
+
+
+def copy_tree(source: Tree, root: bytes, place: FilePath) -> None:
+    """Make a replica's store in *place*, with this tree alone, and read it back. Raises OSError and StoreDamaged."""
+    with closing(LmdbEngine(place)) as engine:
+        nodes = Nodes(engine)
+        for node in source.nodes.walk(root):
+            nodes.add(*node)
+            nodes.has_room()
+        nodes.flush()
+        for _ in nodes.walk(root):
+            pass
