@@ -30,6 +30,7 @@ from quorate.messages.records import (
     ViewRecord,
 )
 from quorate.messages.tree import EMPTY, NodeKind, Path, child_digests, kind_of_node
+from quorate.store.engine import MemoryEngine
 
 Leaves = dict[Path, bytes]
 
@@ -78,6 +79,8 @@ class Disk:
         self.is_full = False
         self.results: bytearray | None = None
         """The notes of `core.replay`. They need no sync to outlive a process."""
+        self.store = MemoryEngine()
+        """The nodes of a service on a store. Such a service has no part in the frames."""
         self._random = random
         self._staged: dict[int, Leaves] = {}
         self._table: dict[tuple[object, ...], _Frame] = {}

@@ -20,7 +20,8 @@ from quorate.lab.sim.observed_service import Witness
 from quorate.lab.sim.plan import ClockPlan
 from quorate.lab.sim.rules import STATE_EVERY, Rules
 from quorate.lab.sim.signature_cache import Remembering
-from quorate.messages.records import Record, RecoveryRecord
+from quorate.lab.sim.stored import open_on
+from quorate.messages.records import Record, RecoveryRecord, StableRecord
 from quorate.services.emptying import emptied
 
 
@@ -153,7 +154,10 @@ class ReplicaNode:
         self._judge.see_start(self.address)
         self.service = Witness(self._machine.service(), self.disk, self.address, self._judge)
         try:
-            self.behaviour = self._make(self, self._read_disk(), self.has_lost_votes)
+            records = self._read_disk()
+            if self.service.tree is not None:
+                open_on(self.service.tree, self.disk.store, records, Random(f"{self.address} {self.incarnation}"))
+            self.behaviour = self._make(self, records, self.has_lost_votes)
         except Exception as error:  # noqa: BLE001 - as in a turn
             self._stop(error)
         else:
@@ -172,7 +176,7 @@ class ReplicaNode:
             self._judge.see_persisted(self.address, record)
         if contents.damage is not None:
             self._befalls(f"state rot ({contents.damage})")
-        if contents.state is not None:
+        if contents.state is not None and self.service.tree is None:
             emptied(self.service.service)
             self.service.install(*contents.state)
         return contents.records
@@ -389,6 +393,8 @@ class ReplicaNode:
     def _end_sync(self) -> None:
         for record in self.disk.sync():
             self._judge.see_persisted(self.address, record)
+            if isinstance(record, StableRecord) and self.service.tree is not None:
+                self.service.tree.stabilise(record.sequence_number)
             if record == RecoveryRecord(True):
                 self.has_lost_votes = False
                 self._befalls("recovery")

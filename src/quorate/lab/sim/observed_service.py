@@ -6,12 +6,15 @@ from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from quorate.core.ports import Context, Service
+from quorate.errors import NotReady
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.disk import Disk, leaves_of
 from quorate.lab.sim.plan import RotKind
 from quorate.lab.sim.register import RegisterService
 from quorate.lab.sim.rot import damage, hashed, is_whole
+from quorate.lab.sim.stored import WatchedTree, is_whole_on, rot_node
 from quorate.messages.tree import Path
+from quorate.services.store import tree_of
 
 
 class Seen(NamedTuple):
@@ -49,6 +52,8 @@ class Witness:
         """The newest checkpoint."""
         self._is_damaged = False
         self._newest_when_it_rotted = 0
+        self.tree = tree_of(service)
+        self.stored_tree = None if self.tree is None else WatchedTree(self.tree, self._go_on_from)
 
     def tell(self, sequence_number: int) -> None:
         """Tell the judge what was executed up to this batch."""
@@ -74,6 +79,10 @@ class Witness:
     def rot(self, kind: RotKind, place: float) -> bool:
         """Change something behind the service's back, one thing at a time. Returns whether there was anything to
         change."""
+        if self.tree is not None:
+            # It may report its own damage. Its results and checkpoints are judged as before: it checks what it reads.
+            self._judge.distrust(self._replica)
+            return rot_node(self._disk.store, self.tree.root, place)
         if not self.is_sound or not isinstance(self.service, RegisterService):
             return False
         if not damage(self.service, kind, place):
@@ -86,6 +95,8 @@ class Witness:
     def is_sound(self) -> bool:
         """Whether the state is right. It is if nothing has rotted, or if that was fetched or overwritten before anybody
         looked. Then a later checkpoint is the same as that of the others."""
+        if self.tree is not None:
+            return self.tree.damage is None and is_whole_on(self._disk.store, self.tree.root)
         if not self._is_damaged:
             return True
         is_later = self._newest > self._newest_when_it_rotted
@@ -97,7 +108,7 @@ class Witness:
         """Execute one operation, and note it."""
         try:
             result = self.service.execute(operation, context)
-        except MemoryError:
+        except (MemoryError, NotReady):
             raise  # the replica undoes the batch and tries it again (GUARD-2)
         except Exception as error:
             self._see(operation, context, None)
@@ -111,7 +122,8 @@ class Witness:
         try:
             self.service.tick(context)
         finally:
-            self._see(b"", context, b"")
+            if self.tree is None or self.tree.damage is None:
+                self._see(b"", context, b"")
 
     def _see(self, operation: bytes, context: Context, result: bytes | None) -> None:
         number, index = self._position
@@ -126,7 +138,7 @@ class Witness:
         self._newest = sequence_number
         self._hashing = sequence_number if digest is None else None
         if digest is not None:
-            self._disk.stage(sequence_number, leaves_of(self.service, sequence_number, digest))
+            self._stage(sequence_number, digest)
         return digest
 
     def digest(self, sequence_number: int) -> bytes | None:
@@ -134,17 +146,22 @@ class Witness:
         digest = self.service.digest(sequence_number)
         if digest is not None and sequence_number == self._hashing:
             self._hashing = None
-            self._disk.stage(sequence_number, leaves_of(self.service, sequence_number, digest))
+            self._stage(sequence_number, digest)
         return digest
+
+    def _stage(self, sequence_number: int, digest: bytes) -> None:
+        if self.tree is None:
+            self._disk.stage(sequence_number, leaves_of(self.service, sequence_number, digest))
+
+    def _go_on_from(self, sequence_number: int) -> None:
+        self._newest, self._position = sequence_number, (0, 0)
+        self._changes = {said: number for said, number in self._changes.items() if number <= sequence_number}
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Take over the state of another replica, also for the disk. What was executed above it is undone."""
         self.service.install(sequence_number, leaves)
-        self._newest, self._position = sequence_number, (0, 0)
-        self._changes = {said: number for said, number in self._changes.items() if number <= sequence_number}
-        self._disk.stage(
-            sequence_number, leaves_of(self.service, sequence_number, hashed(self.service, sequence_number))
-        )
+        self._go_on_from(sequence_number)
+        self._stage(sequence_number, hashed(self.service, sequence_number))
         if self._is_damaged and is_whole(self.service, sequence_number):
             self._is_damaged = False
             self._judge.see_repaired(self._replica)
@@ -153,6 +170,8 @@ class Witness:
         """The result of an operation that changes nothing."""
         try:
             return self.service.query(operation, context)
+        except NotReady:
+            raise  # the operation is ordered instead
         except Exception as error:
             self._judge.see_raised(self._replica, operation, error)
             raise

@@ -55,6 +55,7 @@ from quorate.lab.sim.rules import Rules, rules_named
 from quorate.lab.sim.sample_operations import Samples, sampler_of
 from quorate.lab.sim.service_judge import ServiceJudge
 from quorate.lab.sim.signature_cache import Remembering
+from quorate.lab.sim.stored import open_on
 from quorate.lab.sim.takeovers import MovingAdversary
 from quorate.lab.sim.timeliness import Timeliness
 from quorate.lab.sim.workload import ClientNode, Operations, Source, name_of_client
@@ -62,6 +63,8 @@ from quorate.messages.records import Record
 from quorate.net.framing import frame_bytes_max_of
 from quorate.services.emptying import emptied
 from quorate.services.loading import load_service
+from quorate.services.store import tree_of
+from quorate.store.engine import MemoryEngine
 
 CHECK_EVERY: Final = 50_000
 """How often the judge looks whether everything has come to an end, in virtual time."""
@@ -341,7 +344,9 @@ class World:
     def _honest(self, node: ReplicaNode, entropy: Callable[[int], bytes]) -> Replica:
         """The process inside a traitor. It begins with what is on the disk, and keeps nothing."""
         service, contents = self._new_service(), node.disk.read()
-        if contents.state is not None:
+        if (tree := tree_of(service)) is not None:
+            open_on(tree, MemoryEngine(node.disk.store.values), contents.records, Random(node.address))
+        elif contents.state is not None:
             emptied(service).install(*contents.state)
         life = (node.address, self._cluster.configuration, service, node.authenticator, contents.records)
         return Replica(*life, entropy=entropy)

@@ -1,0 +1,78 @@
+"""The part of a simulated disk that holds a store: a dictionary whose writes take time, and are lost in a crash."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+from typing import Any, Final
+
+from quorate.messages.records import CheckpointRecord, Record, StableRecord
+from quorate.messages.tree import EMPTY
+from quorate.store.engine import Changes, MemoryEngine
+from quorate.store.layout import key_of
+from quorate.store.nodes import Nodes, StoreDamaged
+from quorate.store.tree import Tree
+
+_LOOKS_MAX: Final = 12
+"""A write ends when the replica has looked so often whether it has, at the latest."""
+
+
+class _Writing:
+    def __init__(self, write: Callable[[], None], looks: int) -> None:
+        self._write = write
+        self._looks = looks
+
+    def result(self, timeout: float) -> None:
+        self._looks -= 1
+        if self._looks > 0:
+            raise TimeoutError
+        self._write()
+
+
+def open_on(tree: Tree, engine: MemoryEngine, records: list[Record], random: Random) -> None:
+    """Open the stable checkpoint among the records, as a replica does when it starts."""
+    stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
+    roots = {one.sequence_number: one.service_digest for one in records if isinstance(one, CheckpointRecord)}
+    tree.open(engine, stable, roots.get(stable, EMPTY))
+
+    def writer(changes: Changes) -> _Writing:
+        return _Writing(lambda: tree.nodes.write(changes), random.randint(1, _LOOKS_MAX))
+
+    tree.nodes.writer = writer
+
+
+def rot_node(engine: MemoryEngine, root: bytes, place: float) -> bool:
+    """Damage a node of the tree with this root. Returns whether it was whole, and had any."""
+    keys = _keys_of(engine, root)
+    if keys:
+        key = keys[int(place * len(keys))]
+        engine.values[key] = engine.values[key][:-1]
+    return bool(keys)
+
+
+def is_whole_on(engine: MemoryEngine, root: bytes) -> bool:
+    """Whether the tree with this root is on the disk. The replica learns nothing by this question."""
+    return root == EMPTY or bool(_keys_of(engine, root))
+
+
+def _keys_of(engine: MemoryEngine, root: bytes) -> list[bytes]:
+    try:
+        return [key_of(path, digest) for path, digest, _ in Nodes(engine).walk(root)]
+    except StoreDamaged:
+        return []
+
+
+class WatchedTree:
+    """A tree that tells when it has adopted a checkpoint."""
+
+    def __init__(self, tree: Tree, when_adopted: Callable[[int], None]) -> None:
+        self._tree = tree
+        self._when_adopted = when_adopted
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._tree, name)
+
+    def adopt(self, sequence_number: int) -> None:
+        """The gathered tree is the state from now on."""
+        self._tree.adopt(sequence_number)
+        self._when_adopted(sequence_number)
