@@ -50,7 +50,7 @@ SECTIONS: Final = {
         *("open_object", "name_of", "call_at", "call_later", "cancel_call", "pretend"),
     ),
     "Testing": ("testing.LocalCluster", "testing.TimerFailed"),
-    "Services of bytes": ("TableService", "Context", "Table", "Service"),
+    "Services of bytes": ("TableService", "Context", "Table", "StoreService", "Store", "Service"),
 }
 """The errors are not listed: they are found by their base class."""
 NOTES: Final = {
@@ -64,6 +64,10 @@ INTERNAL: Final = {
     "LocalCluster": {"ask", "ask_later", "clock"},
     "Map": {"attach"},
     "TableService": {"checkpoint", "digest", "revert", "release", "fetch", "install", "record_changes"},
+    "StoreService": {
+        *("stored_tree", "stored_checksums", "checkpoint", "digest", "revert", "release", "fetch", "install"),
+    },
+    "Store": {"tree", "checksums", "is_asked"},
     "Table": {
         *("is_asked", "freeze", "is_hashed", "unhashed", "hash_some", "record_changes", "digest", "checkpoint"),
         *("revert", "release", "fetch", "install", "damage_value", "damage_digest"),

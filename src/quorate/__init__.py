@@ -56,8 +56,10 @@ if TYPE_CHECKING:
         pretend,
         random,
     )
+    from quorate.services.store import StoreService
     from quorate.services.table import TableService
     from quorate.state import Table
+    from quorate.store import Store
 
 __all__ = [
     "AsyncClient",
@@ -83,6 +85,8 @@ __all__ = [
     "Semaphore",
     "Service",
     "Set",
+    "Store",
+    "StoreService",
     "Table",
     "TableService",
     "WatchTimeout",
@@ -124,6 +128,8 @@ _MODULES = {
     "Client": "quorate.client.sync",
     "Context": "quorate.core.ports",
     "Service": "quorate.core.ports",
+    "Store": "quorate.store",
+    "StoreService": "quorate.services.store",
     "Table": "quorate.state",
     "TableService": "quorate.services.table",
     "aio": "quorate.objects.opened",
