@@ -20,6 +20,7 @@ from msgspec.msgpack import Ext
 
 from quorate.objects.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
 from quorate.objects.instances import Layout, Parts, Scope, StandIn, has_names, layout_of, parts_of, plain, stand_in
+from quorate.objects.renamed_fields import has_renamed_field
 from quorate.objects.rows import encode
 from quorate.objects.validation import validate
 
@@ -102,10 +103,16 @@ def read_and_judge(
     return value, reader.problem
 
 
-def read_arguments(written: bytes | msgspec.Raw, scope: Scope) -> tuple[Any, str]:
+def read_answer(written: bytes | msgspec.Raw, scope: Scope) -> Any:
+    """`read` for what a method has returned or raised. A record with a renamed field is read as a stand-in."""
+    return _Reader(scope, refuses_renames=True).read(written)
+
+
+def read_arguments(written: bytes | msgspec.Raw, scope: Scope, *, is_strict: bool = True) -> tuple[Any, str]:
     """`read_and_judge` for what a client has sent, who need not have used the constructors: their checks run on a
-    copy. Raises TypeError for bytes that are no value, or whatever those checks raise."""
-    reader = _Reader(scope, _REPEATED_MAX)
+    copy. If it *is_strict*, a record with a renamed field does not fit its class. Raises TypeError for bytes that are
+    no value, or whatever those checks raise."""
+    reader = _Reader(scope, _REPEATED_MAX, refuses_renames=is_strict)
     value = reader.read(written)
     if reader.to_validate:
         for layout, made in reader.to_validate:
@@ -266,8 +273,11 @@ def _cannot_travel(value: Any) -> str:
 class _Reader:
     """Turns what msgpack has read into the value."""
 
-    def __init__(self, scope: Scope, repeated_max: int | None = None, *, is_plain: bool = False) -> None:
+    def __init__(
+        self, scope: Scope, repeated_max: int | None = None, *, is_plain: bool = False, refuses_renames: bool = False
+    ) -> None:
         self._scope = scope
+        self._refuses_renames = refuses_renames
         self._is_plain = is_plain
         self._repeated_max = repeated_max
         self._mutables: list[tuple[Any, int]] = []
@@ -374,7 +384,8 @@ class _Reader:
         if self._is_plain and has_names(parts):
             return plain(parts)
         layout = self._scope.find(parts.name, parts.module)
-        made = None if layout is None else layout.try_to_put_together(parts)
+        is_refused = layout is not None and self._refuses_renames and has_renamed_field(layout, parts)
+        made = None if layout is None or is_refused else layout.try_to_put_together(parts)
         if layout is None or made is None:
             unknown = plain(parts) if self._is_plain else stand_in(parts, is_mutable=bool(is_mutable))
             if layout is not None:

@@ -93,7 +93,7 @@ class Execution:
             raise PermissionError(f"this client may not use {stored.name} {call.name!r}")
         problem = ""
         if has_types:
-            bound, problem = codec.read_arguments(call.arguments, stored.scope)
+            bound, problem = codec.read_arguments(call.arguments, stored.scope, is_strict=stored.is_strict)
         else:
             bound = method.read_arguments_format_2(call.arguments, stored.history.signatures.get(call.method, ()))
         method.check(bound)

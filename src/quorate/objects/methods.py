@@ -147,12 +147,14 @@ class Method:
     def read_result(self, written: msgspec.Raw, scope: Scope, *, has_types: bool) -> Any:
         """The result that travelled. The items of a `Queue[Job]` may be from older clients, or from programs whose
         class has another name: they are converted to `Job`."""
-        result = codec.read(written, scope) if has_types else self.returns.read_format_2(written)
+        is_ready_made = self.owner.__module__ == "quorate.batteries"
+        read = codec.read if is_ready_made else codec.read_answer
+        result = read(written, scope) if has_types else self.returns.read_format_2(written)
         if not self._is_generic:
             return result
         result = self.returns.adapt(result)
         try:
-            if self.owner.__module__ == "quorate.batteries":  # others return what they like, as in Python
+            if is_ready_made:  # others return what they like, as in Python
                 self.returns.check(result)
         except Misfit as misfit:
             raise TypeError(f"{misfit.at(self.title + '()')}: open the object with the types that it holds") from None

@@ -107,7 +107,12 @@ class Pending(Generic[_Result]):
             return result
         if not has_types:
             result = {name: kind.types[name].adapt(value) for name, value in in_format_2(kind).read(result).items()}
-        return kind.make(kind.new_fields(name for name in kind.fields if name not in result) | result)
+        missing = [name for name in kind.fields if name not in result]
+        if missing and (unknown := [name for name in result if name not in kind.fields]):
+            raise TypeError(
+                f"{kind.cls.__name__} has `{unknown[0]}` at the replicas, and no `{missing[0]}`: use their version"
+            )
+        return kind.make(kind.new_fields(missing) | result)
 
     def _error(self, told: Raised | RaisedWithTypes) -> Exception:
         if isinstance(told, RaisedWithTypes):
