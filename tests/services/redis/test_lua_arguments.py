@@ -145,3 +145,11 @@ def test_arguments_are_converted_as_by_redis(oracle, subject, name):
         if found != expected and (call not in WORDED_OTHERWISE or not found[:9] == expected[:9] == FAILED):
             different[call] = (found, expected)
     assert different == {}
+
+
+@pytest.mark.parametrize("layout", ["!4i4", "!8d", "!2h", "!bl", "!4bi2bI4", "!16i8", "<i4"])
+def test_struct_aligns_from_the_start_of_the_data(oracle, subject, layout):
+    script = f"""{SHOW} local all = {{}}
+    for at = 1, 70 do all[at] = show(struct.unpack('{layout}', string.rep('\\1\\0\\2\\0\\0', 30), at)) end
+    return all"""
+    assert subject.ask("EVAL", script, 0) == oracle.ask("EVAL", script, 0)

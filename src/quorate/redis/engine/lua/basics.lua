@@ -317,9 +317,20 @@ function adapt.cmsgpack(module)
     end
 end
 
+local ALIGNMENT_MAX = 32
+
 -- `size` passes over the letters and digits that are no options, though `pack` and `unpack` refuse them.
+-- `unpack` aligns from the start of the data, so it begins at an aligned place and skips from there.
 function adapt.struct(module)
-    local size, gsub = module.size, box.charged.string.gsub
+    local size, unpack_at, gsub = module.size, module.unpack, box.charged.string.gsub
+    function module.unpack(layout, data, offset)
+        local skipped = offset and offset <= #data and box.charged.string.find(layout, "!", 1, true)
+            and (offset - 1) % ALIGNMENT_MAX
+        if skipped then
+            return unpack_at(string.rep("x", skipped) .. layout, data, offset - skipped)
+        end
+        return unpack_at(layout, data, offset)
+    end
     function module.size(layout)
         layout = gsub(" " .. layout, "[^%AbBcdfhHiIlLsTx]", " ")
         return size((gsub(layout, "([^iIc!%d])%d+", "%1")))
