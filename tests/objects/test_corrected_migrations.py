@@ -58,3 +58,12 @@ def test_it_may_not_set_a_field_that_the_later_migration_would_drop(bank_of):  #
     bank = with_a_faulty_migration(bank_of, OBJECT, "int")
     with pytest.raises(ValueError, match="go back to version"):
         bank.switch("text: str = ''\n" + version(OBJECT, "int", "parse", "0; self.text = x"))
+
+
+@pytest.mark.parametrize("parameter", ["previous", "old_state", "_old", "data: dict", "fields: dict[str, int]"])
+def test_a_migration_with_another_name_for_old_is_refused_although_the_fields_stay(bank_of, parameter):  # noqa: F811
+    bank = bank_of("x: int = 0")
+    bank["a"].do("self.x = 5")
+    with pytest.raises(ValueError, match="looks like a migration"):
+        bank.switch(f"x: int = 0\ndef upgrade(self, {parameter}): self.x *= 100")
+    bank.switch("x: int = 0\ndef upgrade(self, plan: str): ...")

@@ -29,6 +29,7 @@ from warnings import warn
 
 from quorate.objects import codec
 from quorate.objects.assignments import assigned_attributes
+from quorate.objects.class_values import state_of
 from quorate.objects.containers import Log, Map
 from quorate.objects.fingerprints import LABEL, digests_with_helpers, fingerprint, has_no_result, names_of_quorate
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
@@ -241,11 +242,30 @@ class Kind:
         found, assigned = [], assigned_attributes([*self.cls.__mro__, *self._names.values()], self.cls.__module__)
         for base in self.cls.__mro__:
             for name, value in vars(base).items():
-                is_declared = name in self.fields or name.startswith("__")
-                if not is_declared and (codec.may_change(value) or (name in assigned and _is_value(value))):
-                    with suppress(Exception):  # its parts are any objects of the user's
-                        found += [(base, name, copy)] if (copy := deepcopy(value)) == value else []
+                if name in self.fields or name.startswith("__"):
+                    continue
+                with suppress(Exception):  # its parts are any objects of the user's
+                    has_state = self._state_of(value) is not value
+                    if has_state or codec.may_change(value) or (name in assigned and _is_value(value)):
+                        copy = self._copy_of(value)
+                        found += (
+                            [(base, name, copy)] if (has_state and copy is value) or self._is_as(value, copy) else []
+                        )
         return found
+
+    @cached_property
+    def _own_modules(self) -> set[str]:
+        return {self.cls.__module__, *map(module_in, self.sources)}
+
+    def _state_of(self, value: Any) -> Any:
+        return state_of(value, self._own_modules)
+
+    def _is_as(self, value: Any, copy: Any) -> bool:
+        return bool(self._state_of(value) == self._state_of(copy))
+
+    def _copy_of(self, value: Any) -> Any:
+        """An iterator cannot be copied, and counts as changed anyway."""
+        return deepcopy(value) if self._is_as(value, value) else value
 
     @cached_property
     def module_values(self) -> ModuleValues:
@@ -256,10 +276,17 @@ class Kind:
 
     def refuse_changed_constants(self) -> None:
         """If a method has changed one of these, put it back and raise TypeError: no replica would store the change."""
-        changed = [(base, name, copy) for base, name, copy in self.constants if vars(base).get(name) != copy]
+        changed = [
+            (base, name, copy) for base, name, copy in self.constants if not self._is_as(vars(base).get(name), copy)
+        ]
         for base, name, copy in changed:
-            setattr(base, name, deepcopy(copy))
+            setattr(base, name, self._copy_of(copy))
         for _, name, copy in changed:
+            if self._state_of(copy) is not copy:
+                raise TypeError(
+                    f"{self.cls.__name__}.{name} is no field, and its state would not be stored: keep that in a field, "
+                    "such as `last_id: int = 0`, and take random numbers from `quorate.random()`"
+                )
             raise TypeError(
                 f"{self.cls.__name__}.{name} is no field, and would not be stored: annotate it, "
                 f"`{name}: {type(copy).__name__} = ...`, without `ClassVar`, and use it as `self.{name}`"

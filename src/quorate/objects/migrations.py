@@ -7,6 +7,7 @@ happens when it is used next, which keeps an upgrade quick at any size.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from copy import deepcopy
 from enum import Enum
@@ -30,6 +31,7 @@ ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers: do th
 _FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call"})
 _VERSIONS_MAX: Final = 100
 """A migration remembers so many of its versions. Whoever goes back to an older one has to name the migration."""
+_LIKE_OLD: Final = re.compile(r"(\b|_)(old|prev|before|former|legacy|stored)|: (dict|Mapping)", re.IGNORECASE)
 _UNCLEAR: Final = (
     "{change}. If it is a correction, for objects that are not migrated yet, write "
     '`@quorate.migration("{name}")` above it. If it is a new migration, for all objects, give it any other name there'
@@ -264,12 +266,14 @@ def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[s
 
 def _near_misses(history: History, kind: Kind) -> list[str]:
     """Functions that would be migrations with another name for their parameter. But `upgrade(self, plan)` may well be
-    an ordinary method, unless it is new and the fields change with it."""
+    an ordinary method, unless it is new and the fields change with it, or its parameter could be the old fields."""
     names = [f"upgrade_{field}" for field in kind.containers if field not in kind.upgrades]
     found = [name for name in names if name not in kind.methods and callable(getattr(kind.cls, name, None))]
-    if history.shapes != _shapes_of(kind):
-        new = (name for name in ("upgrade", *names) if name in kind.methods and name not in history.signatures)
-        found += [name for name in new if len(kind.methods[name].types) == 1]
+    for name in (name for name in ("upgrade", *names) if name in kind.methods and name not in history.signatures):
+        types = kind.methods[name].types
+        could_be_old = any(_LIKE_OLD.search(f"{parameter}: {hint.name}") for parameter, hint in types.items())
+        if len(types) == 1 and (could_be_old or history.shapes != _shapes_of(kind)):
+            found.append(name)
     return [_NEAR_MISS.format(title=f"{kind.cls.__name__}.{name}") for name in found]
 
 
