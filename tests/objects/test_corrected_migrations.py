@@ -67,3 +67,15 @@ def test_a_migration_with_another_name_for_old_is_refused_although_the_fields_st
     with pytest.raises(ValueError, match="looks like a migration"):
         bank.switch(f"x: int = 0\ndef upgrade(self, {parameter}): self.x *= 100")
     bank.switch("x: int = 0\ndef upgrade(self, plan: str): ...")
+
+
+@each_target
+def test_a_migration_that_is_given_a_name_does_not_run_again(bank_of, form):  # noqa: F811
+    bank = bank_of(form.split("\n")[0].format(hint="int"))
+    bank["a"].do("self.x = 5" if form is OBJECT else "self.x = [5]")
+    named = version(form, "int", "cents", "100 * x")
+    bank.switch(named.replace('@quorate.migration("cents")\n', ""))
+    with pytest.raises(ValueError, match="would run again") as refusal:
+        bank.switch(named)
+    bank.switch(named.replace('@quorate.migration("cents")', str(refusal.value).split("`")[1]))
+    assert bank["a"].show("self.x") == ("500" if form is OBJECT else "[500]")

@@ -19,7 +19,7 @@ import msgspec
 from quorate.objects.classes import Kind
 from quorate.objects.codec import write
 from quorate.objects.containers import Map
-from quorate.objects.fingerprints import LABEL
+from quorate.objects.fingerprints import LABEL, digest_of_code
 from quorate.objects.format_2.classes import shape_of
 from quorate.objects.hints import Either, Type, classes_of, record_of
 from quorate.objects.instances import Homes, Renamed, layout_of
@@ -43,6 +43,10 @@ _BACK_OR_ON: Final = (
 _FOLLOWED: Final = (
     "{title} is an earlier migration, and the one after it expects other fields. To correct it, go back to version "
     "{version} with its files unchanged, correct it there, and then go forward again"
+)
+_NAMED_LATE: Final = (
+    '{title} would run again under its new name. To keep it the same migration, write `@quorate.migration("{name}")`. '
+    "To run it again, change its code too"
 )
 _NEAR_MISS: Final = (
     "{title} looks like a migration, and is none: call its parameter `old`, and the object `self`. If it is something "
@@ -197,6 +201,7 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
         if found is not None:
             objections += _doubts(found, history, kind, version)
         else:
+            objections += _named_late(earlier[-1], history, kind) if earlier else []
             migrations.append(found := Migration(target, name, history.shapes.get(target, 0), shapes[target]))
             found.replaced = history.declared
         if is_of_format_2 and not target:
@@ -236,6 +241,15 @@ def _doubts(known: Migration, history: History, kind: Kind, version: str) -> lis
     else:
         return []
     return [_UNCLEAR.format(change=change, name=known.name)]
+
+
+def _named_late(last: Migration, history: History, kind: Kind) -> list[str]:
+    """Whoever only adds a name to the migration that is in force means to protect it, and not to repeat it."""
+    is_in_force = history.declared is not None and history.declared.version in last.contained_in
+    had_no_name = last.name == digest_of_code(kind.upgrades[last.target])
+    if is_in_force and had_no_name and last.code == kind.code_of_migrations[last.target]:
+        return [_NAMED_LATE.format(title=_title_of(kind, last.target), name=last.name)]
+    return []
 
 
 def _note_version(migration: Migration, history: History, kind: Kind, version: str, *, is_new: bool) -> None:
