@@ -60,15 +60,6 @@ def test_it_may_not_set_a_field_that_the_later_migration_would_drop(bank_of):  #
         bank.switch("text: str = ''\n" + version(OBJECT, "int", "parse", "0; self.text = x"))
 
 
-@pytest.mark.parametrize("parameter", ["previous", "old_state", "_old", "data: dict", "fields: dict[str, int]"])
-def test_a_migration_with_another_name_for_old_is_refused_although_the_fields_stay(bank_of, parameter):  # noqa: F811
-    bank = bank_of("x: int = 0")
-    bank["a"].do("self.x = 5")
-    with pytest.raises(ValueError, match="looks like a migration"):
-        bank.switch(f"x: int = 0\ndef upgrade(self, {parameter}): self.x *= 100")
-    bank.switch("x: int = 0\ndef upgrade(self, plan: str): ...")
-
-
 @each_target
 def test_a_migration_that_is_given_a_name_does_not_run_again(bank_of, form):  # noqa: F811
     bank = bank_of(form.split("\n")[0].format(hint="int"))

@@ -19,7 +19,6 @@ import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from copy import deepcopy
 from datetime import UTC, datetime
 from functools import cached_property
 from reprlib import recursive_repr
@@ -28,8 +27,7 @@ from typing import Annotated, Any, ClassVar, Final, TypeVar, dataclass_transform
 from warnings import warn
 
 from quorate.objects import codec
-from quorate.objects.assignments import assigned_attributes
-from quorate.objects.class_values import state_of
+from quorate.objects.class_values import ClassValues
 from quorate.objects.containers import Log, Map
 from quorate.objects.fingerprints import LABEL, digests_with_helpers, fingerprint, has_no_result, names_of_quorate
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
@@ -157,7 +155,8 @@ class Kind:
         """By their paths the files of its version, if it is part of one."""
         self.upgrades: Final = _upgrades_of(cls, self.fields)
         """Its migrations: under "" that of the object, and under a field's name that of its entries."""
-        self._names: Final[dict[str, Any]] = getattr(sys.modules.get(cls.__module__), "__dict__", {})
+        self.names: Final[dict[str, Any]] = getattr(sys.modules.get(cls.__module__), "__dict__", {})
+        """Those of its module."""
 
     @cached_property
     def hints(self) -> dict[str, Any]:
@@ -228,7 +227,7 @@ class Kind:
         """The classes that its values may be instances of: those of its annotations, and of its module."""
         methods = self.methods.values()
         declared = [*self.types.values(), *(one for each in methods for one in (*each.types.values(), each.returns))]
-        return with_their_fields([*classes_of(declared), *classes_in(self._names)])
+        return with_their_fields([*classes_of(declared), *classes_in(self.names)])
 
     @cached_property
     def scope(self) -> OpenScope:
@@ -236,61 +235,21 @@ class Kind:
         return OpenScope(self.classes)
 
     @cached_property
-    def constants(self) -> list[tuple[type, str, Any]]:
-        """Its values that are no fields and that a method could change, each with its class and a copy. Watching them
-        takes time, so a number or text counts only if the module assigns to an attribute of its name."""
-        found, assigned = [], assigned_attributes([*self.cls.__mro__, *self._names.values()], self.cls.__module__)
-        for base in self.cls.__mro__:
-            for name, value in vars(base).items():
-                if name in self.fields or name.startswith("__"):
-                    continue
-                with suppress(Exception):  # its parts are any objects of the user's
-                    has_state = self._state_of(value) is not value
-                    if has_state or codec.may_change(value) or (name in assigned and _is_value(value)):
-                        copy = self._copy_of(value)
-                        found += (
-                            [(base, name, copy)] if (has_state and copy is value) or self._is_as(value, copy) else []
-                        )
-        return found
+    def class_values(self) -> ClassValues:
+        """Its values that are no fields."""
+        return ClassValues(self.cls, self.fields, self.names, self.modules)
 
-    @cached_property
-    def _own_modules(self) -> set[str]:
+    @property
+    def modules(self) -> set[str]:
+        """The names of its module, and of the others in its version."""
         return {self.cls.__module__, *map(module_in, self.sources)}
-
-    def _state_of(self, value: Any) -> Any:
-        return state_of(value, self._own_modules)
-
-    def _is_as(self, value: Any, copy: Any) -> bool:
-        return bool(self._state_of(value) == self._state_of(copy))
-
-    def _copy_of(self, value: Any) -> Any:
-        """An iterator cannot be copied, and counts as changed anyway."""
-        return deepcopy(value) if self._is_as(value, value) else value
 
     @cached_property
     def module_values(self) -> ModuleValues:
         """Those of its module, and of the user's other modules that this one names."""
         own = set(map(module_in, self.sources))
-        others = [vars(one) for one in self._names.values() if isinstance(one, ModuleType) and one.__name__ in own]
-        return ModuleValues([] if self.is_built_in else [self._names, *others])
-
-    def refuse_changed_constants(self) -> None:
-        """If a method has changed one of these, put it back and raise TypeError: no replica would store the change."""
-        changed = [
-            (base, name, copy) for base, name, copy in self.constants if not self._is_as(vars(base).get(name), copy)
-        ]
-        for base, name, copy in changed:
-            setattr(base, name, self._copy_of(copy))
-        for _, name, copy in changed:
-            if self._state_of(copy) is not copy:
-                raise TypeError(
-                    f"{self.cls.__name__}.{name} is no field, and its state would not be stored: keep that in a field, "
-                    "such as `last_id: int = 0`, and take random numbers from `quorate.random()`"
-                )
-            raise TypeError(
-                f"{self.cls.__name__}.{name} is no field, and would not be stored: annotate it, "
-                f"`{name}: {type(copy).__name__} = ...`, without `ClassVar`, and use it as `self.{name}`"
-            )
+        others = [vars(one) for one in self.names.values() if isinstance(one, ModuleType) and one.__name__ in own]
+        return ModuleValues([] if self.is_built_in else [self.names, *others])
 
     def new_fields(self, names: Iterable[str] | None = None) -> dict[str, Any]:
         """The defaults of its fields, or of some."""
@@ -312,7 +271,7 @@ class Kind:
             self.used_by_migrations,
             self.upgrades_without_result,
             self.containers,
-            self.constants,
+            self.class_values,
             [one.shape for one in self.types.values()],
         )
         for target in self.upgrades.keys() - {"", *self.containers}:
@@ -365,11 +324,6 @@ def _annotations_of(cls: type) -> dict[str, Any]:
         return annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF)
     else:
         return inspect.get_annotations(cls)
-
-
-def _is_value(value: Any) -> bool:
-    """Whether an attribute of a class is data, and no method, property or slot."""
-    return not hasattr(type(value), "__get__")
 
 
 def _upgrades_of(cls: type, fields: Iterable[str]) -> dict[str, Callable[..., Any]]:

@@ -58,7 +58,9 @@ class DirectHost:
 
 def plans_of(served: Served) -> dict[str, dict[str, Plan]]:
     """By the names of their classes and their own, the methods that can be called directly."""
-    simple = (one for one in served.classes.values() if _are_simple(one.kind.types.values()) and not one.kind.constants)
+    simple = (
+        one for one in served.classes.values() if _are_simple(one.kind.types.values()) and not one.kind.class_values
+    )
     return {one.kind.name: _plans(one) for one in simple if served.is_the_only_one(one)}
 
 

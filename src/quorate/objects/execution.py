@@ -81,7 +81,7 @@ class Execution:
         self._changes = 0
         """How many changes the rows would have if the method had made none."""
         self._is_migrating = False
-        self._with_constants: list[Kind] = []
+        self._with_class_values: list[Kind] = []
         self._timer_arguments: list[dict[str, Any]] = []
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
 
@@ -143,8 +143,8 @@ class Execution:
         finally:
             if len(self._used) > 1:
                 self._note_assignments()
-            if self._with_constants:
-                self._refuse_changed_constants()
+            if self._with_class_values:
+                self._refuse_changed_class_values()
         if method.only_reads:
             if self._has_changed():
                 self._refuse_changed_module_values(stored, None)
@@ -172,16 +172,16 @@ class Execution:
             used.is_unassigned &= id(used.loaded.instance) in unassigned
             unassigned.discard(id(used.loaded.instance))
 
-    def _refuse_changed_constants(self) -> None:
+    def _refuse_changed_class_values(self) -> None:
         with ExitStack() as each:  # all are put back, also after one has raised
-            for kind in self._with_constants:
-                each.callback(kind.refuse_changed_constants)
+            for kind in self._with_class_values:
+                each.callback(kind.class_values.refuse_changes)
 
     def _use(self, stored: StoredClass, name: str, *, is_stored: bool = False) -> Any:
         key, rows = stored.key_of(name), self._rows
         if key not in self._used:
-            if stored.kind.constants and not stored.is_lenient and stored.kind not in self._with_constants:
-                self._with_constants.append(stored.kind)
+            if stored.kind.class_values and not stored.is_lenient and stored.kind not in self._with_class_values:
+                self._with_class_values.append(stored.kind)
             row = rows.get(key)
             loaded = stored.load(rows, key, None) if row is None else self._up_to_date(stored, key, row)
             for field in stored.kind.tokens if row is None else ():

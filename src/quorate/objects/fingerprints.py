@@ -26,7 +26,7 @@ def fingerprint(function: Callable[..., Any]) -> str:
 def digest_of_code(function: Callable[..., Any]) -> str:
     """What the code of a migration says, whatever its name is."""
     function = inspect.unwrap(function)
-    definition, code = _definition_of(function), function.__code__
+    definition, code = definition_of(function), function.__code__
     if definition is None:
         words = [code.co_code.hex(), *code.co_names, *(repr(one) for one in code.co_consts if type(one) in (int, str))]
     else:
@@ -66,20 +66,20 @@ def _words_of_body(definition: Function) -> list[str]:
 
 def names_of_quorate(function: Callable[..., Any]) -> set[str]:
     """What the source of a function takes from the package, as "now" for `quorate.now`."""
-    definition = _definition_of(inspect.unwrap(function))
+    definition = definition_of(inspect.unwrap(function))
     nodes = () if definition is None else ast.walk(definition)
     return {node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value) == "quorate"}
 
 
 def has_no_result(function: Callable[..., Any]) -> bool:
     """Whether the source of a function shows that it always returns None."""
-    definition = _definition_of(inspect.unwrap(function))
+    definition = definition_of(inspect.unwrap(function))
     nodes = () if definition is None else ast.walk(definition)
     return definition is not None and not any(isinstance(node, ast.Return) and node.value for node in nodes)
 
 
-def _definition_of(function: Any) -> ast.FunctionDef | None:
-    """None: it was made without a file, as by `exec`."""
+def definition_of(function: Any) -> ast.FunctionDef | None:
+    """A function in the syntax tree of its module. None: it was made without a file, as by `exec`."""
     with suppress(AttributeError, ImportError, KeyError, SyntaxError, TypeError):
         names = function.__globals__
         return _definition_in(ast.parse(names["__loader__"].get_source(names["__name__"])), function)

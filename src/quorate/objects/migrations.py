@@ -7,7 +7,6 @@ happens when it is used next, which keeps an upgrade quick at any size.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from copy import deepcopy
 from enum import Enum
@@ -24,6 +23,7 @@ from quorate.objects.format_2.classes import shape_of
 from quorate.objects.hints import Either, Type, classes_of, record_of
 from quorate.objects.instances import Homes, Renamed, layout_of
 from quorate.objects.moves import homes_after, renamed_after
+from quorate.objects.near_misses import misplaced, near_misses
 
 CATALOGUE: Final = b"\0classes"
 """The key of its row."""
@@ -31,7 +31,6 @@ ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers: do th
 _FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call"})
 _VERSIONS_MAX: Final = 100
 """A migration remembers so many of its versions. Whoever goes back to an older one has to name the migration."""
-_LIKE_OLD: Final = re.compile(r"(\b|_)(old|prev|before|former|legacy|stored)|: (dict|Mapping)", re.IGNORECASE)
 _UNCLEAR: Final = (
     "{change}. If it is a correction, for objects that are not migrated yet, write "
     '`@quorate.migration("{name}")` above it. If it is a new migration, for all objects, give it any other name there'
@@ -47,10 +46,6 @@ _FOLLOWED: Final = (
 _NAMED_LATE: Final = (
     '{title} would run again under its new name. To keep it the same migration, write `@quorate.migration("{name}")`. '
     "To run it again, change its code too"
-)
-_NEAR_MISS: Final = (
-    "{title} looks like a migration, and is none: call its parameter `old`, and the object `self`. If it is something "
-    "else, rename it"
 )
 _ABANDONED: Final = (
     "{title} was rolled back, and some objects have had it. To run it for all objects, give it a new name with "
@@ -150,7 +145,8 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
     for kind in own:
         history = new.classes[new.name_of(kind)]
         is_of_format_2 = catalogue.version is None and catalogue.lenient == version
-        objections += _near_misses(history, kind)
+        if history.declared is not None:  # a new class has nothing to migrate
+            objections += near_misses(kind, history.signatures, have_fields_changed=history.shapes != _shapes_of(kind))
         objections += _note_migrations(history, kind, version, is_of_format_2)
         objections += _note_containers(history, kind, is_of_format_2)
         if kind.used_by_migrations & _FUNCTIONS_OF_METHODS:  # a use that is hidden from this raises when it runs
@@ -158,7 +154,7 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
         for name, method in kind.methods.items():
             earlier = [names for names in history.signatures.get(name, ()) if len(names) != len(method.types)]
             history.signatures[name] = [list(method.types), *earlier]
-    return new, objections
+    return new, objections + misplaced(own)
 
 
 def history_of_built_in(kind: Kind) -> History:
@@ -244,7 +240,8 @@ def _doubts(known: Migration, history: History, kind: Kind, version: str) -> lis
 
 
 def _named_late(last: Migration, history: History, kind: Kind) -> list[str]:
-    """Whoever only adds a name to the migration that is in force means to protect it, and not to repeat it."""
+    """The reason to refuse a name that is only added to the migration in force: that is meant to protect it, and would
+    repeat it."""
     is_in_force = history.declared is not None and history.declared.version in last.contained_in
     had_no_name = last.name == digest_of_code(kind.upgrades[last.target])
     if is_in_force and had_no_name and last.code == kind.code_of_migrations[last.target]:
@@ -276,19 +273,6 @@ def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[s
         for name in kind.fields
         if name in history.shapes and name not in kind.containers
     ]
-
-
-def _near_misses(history: History, kind: Kind) -> list[str]:
-    """Functions that would be migrations with another name for their parameter. But `upgrade(self, plan)` may well be
-    an ordinary method, unless it is new and the fields change with it, or its parameter could be the old fields."""
-    names = [f"upgrade_{field}" for field in kind.containers if field not in kind.upgrades]
-    found = [name for name in names if name not in kind.methods and callable(getattr(kind.cls, name, None))]
-    for name in (name for name in ("upgrade", *names) if name in kind.methods and name not in history.signatures):
-        types = kind.methods[name].types
-        could_be_old = any(_LIKE_OLD.search(f"{parameter}: {hint.name}") for parameter, hint in types.items())
-        if len(types) == 1 and (could_be_old or history.shapes != _shapes_of(kind)):
-            found.append(name)
-    return [_NEAR_MISS.format(title=f"{kind.cls.__name__}.{name}") for name in found]
 
 
 def _title_of(kind: Kind, target: str) -> str:
