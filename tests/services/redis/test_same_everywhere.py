@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import gc
 import math
+import os
 import random
 import subprocess
 import sys
@@ -88,16 +88,22 @@ def test_the_lexer_sees_code_where_lua_does():
     assert compared > 3000
 
 
-SHORT_OF_MEMORY = """
-import resource, sys
+ASKING = """
+import gc, resource, sys
 from quorate.core.ports import Context
 from quorate.redis.engine import *
 def ask(script):
     operation = encode_operation(Pipeline(0, 2, encode_command([b"EVAL", script, b"0"])))
     return service.execute(operation, Context(b"", 1, b"", 1, (), int(sys.argv[1])))
+def pages(column):
+    return int(open("/proc/self/statm").read().split()[column])
 service = RedisService()
 ask(b"return 1")
-used = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
+"""
+SHORT_OF_MEMORY = (
+    ASKING
+    + """
+used = pages(0) * resource.getpagesize()
 resource.setrlimit(resource.RLIMIT_AS, (used + (12 << 20), -1))
 grow = b"function() local s = 'x' for i = 1, 23 do s = s .. s end end"
 for script in (b"(%b)()", b"pcall(%b)", b"xpcall(%b, type)", b"coroutine.resume(coroutine.create(%b))"):
@@ -106,6 +112,7 @@ for script in (b"(%b)()", b"pcall(%b)", b"xpcall(%b, type)", b"coroutine.resume(
     except MemoryError:
         print("again")
 """
+)
 
 
 @FORMATS
@@ -114,26 +121,26 @@ def test_too_little_free_memory_is_no_result(state_format):
     assert subprocess.run(arguments, capture_output=True, text=True, check=True).stdout.split() == ["again"] * 4
 
 
+AT_THE_LIMIT = (
+    ASKING
+    + """
+gc.disable()
+before = pages(1)
+for size in (500_000, 700_000, 900_000, 3_000_000):
+    reply = ask(b"local s = string.rep('x', %d) for i = 1, 999 do redis.call('ECHO', i .. s) end" % size)
+    assert reply.startswith(b"-ERR the script needs"), (size, reply)
+assert ask(b"return 1") == b":1\\r\\n"
+print((pages(1) - before) * resource.getpagesize())
+"""
+)
+
+
 @FORMATS
-@pytest.mark.timeout(120, method="thread")  # it hung on a lock
 def test_a_script_at_its_limit_of_memory_gets_an_error_and_frees_it(state_format):
-    subject = Subject(state_format=state_format)
-    gc.collect()
-    gc.disable()
-    try:
-        before = _resident()
-        for size in (500_000, 700_000, 900_000, 3_000_000):
-            script = f"local s = string.rep('x', {size}) for i = 1, 999 do redis.call('ECHO', i .. s) end"
-            assert subject.ask("EVAL_RO", script, 0).startswith(b"-ERR the script needs"), size
-        assert _resident() - before < 150 << 20
-    finally:
-        gc.enable()
-    assert subject.ask("EVAL", "return 1", 0) == b":1\r\n"
-
-
-def _resident():
-    with open("/proc/self/statm") as statm:
-        return int(statm.read().split()[1]) << 12
+    """In a process of its own, whose allocator gives back what is freed: else the size depends on earlier tests."""
+    arguments = [sys.executable, "-c", AT_THE_LIMIT, str(state_format)]
+    environment = os.environ | {"MALLOC_MMAP_THRESHOLD_": "65536"}
+    assert int(subprocess.check_output(arguments, env=environment, timeout=120)) < 100 << 20
 
 
 @FORMATS
