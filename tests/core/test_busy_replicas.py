@@ -1,8 +1,9 @@
-"""TIMER-8, TIMER-9: who lags or works for long does not take that for the primary's fault."""
+"""TIMER-8, TIMER-9, TIMER-12: nobody takes lagging or long work for the primary's fault."""
 
 from __future__ import annotations
 
 from collections import deque
+from itertools import combinations
 
 import pytest
 
@@ -161,3 +162,47 @@ def test_timer_10_large_requests_have_more_time(size: int, seconds: float) -> No
     assert views(group) == [0] * 3
     group.advance(200)
     assert views(group) == [1] * 3
+
+
+def with_a_request_while(busy):
+    """A request comes while these replicas execute something, so that they say nothing."""
+    group = Group()
+    group.notices_silence = True
+    client = Client(group)
+    client.ask(1500)
+    group.stopped |= set(busy)
+    group.submit(request := group.request((b"add 1",), client.session, 1_000_000), *range(4))
+    return group, request
+
+
+@pytest.mark.parametrize("milliseconds", [1100, 1990, 7000])
+@pytest.mark.parametrize("busy", [*combinations(range(4), 2), *combinations(range(4), 3)], ids=str)
+def test_timer_12_replicas_that_are_needed_for_a_quorum_are_waited_for(busy, milliseconds):
+    group, request = with_a_request_while(busy)
+    executed = group.core(0).last_executed
+    group.advance(milliseconds)
+    group.stopped.clear()
+    group.submit(request, *busy)  # it has waited in their sockets
+    group.advance(3000)
+    assert views(group) == [0, 0, 0, 0]
+    assert [group.core(number).last_executed for number in range(4)] == [executed + 1] * 4
+
+
+def test_timer_12_a_dead_primary_is_left_as_soon_as_ever():
+    group, _ = with_a_request_while([0])
+    group.advance(1050)
+    assert views(group) == [1, 1, 1]
+
+
+def test_timer_12_a_dead_primary_is_left_when_a_quorum_is_back():
+    group, _ = with_a_request_while([0, 3])
+    group.advance(5000)
+    group.stopped.remove(3)
+    group.advance(3100)
+    assert views(group) == [1, 1, 1]
+
+
+def test_timer_12_the_waiting_has_a_limit():
+    group, _ = with_a_request_while([0, 3])
+    group.advance(62_000)
+    assert views(group) == [1, 1]

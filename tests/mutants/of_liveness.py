@@ -142,6 +142,13 @@ OF_LIVENESS = [
         "TIMER-8",
     ),
     liveness(
+        "a view is left while no quorum is there for the next",
+        "core.suspicion.timers:awaits_quorum",
+        "return timers.lacked_quorum or was_lacking",
+        "return False",
+        "TIMER-12",
+    ),
+    liveness(
         "the others are given no time for long work",
         "core.suspicion.timers:on_work",
         "core.pace.worked_until = core.now + took",

@@ -55,6 +55,9 @@ OWN_TESTS: dict[str, Callable[[], None]] = {
     "who lags gives the primary no more time": partial(
         test_busy_replicas.test_timer_8_who_learns_slowly_what_was_decided_stays_in_the_view, gets_on=True
     ),
+    "a view is left while no quorum is there for the next": partial(
+        test_busy_replicas.test_timer_12_replicas_that_are_needed_for_a_quorum_are_waited_for, (2, 3), 1990
+    ),
     "the others are given no time for long work": partial(
         test_busy_replicas.test_timer_9_a_long_command_costs_no_view, is_dead=False
     ),

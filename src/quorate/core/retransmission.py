@@ -141,6 +141,7 @@ def on_status(core: Core, opened: Opened) -> None:
 def hear_marks(core: Core, message: Status) -> None:
     """Note how far a peer is. If it is further than this replica, send a STATUS soon."""
     core.peer_marks[message.replica] = (message.last_executed, message.low_watermark)
+    core.timers.heard_at[message.replica] = core.now
     known = max(core.log.slots, default=core.last_executed)
     if message.last_executed > core.last_executed or message.low_watermark + len(message.slots) > known:
         core.ask_soon()

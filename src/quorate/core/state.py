@@ -134,7 +134,11 @@ class Timers:
         self.lagged_at = 0
         """What was executed when the primary last got another timeout because this replica lags (TIMER-8)."""
         self.lagged_since: int | None = None
-        """When it got the first one for what the timer runs for."""
+        """When it got the first one, for that or for TIMER-12, since the timer was started."""
+        self.heard_at: dict[int, int] = {}
+        """By peer when its last STATUS came."""
+        self.lacked_quorum = False
+        """Whether too many were silent when the timer rang last (TIMER-12)."""
         self.left_at: int | None = None
         """When the last view was left."""
         self.view_change_deadline: int | None = None

@@ -18,6 +18,8 @@ TIMER-9  A replica that worked for so long that it heard nobody does not count t
 TIMER-10 The primary has more time while many mebibytes of requests wait.
 TIMER-11 The timer also runs for a tick that is overdue (TIME-2). Else the service's timers would never run under a dead
          primary while no client asks for anything.
+TIMER-12 While so many others are silent that no quorum is left, the primary gets another timeout, and one more when
+         they are back: no new view could begin without them. The limit is that of TIMER-8.
 """
 
 from __future__ import annotations
@@ -31,6 +33,8 @@ from quorate.core.state import Mode
 
 TIME_FOR_A_MEBIBYTE: Final = 250_000
 """Microseconds. In that time all replicas receive, check and write a mebibyte of requests, also on a busy machine."""
+SILENT_INTERVALS: Final = 3
+"""A replica is silent if no STATUS has come for half a timeout, and for at least so many status intervals."""
 
 
 def on_view_left(core: Core) -> None:
@@ -144,8 +148,8 @@ def rings_at(core: Core) -> int:
 
 def is_own_fault(core: Core) -> bool:
     """Whether another primary would change nothing, as the trouble is this replica's own: its service cannot execute
-    anything, or it lags and is catching up."""
-    return guard.stops_execution(core) or catches_up(core)
+    anything, it lags and is catching up, or it hears too few others."""
+    return guard.stops_execution(core) or catches_up(core) or awaits_quorum(core)
 
 
 def lags(core: Core) -> bool:
@@ -172,6 +176,27 @@ def catches_up(core: Core) -> bool:
         return False
     timers.lagged_since, timers.lagged_at = since, core.last_executed
     return True
+
+
+def awaits_quorum(core: Core) -> bool:
+    """TIMER-12: whether more than f others are silent, or were when the timer rang last.
+
+    Example: two backups of four are prepared, and execute a long script while their own PREPAREs wait for the disk. The
+    other two replicas lack these votes until the script has ended.
+
+    A correct replica that waits for a request says so in each status interval, so f faulty ones cannot hold the timer
+    up. An idle one does so less often, which is why whoever was heard once since the first ring is silent no more."""
+    timers = core.timers
+    since = core.now if timers.lagged_since is None else timers.lagged_since
+    has_work = len(core.waiting) > 0 or core.log.highest_proposed > core.last_executed
+    if not has_work or not timers.heard_at or core.now >= since + timers.limit:
+        return False
+    lately = since - max(timers.timeout // 2, SILENT_INTERVALS * core.status_interval)
+    was_lacking = timers.lacked_quorum and timers.lagged_since is not None
+    timers.lacked_quorum = 1 + sum(time >= lately for time in timers.heard_at.values()) < core.quorums.quorum
+    if timers.lacked_quorum:
+        timers.lagged_since = since
+    return timers.lacked_quorum or was_lacking
 
 
 def what_waits(core: Core) -> object:
