@@ -6,18 +6,18 @@ VENV := .venv
 BIN := $(VENV)/bin
 ARGS ?=
 WORKERS = $$(($$(nproc) + 1)) # one of them runs clusters, which often wait for something
-SHORT_IN_PYTHON := tests/messages tests/state tests/gateways tests/services tests/runtime
-TESTS_IN_PYTHON := $(SHORT_IN_PYTHON) tests/auth tests/client
-LONG_IN_PYTHON := $(patsubst %,tests/%.py,runtime/test_changed_settings services/test_conformance \
-  $(addprefix gateways/resp/test_,clients waiting) \
-  $(addprefix services/redis/test_,functions large_values places random_scripts refusals repeated_keys same_everywhere \
-    scripts texts_against_redis work))
-OTHER_PYTHONS := 3.13 3.15 # Debian 13's, and the newest
-TESTS_ON_OTHER_PYTHONS := tests/objects --ignore tests/objects/test_types.py \
+SHORT_IN_PYTHON := tests/messages tests/state tests/gateways tests/runtime tests/services/redis/test_service.py
+TESTS_IN_PYTHON := tests/messages tests/state tests/gateways tests/runtime tests/services tests/auth tests/client
+LONG_IN_PYTHON := $(patsubst %,tests/%.py,runtime/test_changed_settings $(addprefix gateways/resp/test_,clients waiting))
+DEBIAN_PYTHON := 3.13
+NEWEST_PYTHON := 3.15
+ON_OTHER_PYTHONS := tests/messages/test_codec.py tests/paper/test_4_2_normal_case.py tests/core/test_guard.py \
+  tests/core/test_compiled_nesting.py tests/client/test_sync.py tests/end_to_end/test_watch.py tests/test_api_reference.py
+SOME_OBJECTS := $(patsubst %,tests/objects/test_%.py,objects direct_calls containers annotations versions second_steps)
+ALL_OBJECTS := tests/objects --ignore tests/objects/test_types.py \
   --deselect tests/objects/test_imported_modules.py::test_a_backup_of_folders \
-  --deselect tests/objects/like_python/test_generated_programs.py::test_a_fault_is_noticed tests/messages/test_codec.py \
-  tests/paper/test_4_2_normal_case.py tests/core/test_guard.py tests/core/test_compiled_nesting.py \
-  tests/client/test_sync.py tests/end_to_end/test_watch.py tests/test_api_reference.py
+  --deselect tests/objects/like_python/test_generated_programs.py::test_a_fault_is_noticed
+on_python = $(LOCKED) tools/other_python.sh $(VENV) $(1) -m 'not long' --quiet $(ON_OTHER_PYTHONS) $(2)
 WITHOUT_CLUSTERS := -m 'not processes and not long'
 FILES_WITH_CLUSTERS = $(sort $(shell grep -rlF --include 'test_*.py' mark.processes tests))
 FIRST_HALF := $(wildcard tests/end_to_end/test_[a-n]*.py) # of these files, by the time they take
@@ -73,9 +73,8 @@ other-checks:
 	@$(MAKE) --no-print-directory lint-python
 	@$(MAKE) --no-print-directory site
 	QUORATE_NATIVE=0 $(BIN)/pytest $(WITHOUT_CLUSTERS) --quiet $(SHORT_IN_PYTHON) $(addprefix --ignore ,$(LONG_IN_PYTHON))
-	for version in $(OTHER_PYTHONS); do \
-	  $(LOCKED) tools/other_python.sh $(VENV) $$version -m 'not long' --quiet $(TESTS_ON_OTHER_PYTHONS) || exit; \
-	done
+	$(call on_python,$(DEBIAN_PYTHON),$(SOME_OBJECTS))
+	$(call on_python,$(NEWEST_PYTHON),$(ALL_OBJECTS))
 
 tests-without-clusters:
 	$(BIN)/pytest --numprocesses $$(nproc) --dist loadgroup $(WITHOUT_CLUSTERS) --durations 10
@@ -84,6 +83,7 @@ test-long: $(VENV)/.installed-for-development native-checked packages-for-test  
 	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m long $(ARGS)
 ifeq ($(ARGS),)
 	QUORATE_NATIVE=0 $(BIN)/pytest --numprocesses $$(nproc) -m 'not processes' --quiet $(TESTS_IN_PYTHON)
+	$(call on_python,$(DEBIAN_PYTHON),$(ALL_OBJECTS))
 endif
 
 .PHONY: lint-python lint-rust
