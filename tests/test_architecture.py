@@ -43,6 +43,9 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis": {"services"},
     "redis.rdb": set(),
     "redis.engine": {"config", "core", "errors", "messages", "native", "nesting", "redis.rdb", "state"},
+    "files": {"files.protocol", "services"},
+    "files.protocol": set(),
+    "files.engine": {"core", "files.protocol", "services", "store"},
     "client": {"auth", "config", "core", "errors", "folder", "messages", "native", "net", "objects", "service_import"},
     "runtime": {
         "own_command",
@@ -86,7 +89,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "lab.chaos": {
         *("client", "config", "core", "errors", "folder", "lab.attack", "lab.sim", "local", "objects", "runtime"),
-        *("services", "storage"),
+        *("services", "storage", "store"),
     },
     # Outermost: nothing but the command line imports them.
     "gateways": set(),
@@ -95,6 +98,10 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis.tools": {"messages", "redis.engine", "services"},
     "redis.lab": {"client", "errors", "lab.attack", "lab.chaos", "lab.sim", "redis.engine"},
     "redis.migration": {"errors", "gateways", "redis.engine", "redis.gateway", "redis.rdb"},
+    "files.client": {"client", "errors", "files.protocol"},
+    "files.text": {"errors", "files.protocol"},
+    "files.tools": {"files.protocol"},
+    "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
     "backup": {
         *("auth", "client", "config", "core", "errors", "folder", "messages", "runtime", "service_import"),
         *("folder_sync", "services", "storage", "store"),
@@ -149,6 +156,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "net": CORE_PORTS,
     "services": CORE_PORTS,
     "redis.engine": CORE_PORTS,
+    "files.engine": CORE_PORTS,
     "client": CORE_PORTS,
     "objects": CORE_PORTS,
     "cli": CORE_PORTS,
@@ -176,7 +184,7 @@ BANNED_IN_RULES = {
     *("asyncio", "datetime", "logging", "os", "random", "secrets", "select", "signal", "socket", "subprocess", "sys"),
     *("threading", "time", "uuid", "uvloop", "concurrent", "multiprocessing", "pathlib"),
 }
-RULES = ["core", "messages"]
+RULES = ["core", "messages", "files.engine", "files.protocol"]
 
 LINES_MAX = 600
 """A file has one job. Where a job needs more lines than this, it is more than one."""
@@ -203,7 +211,7 @@ def part_of(path: Path) -> str:
 
 def part_named(names: Sequence[str]) -> str:
     """The part of a module: `core`, or one of the laboratory's or a service's, as `lab.sim`."""
-    is_divided = names[0] in ("lab", "redis") and names[1:2] not in ([], ("__init__",))
+    is_divided = names[0] in ("lab", "redis", "files") and names[1:2] not in ([], ("__init__",))
     return ".".join(names[:2]) if is_divided else names[0]
 
 

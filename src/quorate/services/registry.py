@@ -20,6 +20,7 @@ BUILT_IN: Final = {
     "redis": "quorate.redis",
     "counter": "quorate.services.counter",
     "objects": "quorate.services.objects",
+    "files": "quorate.files",
 }
 """The module that has the `DESCRIPTION` of each service, by the service's name in `cluster.toml`."""
 DEFAULT_SERVICE: Final = "redis"

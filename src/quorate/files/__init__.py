@@ -1,0 +1,17 @@
+"""The file service: a POSIX file system on a store. Programs use `quorate.files.client`."""
+
+from typing import Final
+
+from quorate.files.protocol.calls import is_refusal
+from quorate.services.registry import Description, lazy
+
+DESCRIPTION: Final = Description(
+    service="quorate.files.engine.service:FileService",
+    encode=lazy("quorate.files.text:encode"),
+    for_people=lazy("quorate.files.text:for_people"),
+    for_programs=lazy("quorate.files.text:for_programs"),
+    is_error=is_refusal,
+    load=lazy("quorate.files.tools:load"),
+    sample_operation=lazy("quorate.files.tools:sample_operation"),
+    dialect=lazy("quorate.files.lab.dialect:FilesAsRegisters"),
+)

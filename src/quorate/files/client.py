@@ -1,0 +1,86 @@
+"""Typed calls of the file service, for asyncio and for threads."""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Sequence
+from typing import TypeVar, cast
+
+from quorate.client.aio import AsyncClient
+from quorate.client.sync import Client
+from quorate.errors import OperationFailed
+from quorate.files.protocol.calls import Call, Caller, decode_answer, encode_call
+from quorate.files.protocol.errors import Refused
+from quorate.files.protocol.operations import Operation
+from quorate.files.protocol.results import Result
+
+R = TypeVar("R", bound=Result)
+
+
+class AsyncFiles:
+    """The file service behind a client of `quorate.connect`.
+
+    Calls act for *caller*, by default the user of this process. *timeout* is in seconds; None waits for ever, as a
+    hard mount does. Calls that are under way together may be executed in any order."""
+
+    def __init__(self, client: AsyncClient, caller: Caller | None = None, timeout: float | None = None) -> None:
+        self._client = client
+        self._caller = caller or this_process()
+        self._timeout = timeout
+
+    async def run(
+        self,
+        operation: Operation[R],
+        caller: Caller | None = None,
+        *,
+        after: Sequence[Operation[Result]] = (),
+        lease: int = 0,
+        token: bytes = b"",
+    ) -> R:
+        """The result of *operation*. `Call` explains the other arguments.
+
+        Raises OSError with the service's errno, and then nothing has changed. A `RequestFailed` is about the cluster,
+        and its class says whether a retry is safe."""
+        call = Call(operation, caller or self._caller, tuple(after), lease, token)
+        send = self._client.query if call.only_reads else self._client.invoke
+        return cast(R, result_of(await send(encode_call(call), self._timeout)))
+
+
+class Files:
+    """The same as `AsyncFiles` behind a client of `quorate.connect_sync`. Threads may share it."""
+
+    def __init__(self, client: Client, caller: Caller | None = None, timeout: float | None = None) -> None:
+        self._client = client
+        self._caller = caller or this_process()
+        self._timeout = timeout
+
+    def run(
+        self,
+        operation: Operation[R],
+        caller: Caller | None = None,
+        *,
+        after: Sequence[Operation[Result]] = (),
+        lease: int = 0,
+        token: bytes = b"",
+    ) -> R:
+        """The result of *operation*, as `AsyncFiles.run` says."""
+        call = Call(operation, caller or self._caller, tuple(after), lease, token)
+        send = self._client.query if call.only_reads else self._client.invoke
+        return cast(R, result_of(send(encode_call(call), self._timeout)))
+
+
+def this_process() -> Caller:
+    """The user and the groups of this process."""
+    return Caller(os.geteuid(), os.getegid(), tuple(os.getgroups()))
+
+
+def result_of(answer: bytes) -> Result:
+    """The result in an answer. Raises OSError with this system's number for a refusal."""
+    try:
+        return decode_answer(answer)
+    except Refused as refusal:
+        number = getattr(errno, refusal.errno.name)
+        raise OSError(number, os.strerror(number)) from None
+    except ValueError:
+        raise OperationFailed(f'the answer {answer[:40]!r} is not from the service "files"') from None

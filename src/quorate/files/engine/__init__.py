@@ -1,0 +1,1 @@
+"""The file system that replicas execute. `service` is the place to start reading."""

@@ -1,0 +1,51 @@
+"""What volumes and their users have, and may have. It follows from the state alone, never from a replica's disk."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from quorate.files.engine.transaction import Table, Transaction
+from quorate.files.protocol.errors import Errno, need
+
+
+class Account(Struct, frozen=True, array_like=True):
+    """Use and limits. None is no limit."""
+
+    bytes_used: int = 0
+    files_used: int = 0
+    bytes_max: int | None = None
+    files_max: int | None = None
+
+
+OF_VOLUMES: Final = Table("volume account", Account, Account())
+"""By the volume's root."""
+OF_USERS: Final = Table("user account", Account, Account())
+"""By the volume's root and the uid."""
+
+
+def charge_volume(tx: Transaction, volume: int, size: int, files: int) -> None:
+    """Add to a volume's use, or refuse with ENOSPC."""
+    _charge(tx, OF_VOLUMES, (volume,), size, files, Errno.ENOSPC)
+
+
+def charge_user(tx: Transaction, volume: int, uid: int, size: int, files: int) -> None:
+    """Add to a user's use, or refuse with EDQUOT."""
+    _charge(tx, OF_USERS, (volume, uid), size, files, Errno.EDQUOT)
+
+
+def _charge(tx: Transaction, table: Table[Account], key: tuple[int, ...], size: int, files: int, errno: Errno) -> None:
+    if not size and not files:
+        return
+    account = table.get(tx, *key)
+    account = replace(account, bytes_used=account.bytes_used + size, files_used=account.files_used + files)
+    has_too_many_bytes = account.bytes_max is not None and account.bytes_used > account.bytes_max
+    has_too_many_files = account.files_max is not None and account.files_used > account.files_max
+    if has_too_many_bytes or has_too_many_files:
+        # A limit may have been lowered. Then calls that use no more than before still work.
+        before_the_call = table.get(Transaction(tx.store), *key)
+        need(not has_too_many_bytes or account.bytes_used <= before_the_call.bytes_used, errno)
+        need(not has_too_many_files or account.files_used <= before_the_call.files_used, errno)
+    table.put(tx, account, *key)

@@ -1,0 +1,96 @@
+"""Operations on the bytes of regular files. What a block lacks reads as zeros, and none has bytes beyond the size."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from stat import S_ISREG
+from typing import Final
+
+from msgspec.structs import replace
+
+from quorate.files.engine import inodes, permissions, trees
+from quorate.files.engine.execution import Execution
+from quorate.files.engine.inodes import Inode
+from quorate.files.engine.permissions import READ, WRITE
+from quorate.files.engine.transaction import Transaction
+from quorate.files.protocol import limits, operations
+from quorate.files.protocol.errors import Errno, need
+from quorate.files.protocol.results import Change, Data, Written
+from quorate.store import Store
+
+_BLOCK: Final = Store.BLOCK_BYTES
+
+
+def read(run: Execution, operation: operations.Read) -> Data:
+    inode = run.inode(operation.inode)
+    _need_file(run, inode, READ, operation.opened)
+    end = min(operation.offset + min(operation.count, limits.TRANSFER_BYTES_MAX), inode.size)
+    parts = [
+        trees.read(run.tx, inode.contents, index)[start:stop].ljust(stop - start, b"\0")
+        for index, start, stop in _pieces(operation.offset, end)
+    ]
+    return Data(inode.attributes, b"".join(parts))
+
+
+def write(run: Execution, operation: operations.Write) -> Written:
+    inode, data = run.inode(operation.inode), operation.data
+    _need_file(run, inode, WRITE, operation.opened)
+    offset = inode.size if operation.offset is None else operation.offset
+    if not data:
+        return Written(inodes.change(inode, inode), offset)
+    end = offset + len(data)
+    need(end <= limits.FILE_BYTES_MAX, Errno.EFBIG)
+    tree = inode.contents
+    for index, start, stop in _pieces(offset, end):
+        old = b"" if stop - start == _BLOCK else trees.read(run.tx, tree, index)
+        at = index * _BLOCK - offset
+        block = old[:start].ljust(start, b"\0") + data[at + start : at + stop] + old[stop:]
+        tree = trees.write(run.tx, tree, index, block)
+    after = inodes.save(run.tx, _rewritten(run, inode, tree, max(inode.size, end)))
+    return Written(inodes.change(inode, after), offset)
+
+
+def punch_hole(run: Execution, operation: operations.PunchHole) -> Change:
+    inode = run.inode(operation.inode)
+    _need_file(run, inode, WRITE, operation.opened)
+    end = operation.offset + operation.count
+    need(end <= limits.FILE_BYTES_MAX, Errno.EFBIG)
+    tree = _cleared(run.tx, inode.contents, operation.offset, end)
+    return inodes.change(inode, inodes.save(run.tx, _rewritten(run, inode, tree, inode.size)))
+
+
+def resized(run: Execution, inode: Inode, size: int, opened: operations.Opened) -> Inode:
+    """A file that is cut off, or has grown by a hole. It is not saved yet."""
+    _need_file(run, inode, WRITE, opened)
+    return _rewritten(run, inode, _cleared(run.tx, inode.contents, size, trees.END * _BLOCK), size)
+
+
+def _need_file(run: Execution, inode: Inode, right: int, opened: operations.Opened) -> None:
+    need(S_ISREG(inode.mode), Errno.EISDIR if inode.is_directory else Errno.EINVAL)
+    permissions.need_rights(run.caller, inode, right, opened)
+
+
+def _rewritten(run: Execution, inode: Inode, tree: trees.Tree, size: int) -> Inode:
+    mode = permissions.mode_after_writing(run.caller, inode)
+    return inodes.modified(replace(inode, contents=tree, size=size, mode=mode), run.now)
+
+
+def _pieces(offset: int, end: int) -> Iterator[tuple[int, int, int]]:
+    """The index of each block of a range, and where the range starts and stops in it."""
+    while offset < end:
+        index, start = divmod(offset, _BLOCK)
+        stop = min(_BLOCK, start + end - offset)
+        yield index, start, stop
+        offset += stop - start
+
+
+def _cleared(tx: Transaction, tree: trees.Tree, offset: int, end: int) -> trees.Tree:
+    """The tree with zeros in a range. No block grows by it, so it works in a full volume."""
+    whole_from = min(offset + -offset % _BLOCK, end)
+    whole_to = max(end - end % _BLOCK, whole_from)
+    for index, start, stop in (*_pieces(offset, whole_from), *_pieces(whole_to, end)):
+        old = trees.read(tx, tree, index)
+        if len(old) > start:
+            block = old[:start] + bytes(stop - start) + old[stop:] if len(old) > stop else old[:start]
+            tree = trees.write(tx, tree, index, block)
+    return trees.drop(tx, tree, whole_from // _BLOCK, whole_to // _BLOCK)

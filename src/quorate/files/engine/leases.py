@@ -1,0 +1,133 @@
+"""Leases, by agreed time: what a client holds or locks is given up when it stops renewing.
+
+A lease ends in one step. From then on its locks are in nobody's way, and ticks remove its claims in slices.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from quorate.files.engine import inodes, schedule
+from quorate.files.engine.execution import Execution
+from quorate.files.engine.inodes import CLAIMS, INODES, Claims
+from quorate.files.engine.transaction import Table, Transaction, next_number
+from quorate.files.protocol import limits, operations
+from quorate.files.protocol.errors import Errno, need
+from quorate.files.protocol.results import Attributes, Done, Lease
+
+_SECOND: Final = 1_000_000
+_OUTAGE: Final = 5 * _SECOND
+"""A tick that comes so late shows that the cluster stood still, so that nobody could renew."""
+_GRACE: Final = 30 * _SECOND
+_FILES_A_SLICE: Final = 64
+
+
+class _Term(Struct, frozen=True, array_like=True):
+    client: bytes
+    ends: int | None
+    """In microseconds; None: it has ended."""
+    had_grace: bool = False
+
+
+_TERMS: Final = Table("leases", dict[int, _Term], {})
+_CLAIMED: Final = Table("claimed", dict[int, int], {})
+"""By lease: how many claims it has on each file."""
+
+
+def is_alive(tx: Transaction, lease: int) -> bool:
+    """Whether a lease lasts. It needs no clock, as the tick that ends one comes before the calls of its batch."""
+    term = _TERMS.get(tx).get(lease)
+    return term is not None and term.ends is not None
+
+
+def need_lease(run: Execution) -> None:
+    """Refuse with ETIME unless the call names a lease of this client that lasts."""
+    need(is_alive(run.tx, run.lease) and _TERMS.get(run.tx)[run.lease].client == run.context.client, Errno.ETIME)
+
+
+def begin_lease(run: Execution, operation: operations.BeginLease) -> Lease:
+    terms = _TERMS.get(run.tx)
+    own = sum(term.client == run.context.client for term in terms.values())
+    need(len(terms) < limits.LEASES_MAX and own < limits.LEASES_OF_A_CLIENT_MAX, Errno.ENOLCK)
+    return _grant(run, next_number(run.tx, b"leases"), operation.seconds)
+
+
+def renew_lease(run: Execution, operation: operations.RenewLease) -> Lease:
+    need_lease(run)
+    return _grant(run, run.lease, operation.seconds)
+
+
+def end_lease(run: Execution, operation: operations.EndLease) -> Done:
+    need_lease(run)
+    _store(run.tx, {**_TERMS.get(run.tx), run.lease: _Term(run.context.client, None)}, run.context.time)
+    return Done()
+
+
+def hold(run: Execution, operation: operations.Hold) -> Attributes:
+    need_lease(run)
+    inode = run.inode(operation.inode)
+    claims = CLAIMS.get(run.tx, inode.number)
+    if run.lease not in claims.holders:
+        set_claims(run.tx, run.lease, inode.number, replace(claims, holders=(*claims.holders, run.lease)))
+    return inode.attributes
+
+
+def release(run: Execution, operation: operations.Release) -> Done:
+    need_lease(run)
+    number = run.inode(operation.inode).number
+    claims = CLAIMS.get(run.tx, number)
+    holders = tuple(holder for holder in claims.holders if holder != run.lease)
+    set_claims(run.tx, run.lease, number, replace(claims, holders=holders))
+    return Done()
+
+
+def set_claims(tx: Transaction, lease: int, number: int, claims: Claims) -> None:
+    """Store the claims on a file after those of one lease have changed. A file without a name goes with the last."""
+    count = (lease in claims.holders) + sum(lock.lease == lease for lock in claims.locks)
+    claimed = {**_CLAIMED.get(tx, lease), number: count}
+    if not count:
+        del claimed[number]
+    need(sum(claimed.values()) <= limits.CLAIMS_OF_A_LEASE_MAX, Errno.ENOLCK)
+    _CLAIMED.put(tx, claimed, lease)
+    CLAIMS.put(tx, claims, number)
+    inode = INODES.get(tx, number)
+    if not inode.links:
+        inodes.save(tx, inode)
+
+
+def expire(tx: Transaction, time: int) -> None:
+    """End the leases whose time has come, and remove a slice of the claims of one that has ended."""
+    was_outage = time - schedule.deadlines(tx)[schedule.Chore.LEASES] >= _OUTAGE
+    terms = {lease: _aged(term, time, was_outage) for lease, term in _TERMS.get(tx).items()}
+    ended = next((lease for lease, term in terms.items() if term.ends is None), None)
+    if ended is not None:
+        for number in list(_CLAIMED.get(tx, ended))[:_FILES_A_SLICE]:
+            claims = CLAIMS.get(tx, number)
+            holders = tuple(holder for holder in claims.holders if holder != ended)
+            set_claims(tx, ended, number, Claims(holders, tuple(one for one in claims.locks if one.lease != ended)))
+        if not _CLAIMED.get(tx, ended):
+            del terms[ended]
+    _store(tx, terms, time)
+
+
+def _aged(term: _Term, time: int, was_outage: bool) -> _Term:
+    if term.ends is None:
+        return term
+    if was_outage and not term.had_grace:
+        return _Term(term.client, max(term.ends, time + _GRACE), had_grace=True)
+    return term if term.ends > time else _Term(term.client, None)
+
+
+def _grant(run: Execution, lease: int, seconds: int) -> Lease:
+    ends = run.context.time + seconds * _SECOND
+    _store(run.tx, {**_TERMS.get(run.tx), lease: _Term(run.context.client, ends)}, run.context.time)
+    return Lease(lease, ends * 1000)
+
+
+def _store(tx: Transaction, terms: dict[int, _Term], time: int) -> None:
+    _TERMS.put(tx, terms)
+    due = [time + schedule.PAUSE if term.ends is None else term.ends for term in terms.values()]
+    schedule.plan(tx, schedule.Chore.LEASES, min(due, default=None))

@@ -1,0 +1,109 @@
+"""`FileService`: decodes a call, runs its operations in one transaction, and does the chores that are due."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final
+
+from quorate.core.ports import Context
+from quorate.files.engine import attributes, blocks, contents, leases, locks, names, renaming, schedule, volumes, xattrs
+from quorate.files.engine.answers import Memo
+from quorate.files.engine.execution import Execution
+from quorate.files.engine.transaction import Transaction
+from quorate.files.protocol import operations
+from quorate.files.protocol.calls import Call, decode_call, encode_answer
+from quorate.files.protocol.errors import Errno, Refused
+from quorate.files.protocol.results import Result
+from quorate.services.store import StoreService
+
+HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
+    operations.GetRoot: volumes.get_root,
+    operations.ListVolumes: volumes.list_volumes,
+    operations.GetSpace: volumes.get_space,
+    operations.SetVolume: volumes.set_volume,
+    operations.SetQuota: volumes.set_quota,
+    operations.GetAttributes: attributes.get_attributes,
+    operations.Access: attributes.access,
+    operations.SetAttributes: attributes.set_attributes,
+    operations.GetXattr: xattrs.get_xattr,
+    operations.ListXattrs: xattrs.list_xattrs,
+    operations.SetXattr: xattrs.set_xattr,
+    operations.RemoveXattr: xattrs.remove_xattr,
+    operations.Lookup: names.lookup,
+    operations.ReadDirectory: names.read_directory,
+    operations.ReadLink: names.read_link,
+    operations.Create: names.create,
+    operations.MakeDirectory: names.make_directory,
+    operations.MakeSymlink: names.make_symlink,
+    operations.MakeSpecial: names.make_special,
+    operations.Link: names.link,
+    operations.Unlink: names.unlink,
+    operations.RemoveDirectory: names.remove_directory,
+    operations.Rename: renaming.rename,
+    operations.Read: contents.read,
+    operations.Write: contents.write,
+    operations.PunchHole: contents.punch_hole,
+    operations.BeginLease: leases.begin_lease,
+    operations.RenewLease: leases.renew_lease,
+    operations.EndLease: leases.end_lease,
+    operations.Hold: leases.hold,
+    operations.Release: leases.release,
+    operations.SetLock: locks.set_lock,
+    operations.GetLock: locks.get_lock,
+}
+_CHORES: Final = {schedule.Chore.RECLAIM: blocks.reclaim, schedule.Chore.LEASES: leases.expire}
+
+
+class FileService(StoreService):
+    """A POSIX file system. `quorate.files.protocol` has its operations."""
+
+    def __init__(self) -> None:
+        tx = Transaction(self.store)
+        volumes.provide(tx, volumes.FIRST_VOLUME, now=0)
+        tx.commit()
+
+    def execute(self, operation: bytes, context: Context) -> bytes:
+        """Answer a call. One that is malformed gets EINVAL."""
+        call = decode_call(operation)
+        if call is None:
+            return encode_answer(Errno.EINVAL)
+        if not call.token or call.only_reads:
+            return self._answer(call, context)
+        if isinstance(call.operation, operations.Query):  # its answer may be too large to remember
+            return encode_answer(Errno.EINVAL)
+        tx, memo = Transaction(self.store), Memo(context.client, operation)
+        answer = memo.recall(tx)
+        if answer is None:
+            answer = self._answer(call, context)
+            memo.remember(tx, answer)
+            tx.commit()
+        return answer
+
+    def only_reads(self, operation: bytes) -> bool:
+        """Whether the call has only queries, or is malformed."""
+        call = decode_call(operation)
+        return call is None or call.only_reads
+
+    def next_deadline(self) -> int | None:
+        """When the next chore is due."""
+        return min(schedule.deadlines(Transaction(self.store)).values(), default=None)
+
+    def tick(self, context: Context) -> None:
+        """Do a slice of each chore that is due."""
+        tx = Transaction(self.store)
+        for chore, deadline in schedule.deadlines(tx).items():
+            if deadline <= context.time:
+                _CHORES[chore](tx, context.time)
+        tx.commit()
+
+    def _answer(self, call: Call, context: Context) -> bytes:
+        run = Execution(Transaction(self.store), context, call)
+        try:
+            if call.lease and not call.only_reads:
+                leases.need_lease(run)
+            for step in (*call.after, call.operation):
+                result = HANDLERS[type(step)](run, step)
+        except Refused as refusal:
+            return encode_answer(refusal.errno)
+        run.tx.commit()
+        return encode_answer(result)

@@ -1,0 +1,114 @@
+"""Typed rows on a store, and changes that reach it together or not at all."""
+
+from __future__ import annotations
+
+from typing import Any, Final, Generic, TypeVar
+
+import msgspec
+
+from quorate.store import Store
+
+T = TypeVar("T")
+
+_encode = msgspec.msgpack.Encoder().encode
+
+
+class Transaction:
+    """What one call has read and changed. The store sees nothing of it before `commit`."""
+
+    def __init__(self, store: Store) -> None:
+        self.store: Final = store
+        self.rows: Final[dict[bytes, Any]] = {}
+        """Decoded rows; None: there is no such row."""
+        self.changed: Final[dict[bytes, Any]] = {}
+        self._blocks: dict[int, bytes] = {}
+
+    def read_block(self, number: int) -> bytes:
+        """A block as this call has left it."""
+        return self._blocks[number] if number in self._blocks else self.store.read_block(number)
+
+    def write_block(self, number: int, data: bytes) -> None:
+        """Replace a block."""
+        self._blocks[number] = data
+
+    def commit(self) -> None:
+        """Write the changes."""
+        for key, value in self.changed.items():
+            if value is None:
+                self.store.delete(key)
+            else:
+                self.store.put(key, _encode(value))
+        for number, data in self._blocks.items():
+            self.store.write_block(number, data)
+
+
+class Table(Generic[T]):
+    """The rows of one kind. Values are shared, so they are replaced and never changed in place."""
+
+    def __init__(self, name: str, kind: type[T], empty: T | None = None) -> None:
+        self._name = name
+        self._decode = msgspec.msgpack.Decoder(kind).decode
+        self._empty = empty
+
+    def find(self, tx: Transaction, *key: int | bytes) -> T | None:
+        """A row; None: there is none."""
+        encoded = _encode((self._name, *key))
+        if encoded not in tx.rows:
+            data = tx.store.get(encoded)
+            tx.rows[encoded] = None if data is None else self._decode(data)
+        value: T | None = tx.rows[encoded]
+        return value
+
+    def get(self, tx: Transaction, *key: int | bytes) -> T:
+        """A row, or else the table's empty value. In a table without one, the row has to be there."""
+        value = self.find(tx, *key)
+        if value is not None:
+            return value
+        if self._empty is None:
+            raise KeyError((self._name, *key))
+        return self._empty
+
+    def put(self, tx: Transaction, value: T | None, *key: int | bytes) -> None:
+        """Replace a row. None and the empty value remove it."""
+        encoded = _encode((self._name, *key))
+        tx.rows[encoded] = tx.changed[encoded] = None if value == self._empty else value
+
+
+_COUNTERS: Final = Table("counter", int, 0)
+
+
+def next_number(tx: Transaction, counter: bytes) -> int:
+    """1, 2, 3 and so on."""
+    number = _COUNTERS.get(tx, counter) + 1
+    _COUNTERS.put(tx, number, counter)
+    return number
+
+
+class Stack:
+    """A stack of numbers, in rows of bounded size."""
+
+    _PAGE: Final = 128
+
+    def __init__(self, name: str) -> None:
+        self._length = Table(name, int, 0)
+        self._pages = Table(f"{name} page", list[int], [])
+
+    def is_empty(self, tx: Transaction) -> bool:
+        """Whether there is nothing to pop."""
+        return not self._length.get(tx)
+
+    def push(self, tx: Transaction, number: int) -> None:
+        """Add a number."""
+        length = self._length.get(tx)
+        page = length // self._PAGE
+        self._pages.put(tx, [*self._pages.get(tx, page), number], page)
+        self._length.put(tx, length + 1)
+
+    def pop(self, tx: Transaction) -> int:
+        """Take the newest number."""
+        length = self._length.get(tx) - 1
+        page = length // self._PAGE
+        *rest, number = self._pages.get(tx, page)
+        self._pages.put(tx, rest, page)
+        self._length.put(tx, length)
+        return number

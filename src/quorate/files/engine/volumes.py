@@ -1,0 +1,79 @@
+"""Operations on volumes and quotas. A volume is a tree of its own, and is known by the inode of its root."""
+
+from __future__ import annotations
+
+import re
+from stat import S_IFDIR
+from typing import Final
+
+from msgspec.structs import replace
+
+from quorate.files.engine import inodes
+from quorate.files.engine.accounts import OF_USERS, OF_VOLUMES
+from quorate.files.engine.execution import VOLUME_NAMES, Execution
+from quorate.files.engine.inodes import Inode
+from quorate.files.engine.transaction import Table, Transaction, next_number
+from quorate.files.protocol import limits, operations
+from quorate.files.protocol.errors import Errno, need
+from quorate.files.protocol.results import Attributes, Names, Space
+
+FIRST_VOLUME: Final = operations.SetVolume(operations.DEFAULT_VOLUME, bytes_max=16 << 30, files_max=1 << 22)
+"""What a new cluster begins with."""
+_NAME: Final = re.compile(rb"[A-Za-z0-9][A-Za-z0-9_.:-]*")
+_ROOTS: Final = Table("roots", dict[bytes, int], {})
+
+
+def get_root(run: Execution, operation: operations.GetRoot) -> Attributes:
+    roots = _ROOTS.get(run.tx)
+    need(run.may_use(operation.volume), Errno.EACCES)
+    need(operation.volume in roots, Errno.ENOENT)
+    run.found = roots[operation.volume]
+    return run.inode(run.found).attributes
+
+
+def list_volumes(run: Execution, operation: operations.ListVolumes) -> Names:
+    return Names(sorted(filter(run.may_use, _ROOTS.get(run.tx))))
+
+
+def get_space(run: Execution, operation: operations.GetSpace) -> Space:
+    return _space(run.tx, run.inode(operation.inode).volume, operation.uid)
+
+
+def set_volume(run: Execution, operation: operations.SetVolume) -> Space:
+    need(run.context.is_administrator and run.may_use(operation.volume), Errno.EPERM)
+    need(len(operation.volume) <= limits.VOLUME_NAME_BYTES_MAX, Errno.ENAMETOOLONG)
+    need(_NAME.fullmatch(operation.volume), Errno.EINVAL)
+    run.found = provide(run.tx, operation, run.now)
+    return _space(run.tx, run.found, None)
+
+
+def set_quota(run: Execution, operation: operations.SetQuota) -> Space:
+    need(run.context.is_administrator, Errno.EPERM)
+    volume = run.inode(operation.inode).volume
+    account = OF_USERS.get(run.tx, volume, operation.uid)
+    account = replace(account, bytes_max=operation.bytes_max, files_max=operation.files_max)
+    OF_USERS.put(run.tx, account, volume, operation.uid)
+    return _space(run.tx, volume, operation.uid)
+
+
+def provide(tx: Transaction, wanted: operations.SetVolume, now: int) -> int:
+    """Make a volume unless it is there, and set its limits. Returns its root, in which everybody may write at first."""
+    roots = _ROOTS.get(tx)
+    root = roots.get(wanted.volume)
+    if root is None:
+        need(len(roots) < limits.VOLUMES_MAX, Errno.ENOSPC)
+        root = next_number(tx, b"inodes")
+        _ROOTS.put(tx, {**roots, wanted.volume: root})
+        VOLUME_NAMES.put(tx, wanted.volume, root)
+        inodes.save(tx, Inode(root, root, S_IFDIR | 0o1777, 0, 0, 2, atime=now, mtime=now, ctime=now, parent=root))
+    OF_VOLUMES.put(tx, replace(OF_VOLUMES.get(tx, root), bytes_max=wanted.bytes_max, files_max=wanted.files_max), root)
+    return root
+
+
+def _space(tx: Transaction, volume: int, uid: int | None) -> Space:
+    """A user without a quota has the limits of the volume."""
+    whole = OF_VOLUMES.get(tx, volume)
+    account = whole if uid is None else OF_USERS.get(tx, volume, uid)
+    bytes_max = whole.bytes_max if account.bytes_max is None else account.bytes_max
+    files_max = whole.files_max if account.files_max is None else account.files_max
+    return Space(account.bytes_used, bytes_max or 0, account.files_used, files_max or 0)

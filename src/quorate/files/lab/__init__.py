@@ -1,0 +1,1 @@
+"""The file service in the laboratory."""

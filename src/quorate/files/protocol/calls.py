@@ -1,0 +1,89 @@
+"""Calls and their answers as bytes. A call is MessagePack. An answer is an errno in one byte, or 0 and the result."""
+
+from __future__ import annotations
+
+from functools import reduce
+from operator import or_
+from typing import TYPE_CHECKING, Annotated, Final, TypeAlias
+
+import msgspec
+from msgspec import Meta, Struct
+
+from quorate.files.protocol import limits, results
+from quorate.files.protocol.errors import Errno, Refused
+from quorate.files.protocol.operations import Id, Number, Operation, Query
+
+OPERATIONS: Final = tuple(one for one in (*Query.__subclasses__(), *Operation.__subclasses__()) if one is not Query)
+
+if TYPE_CHECKING:
+    AnyOperation: TypeAlias = Operation[results.Result]
+else:
+    AnyOperation = reduce(or_, OPERATIONS)  # the decoder needs the union
+
+_SUCCESS: Final = b"\0"
+
+
+class Caller(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """The user for whom a client acts. Replicas believe it within the volumes that the client's key may use."""
+
+    uid: Id = 0
+    gid: Id = 0
+    groups: Annotated[tuple[Id, ...], Meta(max_length=limits.GROUPS_MAX)] = ()
+
+
+class Call(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """An operation, and on whose behalf it runs."""
+
+    operation: AnyOperation
+    caller: Caller = Caller()
+    after: Annotated[tuple[AnyOperation, ...], Meta(max_length=limits.STEPS_MAX)] = ()
+    """Steps that come first. If any operation of the call is refused, none has an effect."""
+    lease: Number = 0
+    """If not 0, the call changes something only while this lease lasts."""
+    token: Annotated[bytes, Meta(max_length=limits.TOKEN_BYTES_MAX)] = b""
+    """If not empty, an equal call of the same client gets this one's answer for a while, and is not executed."""
+
+    @property
+    def only_reads(self) -> bool:
+        """Whether the call changes nothing."""
+        return all(isinstance(step, Query) for step in (*self.after, self.operation))
+
+
+_encode = msgspec.msgpack.Encoder().encode
+_decode_call = msgspec.msgpack.Decoder(Call).decode
+_decode_result = msgspec.msgpack.Decoder(reduce(or_, results.Result.__subclasses__())).decode
+
+
+def encode_call(call: Call) -> bytes:
+    """What a client submits."""
+    return _encode(call)
+
+
+def decode_call(data: bytes) -> Call | None:
+    """None: it is malformed."""
+    try:
+        return _decode_call(data)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return None
+
+
+def encode_answer(outcome: results.Result | Errno) -> bytes:
+    """What the service returns."""
+    return bytes([outcome]) if isinstance(outcome, Errno) else _SUCCESS + _encode(outcome)
+
+
+def is_refusal(answer: bytes) -> bool:
+    """Whether an answer is an errno."""
+    return not answer.startswith(_SUCCESS)
+
+
+def decode_answer(answer: bytes) -> results.Result:
+    """Raises Refused, or ValueError if this is no answer of the file service."""
+    if is_refusal(answer):
+        [number] = answer
+        raise Refused(Errno(number))
+    try:
+        result: results.Result = _decode_result(memoryview(answer)[1:])
+    except msgspec.DecodeError as error:
+        raise ValueError(str(error)) from error
+    return result

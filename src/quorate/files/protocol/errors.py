@@ -1,0 +1,50 @@
+"""Why an operation is refused."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+
+
+class Errno(IntEnum):
+    """The errors of POSIX, with the numbers of Linux whatever system a replica runs on."""
+
+    EPERM = 1
+    ENOENT = 2
+    EAGAIN = 11
+    EACCES = 13
+    EEXIST = 17
+    EXDEV = 18
+    ENOTDIR = 20
+    EISDIR = 21
+    EINVAL = 22
+    EFBIG = 27
+    ENOSPC = 28
+    EMLINK = 31
+    ERANGE = 34
+    ENAMETOOLONG = 36
+    ENOLCK = 37
+    ENOTEMPTY = 39
+    ELOOP = 40
+    ENODATA = 61
+    ETIME = 62
+    """The call names a lease that has ended."""
+    EOPNOTSUPP = 95
+    ESTALE = 116
+    """No inode has this number, or it is in a volume that the client may not use."""
+    EDQUOT = 122
+    ECANCELED = 125
+    """The file has changed since `if_ctime`."""
+
+
+class Refused(Exception):
+    """Ends a call, and undoes all that it has changed."""
+
+    def __init__(self, errno: Errno) -> None:
+        super().__init__(errno.name)
+        self.errno = errno
+
+
+def need(condition: object, errno: Errno) -> None:
+    """Refuse the call unless *condition* holds."""
+    if not condition:
+        raise Refused(errno)

@@ -1,0 +1,35 @@
+"""The limits of the file service. Results depend on them, so they are the same at every replica."""
+
+from typing import Final
+
+NAME_BYTES_MAX: Final = 255
+TARGET_BYTES_MAX: Final = 4095
+"""The longest target of a symbolic link."""
+FILE_BYTES_MAX: Final = 2**63 - 1
+LINKS_MAX: Final = 65000
+"""The most names of a file. A directory may have more subdirectories."""
+DEPTH_MAX: Final = 2048
+"""A rename looks at so many ancestors of a directory at most."""
+TRANSFER_BYTES_MAX: Final = 1 << 20
+"""The most bytes of one read or write."""
+ENTRIES_MAX: Final = 1024
+"""The most entries of one listing."""
+XATTR_BYTES_MAX: Final = 60 << 10
+"""The names and values of all extended attributes of a file."""
+XATTRS_MAX: Final = 256
+GROUPS_MAX: Final = 1024
+STEPS_MAX: Final = 16
+"""The most operations that may come before the last one of a call."""
+TOKEN_BYTES_MAX: Final = 64
+
+VOLUMES_MAX: Final = 512
+VOLUME_NAME_BYTES_MAX: Final = 64
+UNIT_BYTES: Final = 4096
+"""Contents count against a quota in multiples of this."""
+
+LEASES_MAX: Final = 1024
+LEASES_OF_A_CLIENT_MAX: Final = 256
+LEASE_SECONDS_MAX: Final = 600
+CLAIMS_OF_A_LEASE_MAX: Final = 4096
+"""Held files and locks, together."""
+LOCKS_OF_A_FILE_MAX: Final = 1024

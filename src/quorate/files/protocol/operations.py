@@ -1,0 +1,347 @@
+"""The operations of the file service. Each is one call of NFS or FUSE, on inode numbers.
+
+An operation's base class names its result. Fields go over the wire by position, so a new one comes last.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated, Final, Generic, Literal, TypeVar
+
+from msgspec import Meta, Struct
+
+from quorate.files.protocol import limits, results
+
+R = TypeVar("R", bound=results.Result, covariant=True)
+
+Number = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+Id = Annotated[int, Meta(ge=0, le=2**32 - 1)]
+Mode = Annotated[int, Meta(ge=0, le=0o7777)]
+Time = Annotated[int, Meta(ge=-(2**63), le=2**63 - 1)]
+Seconds = Annotated[int, Meta(ge=1, le=limits.LEASE_SECONDS_MAX)]
+
+DEFAULT_VOLUME: Final = b"default"
+ROOT: Final = 1
+"""The root directory of the default volume."""
+FOUND: Final = 0
+"""In place of an inode: the one that an earlier step of the same call has last looked up or made."""
+NOW: Final = "now"
+"""In place of a time: the agreed time."""
+
+
+class Operation(Struct, Generic[R], frozen=True, array_like=True, tag=True, forbid_unknown_fields=True):
+    """The base of all operations."""
+
+
+class Query(Operation[R], frozen=True):
+    """An operation that changes nothing."""
+
+
+class Opened(IntEnum):
+    """Whether the caller has the file open. Permissions count when a file is opened, and not afterwards."""
+
+    NO = 0
+    """Permissions are checked."""
+    PERHAPS = 1
+    """For NFS, which has no open: the owner may read and write, and whoever may execute may read."""
+    YES = 2
+    """Permissions are not checked."""
+
+
+# Volumes
+
+
+class GetRoot(Query[results.Attributes], frozen=True):
+    """The root directory of a volume."""
+
+    volume: bytes = DEFAULT_VOLUME
+
+
+class ListVolumes(Query[results.Names], frozen=True):
+    """The volumes that the client may use."""
+
+
+class GetSpace(Query[results.Space], frozen=True):
+    """`df` for the volume of an inode, or with *uid* that user's quota in it."""
+
+    inode: Number
+    uid: Id | None = None
+
+
+class SetVolume(Operation[results.Space], frozen=True):
+    """Make a volume, or change its size. For administrators."""
+
+    volume: bytes
+    bytes_max: Number
+    files_max: Number
+
+
+class SetQuota(Operation[results.Space], frozen=True):
+    """Limit what a user owns in the volume of an inode; None: no limit. For administrators."""
+
+    inode: Number
+    uid: Id
+    bytes_max: Number | None
+    files_max: Number | None
+
+
+# Attributes
+
+
+class GetAttributes(Query[results.Attributes], frozen=True):
+    """`stat`."""
+
+    inode: Number
+
+
+class Access(Query[results.Rights], frozen=True):
+    """`access`, for all three rights at once."""
+
+    inode: Number
+
+
+class SetAttributes(Operation[results.Change], frozen=True):
+    """`chmod`, `chown`, `truncate` and `utimensat` at once. None leaves an attribute as it is."""
+
+    inode: Number
+    mode: Mode | None = None
+    uid: Id | None = None
+    gid: Id | None = None
+    size: Number | None = None
+    atime: Time | Literal["now"] | None = None
+    mtime: Time | Literal["now"] | None = None
+    if_ctime: Time | None = None
+    """ECANCELED unless the file has this ctime."""
+    opened: Opened = Opened.NO
+
+
+class GetXattr(Query[results.Data], frozen=True):
+    """`getxattr`."""
+
+    inode: Number
+    name: bytes
+
+
+class ListXattrs(Query[results.Names], frozen=True):
+    """`listxattr`."""
+
+    inode: Number
+
+
+class SetXattr(Operation[results.Change], frozen=True):
+    """`setxattr`, in the namespaces `user.` and `trusted.`."""
+
+    inode: Number
+    name: bytes
+    value: bytes
+    must_exist: bool | None = None
+    """True is XATTR_REPLACE, and False is XATTR_CREATE."""
+
+
+class RemoveXattr(Operation[results.Change], frozen=True):
+    """`removexattr`."""
+
+    inode: Number
+    name: bytes
+
+
+# Names. The caller applies the umask to modes.
+
+
+class Lookup(Query[results.Found], frozen=True):
+    """What a name stands for, also `.` and `..`. Symbolic links are not followed."""
+
+    directory: Number
+    name: bytes
+
+
+class ReadDirectory(Query[results.Listing], frozen=True):
+    """The entries after a cookie. From cookie 0 they begin with `.` and `..`."""
+
+    directory: Number
+    after: Number = 0
+    count: Annotated[int, Meta(ge=1)] = limits.ENTRIES_MAX
+    with_attributes: bool = False
+    """They are left out all the same if the caller may not search the directory."""
+    opened: Opened = Opened.NO
+
+
+class ReadLink(Query[results.Data], frozen=True):
+    """`readlink`."""
+
+    inode: Number
+
+
+class Create(Operation[results.Named], frozen=True):
+    """Make a regular file. Unless it *is_exclusive*, one that has the name already is returned as it is."""
+
+    directory: Number
+    name: bytes
+    mode: Mode = 0o644
+    is_exclusive: bool = False
+    verifier: Annotated[bytes, Meta(max_length=8)] = b""
+    """For NFS: an exclusive creation succeeds again with the same verifier."""
+
+
+class MakeDirectory(Operation[results.Named], frozen=True):
+    """`mkdir`."""
+
+    directory: Number
+    name: bytes
+    mode: Mode = 0o755
+
+
+class MakeSymlink(Operation[results.Named], frozen=True):
+    """`symlink`."""
+
+    directory: Number
+    name: bytes
+    target: bytes
+
+
+class MakeSpecial(Operation[results.Named], frozen=True):
+    """`mknod` for a FIFO, a socket or a device."""
+
+    directory: Number
+    name: bytes
+    kind: Id
+    """`stat.S_IFIFO`, `S_IFSOCK`, `S_IFCHR` or `S_IFBLK`."""
+    mode: Mode = 0o644
+    device: tuple[Id, Id] = (0, 0)
+
+
+class Link(Operation[results.Named], frozen=True):
+    """`link`."""
+
+    inode: Number
+    directory: Number
+    name: bytes
+
+
+class Unlink(Operation[results.Named], frozen=True):
+    """`unlink`."""
+
+    directory: Number
+    name: bytes
+
+
+class RemoveDirectory(Operation[results.Named], frozen=True):
+    """`rmdir`."""
+
+    directory: Number
+    name: bytes
+
+
+class RenameFlag(IntEnum):
+    """The flags of `renameat2`, with its numbers."""
+
+    REPLACE = 0
+    NO_REPLACE = 1
+    EXCHANGE = 2
+
+
+class Rename(Operation[results.Renamed], frozen=True):
+    """`renameat2`."""
+
+    directory: Number
+    name: bytes
+    new_directory: Number
+    new_name: bytes
+    flag: RenameFlag = RenameFlag.REPLACE
+
+
+# Contents
+
+
+class Read(Query[results.Data], frozen=True):
+    """`pread`. It returns fewer bytes only at the end of the file, or above `TRANSFER_BYTES_MAX`."""
+
+    inode: Number
+    offset: Number = 0
+    count: Number = limits.TRANSFER_BYTES_MAX
+    opened: Opened = Opened.NO
+
+
+class Write(Operation[results.Written], frozen=True):
+    """`pwrite`, of all bytes or none."""
+
+    inode: Number
+    offset: Number | None
+    """None appends."""
+    data: Annotated[bytes, Meta(max_length=limits.TRANSFER_BYTES_MAX)]
+    opened: Opened = Opened.NO
+
+
+class PunchHole(Operation[results.Change], frozen=True):
+    """Let a range read as zeros, and free its blocks. The size stays."""
+
+    inode: Number
+    offset: Number
+    count: Annotated[int, Meta(ge=1, le=limits.FILE_BYTES_MAX)]
+    opened: Opened = Opened.NO
+
+
+# Leases. All but the first are about the lease that the call names.
+
+
+class BeginLease(Operation[results.Lease], frozen=True):
+    """Begin a lease, under which the client may hold files and locks."""
+
+    seconds: Seconds = 30
+
+
+class RenewLease(Operation[results.Lease], frozen=True):
+    """Let the lease last so long from now."""
+
+    seconds: Seconds = 30
+
+
+class EndLease(Operation[results.Done], frozen=True):
+    """Give up the lease with all that it holds."""
+
+
+class Hold(Operation[results.Attributes], frozen=True):
+    """Keep a file even if it loses its last name. Holds are not counted: one `Release` ends them."""
+
+    inode: Number
+
+
+class Release(Operation[results.Done], frozen=True):
+    """Hold a file no more. Locks stay, and keep it too."""
+
+    inode: Number
+
+
+class LockKind(IntEnum):
+    """The types of `fcntl`'s locks, with the numbers of Linux."""
+
+    SHARED = 0
+    EXCLUSIVE = 1
+    UNLOCK = 2
+
+
+class LockRange(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """An advisory lock on the bytes from *first* to *last*, both included."""
+
+    owner: Annotated[int, Meta(ge=0)]
+    """Tells apart the processes or open files of one lease."""
+    kind: LockKind
+    first: Number = 0
+    last: Number = limits.FILE_BYTES_MAX
+    is_flock: bool = False
+    """As in Linux, the locks of `flock` and those of `fcntl` do not see each other."""
+    pid: Id = 0
+
+
+class SetLock(Operation[results.Done], frozen=True):
+    """Take, change or give up a lock. It never waits: a conflict is EAGAIN."""
+
+    inode: Number
+    lock: LockRange
+
+
+class GetLock(Query[results.Conflict], frozen=True):
+    """What would keep `SetLock` from taking a lock."""
+
+    inode: Number
+    lock: LockRange

@@ -1,0 +1,149 @@
+"""What operations return. Times are nanoseconds since 1970."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+
+class Result(Struct, frozen=True, array_like=True, tag=True):
+    """The base of all results."""
+
+
+class Done(Result, frozen=True):
+    """There is nothing to tell."""
+
+
+class Attributes(Result, frozen=True):
+    """What `stat` tells."""
+
+    inode: int
+    """It is never used for another file."""
+    volume: int
+    """The inode of the volume's root."""
+    mode: int
+    links: int
+    uid: int
+    gid: int
+    size: int
+    """For a directory, the number of its entries."""
+    used: int
+    """The bytes that count against quotas."""
+    device: tuple[int, int]
+    atime: int
+    """Reading does not change it."""
+    mtime: int
+    ctime: int
+    """It grows with every change, so it tells versions apart."""
+
+
+class Change(Result, frozen=True):
+    """A file or directory just before and just after an operation."""
+
+    before: Attributes
+    after: Attributes
+
+
+class Found(Result, frozen=True):
+    """What a name stands for."""
+
+    file: Attributes
+    directory: Attributes
+
+
+class Rights(Result, frozen=True):
+    """What the caller may do with a file."""
+
+    file: Attributes
+    granted: int
+    """A sum of `os.R_OK`, `os.W_OK` and `os.X_OK`."""
+
+
+class Named(Result, frozen=True):
+    """A file that has got or lost a name."""
+
+    file: Attributes
+    directory: Change
+
+
+class Renamed(Result, frozen=True):
+    """The directories of a rename, which may be one."""
+
+    source: Change
+    target: Change
+    file: Attributes
+    other: Attributes | None
+    """The file that had the new name."""
+
+
+class Data(Result, frozen=True):
+    """Contents of a file, the target of a link, or the value of an extended attribute."""
+
+    file: Attributes
+    data: bytes
+
+
+class Written(Result, frozen=True):
+    """All bytes were written."""
+
+    file: Change
+    offset: int
+
+
+class Entry(Struct, frozen=True, array_like=True):
+    """A name in a directory."""
+
+    cookie: int
+    """A listing goes on after this entry with it, even if the entry is gone by then."""
+    name: bytes
+    inode: int
+    kind: int
+    """The type bits of the mode."""
+    file: Attributes | None = None
+
+
+class Listing(Result, frozen=True):
+    """A part of a directory, in the order of the cookies."""
+
+    directory: Attributes
+    entries: list[Entry]
+    is_complete: bool
+
+
+class Names(Result, frozen=True):
+    """Names of extended attributes or volumes, sorted."""
+
+    names: list[bytes]
+
+
+class Space(Result, frozen=True):
+    """What a volume or a user has, and may have. A further hard link counts as a file."""
+
+    bytes_used: int
+    bytes_max: int
+    files_used: int
+    files_max: int
+
+
+class Lease(Result, frozen=True):
+    """A lease, and the agreed time at which it ends unless it is renewed."""
+
+    number: int
+    ends: int
+
+
+class HeldLock(Struct, frozen=True, array_like=True):
+    """A lock on the bytes from *first* to *last*, both included."""
+
+    lease: int
+    owner: int
+    is_flock: bool
+    is_exclusive: bool
+    first: int
+    last: int
+    pid: int
+
+
+class Conflict(Result, frozen=True):
+    """A lock that is in the way, if there is one."""
+
+    lock: HeldLock | None

@@ -1,0 +1,76 @@
+"""Volumes and quotas in the words of `quorate invoke`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from quorate.errors import ConfigurationError
+from quorate.files.protocol import operations, results
+from quorate.files.protocol.calls import Call, decode_answer, encode_call
+from quorate.files.protocol.errors import Errno, Refused
+from quorate.files.protocol.operations import FOUND, GetRoot
+
+_USAGE: Final = (
+    "the file service takes `volumes`, `df [VOLUME [UID]]`, `volume VOLUME BYTES FILES` and "
+    "`quota VOLUME UID BYTES FILES`; a number may end in K, M, G or T, and a quota may be `none`"
+)
+_FACTORS: Final = {b"": 1, b"K": 1 << 10, b"M": 1 << 20, b"G": 1 << 30, b"T": 1 << 40}
+_REASONS: Final = {
+    Errno.EPERM: "only an administrator may do that",
+    Errno.EACCES: "this client may not use that volume",
+    Errno.ENOENT: "there is no such volume",
+    Errno.EINVAL: "a number is too large, or a volume's name has other signs than letters, digits and _.:-",
+}
+
+
+def encode(words: Sequence[bytes]) -> bytes:
+    """The call that the words stand for. Raises ConfigurationError."""
+    match words:
+        case [b"volumes"]:
+            call = Call(operations.ListVolumes())
+        case [b"df"]:
+            call = Call(operations.GetSpace(FOUND), after=(GetRoot(),))
+        case [b"df", volume]:
+            call = Call(operations.GetSpace(FOUND), after=(GetRoot(volume),))
+        case [b"df", volume, uid]:
+            call = Call(operations.GetSpace(FOUND, _number(uid)), after=(GetRoot(volume),))
+        case [b"volume", volume, size, files]:
+            call = Call(operations.SetVolume(volume, _number(size), _number(files)))
+        case [b"quota", volume, uid, size, files]:
+            call = Call(operations.SetQuota(FOUND, _number(uid), _limit(size), _limit(files)), after=(GetRoot(volume),))
+        case _:
+            raise ConfigurationError(_USAGE)
+    return encode_call(call)
+
+
+def for_people(answer: bytes) -> str:
+    """An answer as text."""
+    try:
+        result = decode_answer(answer)
+    except Refused as refusal:
+        name = refusal.errno.name
+        return f"{name}: {_REASONS[refusal.errno]}" if refusal.errno in _REASONS else name
+    match result:
+        case results.Space(bytes_used, bytes_max, files_used, files_max):
+            return f"{bytes_used} of {bytes_max} bytes, {files_used} of {files_max} files"
+        case results.Names(names):
+            return "\n".join(name.decode(errors="backslashreplace") for name in names)
+    return repr(result)
+
+
+def for_programs(answer: bytes) -> bytes:
+    """The same text, for a pipe."""
+    return for_people(answer).encode()
+
+
+def _number(word: bytes) -> int:
+    found = re.fullmatch(rb"([0-9]{1,19})([KMGT]?)", word)
+    if found is None or (number := int(found[1]) * _FACTORS[found[2]]) >= 2**63:
+        raise ConfigurationError(_USAGE)
+    return number
+
+
+def _limit(word: bytes) -> int | None:
+    return None if word == b"none" else _number(word)
