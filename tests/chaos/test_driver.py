@@ -203,6 +203,14 @@ def test_after_damage_a_replica_starts_again(tmp_path: Path, chance: int) -> Non
     assert any("state-1.log" in line for line in lines)
 
 
+def test_damage_to_the_state_reaches_a_store(tmp_path: Path) -> None:
+    (path := tmp_path / "store.mdb").write_bytes(before := b"some nodes")
+
+    carry_out(Machines(tmp_path), step_of(1, Fault.DAMAGE_STATE, 1))
+
+    assert not path.exists() or path.read_bytes() != before
+
+
 def test_where_there_is_no_file_nothing_is_damaged(tmp_path: Path) -> None:
     driver = carry_out(Machines(tmp_path), step_of(1, Fault.DAMAGE_STATE, 1))
     assert driver.done["no file to damage"] == 1

@@ -4,12 +4,15 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from quorate.lab.sim.explore import Campaign
+from quorate.lab.sim.plan import BitRot, FullDisk
 from quorate.lab.sim.world import World
 from quorate.services.conformance import assert_conforms
 from quorate.services.loading import load_service
 from quorate.store import tree
+from sim.test_liveness import PLAN
 
 SERVICE = "archive:Archive"
 
@@ -30,3 +33,32 @@ def test_it_survives_hostile_worlds(profile, seeds, monkeypatch):
     monkeypatch.setattr(tree, "CHANGED_BYTES_MAX", 600)
     campaign = Campaign(profile, service=SERVICE)
     assert [(seed, verdict) for seed in seeds for verdict in World(campaign.plan(seed)).run().verdicts] == []
+
+
+def world_with(fault):
+    clients = tuple(replace(client, requests=20, think=20_000) for client in PLAN.clients)
+    return World(replace(PLAN, service=SERVICE, faults=(fault,), clients=clients))
+
+
+def test_a_full_disk_refuses_the_nodes_of_a_store():
+    def fill_while_a_checkpoint_is_written():
+        node = world.replicas[2]
+        if node.service.tree.nodes._unwritten:
+            node.disk.is_full = True
+            seen.append(dict(node.disk.store.values))
+            world.schedule(world.now + 100_000, lambda: seen.append(dict(node.disk.store.values)))
+        else:
+            world.schedule(world.now + 50, fill_while_a_checkpoint_is_written)
+
+    world, seen = world_with(FullDisk(400_000, 400_001, 2)), []
+    world.schedule(50_000, fill_while_a_checkpoint_is_written)
+    assert world.run().verdicts == ()
+    assert seen[0] == seen[1] != world.replicas[2].disk.store.values
+    assert world.happened["full store"]
+
+
+def test_bit_rot_reaches_the_nodes_of_a_store():
+    world = world_with(BitRot(200_000, 300_000, 2, 0.9))
+    assert world.run().verdicts == ()
+    assert world.happened["store rot"]
+    assert world.replicas[2].service.is_sound

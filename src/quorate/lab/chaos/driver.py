@@ -18,6 +18,7 @@ from quorate.lab.chaos.plan import PARTITIONS, Fault, Step
 from quorate.lab.chaos.victims import Ledger
 from quorate.lab.chaos.watch import Watch
 from quorate.storage.votes import VOTES_FILE
+from quorate.store.lmdb_engine import STORE_FILE
 
 RECOVER_SECONDS: Final = 180.0
 """A replica that has not recovered by itself within so many seconds never will. The machine may be busy, so this is
@@ -164,7 +165,8 @@ class Driver:
             await self._bring_up(step, replica)
 
     async def _damage_state(self, step: Step, replica: int) -> None:
-        await self._damage(step, replica, STATE_FILES)
+        has_store = (self._machines.storage(replica) / STORE_FILE).exists()
+        await self._damage(step, replica, STORE_FILE if has_store else STATE_FILES)
 
     async def _damage_votes(self, step: Step, replica: int) -> None:
         await self._damage(step, replica, VOTES_FILE)

@@ -20,6 +20,7 @@ import msgspec
 from msgspec import Struct
 
 from quorate.core.ports import Service
+from quorate.lab.sim.stored import SimulatedEngine
 from quorate.messages.records import (
     CheckpointRecord,
     Forget,
@@ -30,7 +31,6 @@ from quorate.messages.records import (
     ViewRecord,
 )
 from quorate.messages.tree import EMPTY, NodeKind, Path, child_digests, kind_of_node
-from quorate.store.engine import MemoryEngine
 
 Leaves = dict[Path, bytes]
 
@@ -76,10 +76,9 @@ class Disk:
     def __init__(self, random: Random, longest_sync: int = 0) -> None:
         self.longest_sync = longest_sync
         """How long a sync takes at most, in microseconds."""
-        self.is_full = False
         self.results: bytearray | None = None
         """The notes of `core.replay`. They need no sync to outlive a process."""
-        self.store = MemoryEngine()
+        self.store = SimulatedEngine()
         """The nodes of a service on a store. Such a service has no part in the frames."""
         self._random = random
         self._staged: dict[int, Leaves] = {}
@@ -87,6 +86,16 @@ class Disk:
         self._log: list[tuple[Record, bytes]] = []
         self._left = b""
         """What a crash has left of the log."""
+
+    @property
+    def is_full(self) -> bool:
+        """Whether it refuses records, and the nodes of a store."""
+        return self.store.is_full
+
+    @is_full.setter
+    def is_full(self, is_full: bool) -> None:
+        self.store.is_full = is_full
+        self.store.has_refused &= is_full
 
     # A process that runs
 
@@ -129,19 +138,20 @@ class Disk:
         is_torn = sum(len(data) for _, data in _intact(self._left)) < len(self._left)
         self._log.clear()
         self._staged.clear()
+        self.store.has_refused = False
         if is_torn:
             return "torn write"
         return "lost tail" if len(self._left) < len(log) else None
 
     def rot(self, place: float) -> bool:
         """Change one bit at this place, given as a share of all bytes that are safe. Returns whether there are any."""
-        at = int(place * sum(len(frame.data) for frame in self._table.values()))
+        at = int(place * (sum(len(frame.data) for frame in self._table.values()) + self.store.size))
         for key, (forgotten_by, data) in self._table.items():
             if at < len(data):
                 self._table[key] = _Frame(forgotten_by, data[:at] + bytes([data[at] ^ 1 << at % 8]) + data[at + 1 :])
                 return True
             at -= len(data)
-        return False
+        return self.store.rot(at)
 
     # A process that starts
 

@@ -155,13 +155,20 @@ class ReplicaNode:
         self.service = Witness(self._machine.service(), self.disk, self.address, self._judge)
         try:
             records = self._read_disk()
-            if self.service.tree is not None:
-                open_on(self.service.tree, self.disk.store, records, Random(f"{self.address} {self.incarnation}"))
+            self._open_store(records)
             self.behaviour = self._make(self, records, self.has_lost_votes)
         except Exception as error:  # noqa: BLE001 - as in a turn
             self._stop(error)
         else:
             self._plan_turn()
+
+    def _open_store(self, records: list[Record]) -> None:
+        """A real process that finds no room for its first checkpoint exits, which is only a longer crash. So here it
+        finds room."""
+        if self.service.tree is not None:
+            is_full, self.disk.is_full = self.disk.is_full, False
+            open_on(self.service.tree, self.disk.store, records, Random(f"{self.address} {self.incarnation}"))
+            self.disk.is_full = is_full
 
     def _read_disk(self) -> list[Record]:
         """What the disk holds. If some of it is damaged, nothing is left and the votes are lost (DISK-3). If only the
@@ -242,7 +249,9 @@ class ReplicaNode:
 
     def free_disk(self) -> None:
         """There is room on the disk again. What has waited for it goes on."""
-        self.disk.is_full = False
+        has_waited, self.disk.is_full = self.disk.store.has_refused, False
+        if has_waited and self._turn_at is None:
+            self._plan_turn()
         held = self._held
         if held is not None and type(held.effects[held.first]) is Persist:
             self._world.schedule(self._world.now, lambda: self._go_on(held))
@@ -275,7 +284,7 @@ class ReplicaNode:
         if self._paused_until > self._world.now:
             self._plan_turn()
             return
-        if self.behaviour is None or self._held is not None:
+        if self.behaviour is None or self._held is not None or self.disk.store.has_refused:
             return
         now, wall = self.clock.monotonic(self._world.now), self.clock.wall(self._world.now)
         inbox, self._inbox = self._inbox, []
@@ -297,6 +306,8 @@ class ReplicaNode:
         except Exception as error:  # noqa: BLE001 - whatever stops a replica is the judge's business
             self._stop(error)
             return
+        if self.disk.store.has_refused:
+            self._befalls("full store")
         self._perform(effects, 0)
 
     def report(self) -> ReplicaReport | None:

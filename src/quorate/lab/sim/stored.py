@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 from collections.abc import Callable
 from random import Random
 from typing import Any, Final
@@ -17,6 +19,37 @@ _LOOKS_MAX: Final = 12
 """A write ends when the replica has looked so often whether it has, at the latest."""
 
 
+class SimulatedEngine(MemoryEngine):
+    """An engine on a disk that may be full, and may rot."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.is_full = False
+        self.has_refused = False
+        """Whether a write of the present process waits for room."""
+
+    def write(self, changes: Changes) -> None:
+        """Make the changes. Raises OSError while the disk is full."""
+        self.has_refused = self.is_full
+        if self.is_full:
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        super().write(changes)
+
+    @property
+    def size(self) -> int:
+        """The bytes of all nodes."""
+        return sum(map(len, self.values.values()))
+
+    def rot(self, at: int) -> bool:
+        """Change a bit of the byte at this place. Returns whether there is such a byte."""
+        for key, data in self.values.items():
+            if at < len(data):
+                self.values[key] = data[:at] + bytes([data[at] ^ 1 << at % 8]) + data[at + 1 :]
+                return True
+            at -= len(data)
+        return False
+
+
 class _Writing:
     def __init__(self, write: Callable[[], None], looks: int) -> None:
         self._write = write
@@ -26,7 +59,10 @@ class _Writing:
         self._looks -= 1
         if self._looks > 0:
             raise TimeoutError
-        self._write()
+        try:
+            self._write()
+        except OSError as error:  # a replica's writer tries again for as long as it takes
+            raise TimeoutError from error
 
 
 def open_on(tree: Tree, engine: MemoryEngine, records: list[Record], random: Random) -> None:

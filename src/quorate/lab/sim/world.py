@@ -473,7 +473,11 @@ class World:
     def _rot(self, node: ReplicaNode, place: float) -> None:
         if node.behaviour is not None:
             node.crash()
+        nodes = dict(node.disk.store.values)
         node.disk.rot(place)
+        if node.disk.store.values != nodes:
+            self.count("store rot")
+            self.judge.distrust(node.address)  # so that it may report its own damage; its results are judged as before
 
     def _rot_memory(self, node: ReplicaNode, fault: MemoryRot) -> None:
         if node.behaviour is not None and node.is_correct and node.service.rot(fault.kind, fault.place):
