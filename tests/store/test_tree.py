@@ -207,3 +207,16 @@ def test_digests_never_change():
         digest_of({b"key": b"value", 70: b"block"}).hex()
         == "9291e48bf4019764b2055f56cc5b12cdab4ecb75672fa02afba0ae53d87e9947"
     )
+
+
+def test_damage_to_the_first_state_is_repaired_without_peers():
+    """Nobody vouches for checkpoint 0, so it cannot be fetched."""
+    store, engine = Store(), MemoryEngine()
+    store.put(b"first", b"row")
+    store.tree.open(engine)
+    whole = dict(engine.values)
+    engine.values = dict.fromkeys(whole, b"rotten")
+
+    assert store.get(b"first") == b"row"
+    store.tree.scrub(0)
+    assert (store.tree.damage, engine.values) == (None, whole)

@@ -61,6 +61,8 @@ class Nodes:
         self.lost: set[Path] = set()
         """The same without the ancestors."""
         self.is_unreadable = False
+        self.spares: dict[bytes, bytes] = {}
+        """Copies of nodes that cannot be fetched, by their digests."""
         self._is_refused = False
         self._cache: OrderedDict[bytes, bytes] = OrderedDict()
         self._changes: dict[bytes, bytes] = {}
@@ -79,6 +81,9 @@ class Nodes:
     def read(self, path: Path, digest: bytes) -> bytes:
         """A node that has to be there. Raises StoreDamaged."""
         data = self.find(path, digest)
+        if data is None and digest in self.spares:
+            data = self.spares[digest]
+            self.add(path, digest, data)
         if data is None:
             self.damage = self.damage or f"the node {list(path)} of the store is damaged or missing"
             if len(self.damaged) < DAMAGED_MAX:

@@ -73,6 +73,8 @@ class Tree:
             for path, data in first.items():
                 self._changed.put(path, data)
             self.write_checkpoint(0)
+        with suppress(StoreDamaged):  # nobody vouches for checkpoint 0, so no peer could repair it
+            self.nodes.spares = {digest: data for _, digest, data in self.nodes.walk(self._root)}
 
     @property
     def root(self) -> bytes:
@@ -233,6 +235,7 @@ class Tree:
         if self._opened_at not in (None, self._roots.stable):
             # Not earlier: what the process before has left may be the first half of a transfer.
             self._opened_at = None
+            self.nodes.spares.clear()
             self._garbage.sweep()
         roots = {*self._roots.kept(), self._root, newest}
         for _ in range(steps):
@@ -293,5 +296,6 @@ class Tree:
         root, self._gathering = self._gathering.root, None
         self._start_from(sequence_number, root)
         self.nodes.repaired()
+        self.nodes.spares.clear()
         self._is_trusted, self._opened_at = True, None
         self._garbage.sweep()
