@@ -246,6 +246,15 @@ def test_a_lease_that_has_ended_locks_nothing_and_writes_nothing(machine):
     assert sum(msgspec.msgpack.decode(key)[0] == "claims" for key in machine.stored()[0]) == 1
 
 
+def test_renewals_do_not_put_off_the_end_of_another_lease(machine):
+    file, (ended, busy) = machine.create(), (machine.run(op.BeginLease()).number for _ in range(2))
+    machine.run(op.EndLease(), after=[op.Hold(file), op.Unlink(ROOT, b"file")], lease=ended)
+    for _ in range(50):
+        machine.run(op.RenewLease(), lease=busy)
+        machine.wait(0.001)
+    assert machine.refusal(op.Read(file)) == "ESTALE"
+
+
 def test_a_lease_survives_one_outage_of_the_cluster(machine):
     renewed, silent = (machine.run(op.BeginLease(10)).number for _ in range(2))
     for _ in range(2):

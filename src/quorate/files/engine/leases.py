@@ -110,7 +110,7 @@ def expire(tx: Transaction, time: int) -> None:
             set_claims(tx, ended, number, Claims(holders, tuple(one for one in claims.locks if one.lease != ended)))
         if not _CLAIMED.get(tx, ended):
             del terms[ended]
-    _store(tx, terms, time)
+    _store(tx, terms, time + schedule.PAUSE)
 
 
 def _aged(term: _Term, time: int, was_outage: bool) -> _Term:
@@ -127,7 +127,7 @@ def _grant(run: Execution, lease: int, seconds: int) -> Lease:
     return Lease(lease, ends * 1000)
 
 
-def _store(tx: Transaction, terms: dict[int, _Term], time: int) -> None:
+def _store(tx: Transaction, terms: dict[int, _Term], next_slice: int) -> None:
     _TERMS.put(tx, terms)
-    due = [time + schedule.PAUSE if term.ends is None else term.ends for term in terms.values()]
+    due = [next_slice if term.ends is None else term.ends for term in terms.values()]
     schedule.plan(tx, schedule.Chore.LEASES, min(due, default=None))
