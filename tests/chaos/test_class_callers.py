@@ -108,5 +108,5 @@ def test_an_answer_that_depends_on_the_time_is_not_judged() -> None:
 
 
 def test_other_services_are_refused() -> None:
-    with pytest.raises(ConfigurationError, match="chaos works on redis, on objects, and on a module"):
+    with pytest.raises(ConfigurationError, match="chaos works on redis, on files, on objects, and on a module"):
         ClassCallers({}, "counter", 1)

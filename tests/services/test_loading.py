@@ -29,7 +29,7 @@ def test_an_own_service_is_found_in_the_current_folder(tmp_path: Path, monkeypat
     [
         (
             "postgres",
-            "no service 'postgres', and no module postgres.py here; known are counter, objects, redis and your own",
+            "no service 'postgres', and no module postgres.py here; known are counter, files, objects, redis and your",
         ),
         ("no_such_module_of_ours:Mine", "No module named 'no_such_module_of_ours'; install what is missing"),
         ("types:MethodType", "name a class that is made without arguments"),

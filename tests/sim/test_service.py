@@ -107,7 +107,7 @@ def test_its_failing_plan_is_shrunk_and_replayed() -> None:
 @pytest.mark.parametrize(
     ("name", "hint"),
     [
-        ("postgres", "no service 'postgres', and no module postgres.py here; known are counter, objects, redis"),
+        ("postgres", "no service 'postgres', and no module postgres.py here; known are counter, files, objects, redis"),
         ("no_such_module_of_ours:Mine", "No module named 'no_such_module_of_ours'"),
         ("services_of_test:Mine", "has no attribute 'Mine'"),
         ("services_of_test:Silent", "give it a method sample_operation(self, random)"),
