@@ -250,8 +250,10 @@ class ReplicaNode:
     def free_disk(self) -> None:
         """There is room on the disk again. What has waited for it goes on."""
         has_waited, self.disk.is_full = self.disk.store.has_refused, False
-        if has_waited and self._turn_at is None:
-            self._plan_turn()
+        if has_waited:
+            self._world.count("full store")
+            if self._turn_at is None:
+                self._plan_turn()
         held = self._held
         if held is not None and type(held.effects[held.first]) is Persist:
             self._world.schedule(self._world.now, lambda: self._go_on(held))
@@ -306,8 +308,6 @@ class ReplicaNode:
         except Exception as error:  # noqa: BLE001 - whatever stops a replica is the judge's business
             self._stop(error)
             return
-        if self.disk.store.has_refused:
-            self._befalls("full store")
         self._perform(effects, 0)
 
     def report(self) -> ReplicaReport | None:
