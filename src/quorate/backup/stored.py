@@ -14,7 +14,6 @@ from quorate.core.ports import Service
 from quorate.errors import BackupRefused, ConfigurationError
 from quorate.messages.tree import Path
 from quorate.services.loading import load_service
-from quorate.services.registry import BUILT_IN
 from quorate.services.store import tree_of
 from quorate.store.lmdb_engine import LmdbEngine
 from quorate.store.nodes import Nodes, StoreDamaged
@@ -56,7 +55,7 @@ class Filling:
 def filling(configuration: ClusterConfiguration, near: FilePath) -> Iterator[Filling | None]:
     """The cluster's service on a temporary store, on the disk of *near*. None: it has its state in memory."""
     service = None
-    if not has_versions(configuration.service) and configuration.service not in BUILT_IN:
+    if not has_versions(configuration.service):
         with suppress(ConfigurationError):  # that is told once the backup is verified
             service = load_service(configuration.service, configuration.settings)
     tree = None if service is None else tree_of(service)
