@@ -124,7 +124,7 @@ class Group:
         self.answers: list[ReadReply] = []
         self.reaches: Filter = lambda sender, receiver, message: True
         self.stopped: set[int] = set()
-        self.notices_silence = False
+        self.waits_for_quorum = False
         """Whether TIMER-12 holds. Most tests withhold messages to make timers ring at known times."""
         self.unauthentic = 0
         self.turns: Counter[int] = Counter()
@@ -174,8 +174,7 @@ class Group:
         """Let one replica draw its conclusions now. A look at the invariants takes the log from the native core, which
         a running replica seldom does. So that core keeps it for several checkpoints."""
         replica = self.replicas[number]
-        if not self.notices_silence:
-            replica._core.timers.heard_at.clear()
+        replica._core.timers.waits_for_quorum = self.waits_for_quorum
         self.perform(number, replica.settle(self.now, self.wall))
         self.turns[number] += 1
         if not isinstance(replica, CompiledReplica) or self.turns[number] % NATIVE_TURNS == 0:

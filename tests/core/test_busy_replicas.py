@@ -167,7 +167,7 @@ def test_timer_10_large_requests_have_more_time(size: int, seconds: float) -> No
 def with_a_request_while(busy):
     """A request comes while these replicas execute something, so that they say nothing."""
     group = Group()
-    group.notices_silence = True
+    group.waits_for_quorum = True
     client = Client(group)
     client.ask(1500)
     group.stopped |= set(busy)

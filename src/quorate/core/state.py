@@ -135,6 +135,8 @@ class Timers:
         """What was executed when the primary last got another timeout because this replica lags (TIMER-8)."""
         self.lagged_since: int | None = None
         """When it got the first one, for that or for TIMER-12, since the timer was started."""
+        self.waits_for_quorum = True
+        """Whether TIMER-12 holds. It is not in the paper, so lessons do without it."""
         self.heard_at: dict[int, int] = {}
         """By peer when its last STATUS came."""
         self.lacked_quorum = False

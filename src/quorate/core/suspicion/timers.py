@@ -189,7 +189,7 @@ def awaits_quorum(core: Core) -> bool:
     timers = core.timers
     since = core.now if timers.lagged_since is None else timers.lagged_since
     has_work = len(core.waiting) > 0 or core.log.highest_proposed > core.last_executed
-    if not has_work or not timers.heard_at or core.now >= since + timers.limit:
+    if not timers.waits_for_quorum or not has_work or not timers.heard_at or core.now >= since + timers.limit:
         return False
     lately = since - max(timers.timeout // 2, SILENT_INTERVALS * core.status_interval)
     was_lacking = timers.lacked_quorum and timers.lagged_since is not None

@@ -46,6 +46,8 @@ SHOWN: Final = ("view-change", "entered-view", "stable", "state-transfer", "stat
 class StagedWorld(World):
     """A world in which single messages can be lost on purpose."""
 
+    waits_for_quorum = False  # as in the paper, a replica that is cut off asks for the next view
+
     def __init__(self, plan: Plan, stage: Stage) -> None:
         self.losses: list[tuple[str, int, int]] = []
         """Single messages that are to be lost: a message type of the paper, the sender and the receiver. The next such

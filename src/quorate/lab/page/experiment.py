@@ -173,6 +173,8 @@ class Referee(Judge):
 class Stage(World):
     """The world of an experiment. It goes on when a promise is broken, so that visitors see what follows."""
 
+    waits_for_quorum = False  # as in the paper, a replica that is cut off asks for the next view
+
     def _make_judge(self) -> Judge:
         clients = {pair.public_key for pair in self._cluster.client_keys}
         return Referee(set(range(self.plan.replicas)), clients)

@@ -118,6 +118,9 @@ Event = tuple[int, int, Callable[[], None] | None, int, int, bytes]
 class World:
     """Everything of one run. `run` runs it."""
 
+    waits_for_quorum = True
+    """Whether its replicas follow TIMER-12."""
+
     def __init__(
         self, plan: Plan, recorder: Recorder | None = None, events_max: int = EVENTS_MAX, rules: Rules | None = None
     ) -> None:
@@ -338,6 +341,7 @@ class World:
         if strategies is None:
             replica = self.rules.start(configuration, node.service, authenticator, records, lost_votes, entropy)
             replica.core.replay = node.replay(configuration.settings.window)
+            replica.core.timers.waits_for_quorum = self.waits_for_quorum
             return replica
         return make_traitor(strategies, self._tools(node), lambda: self._honest(node, entropy))
 
@@ -349,7 +353,9 @@ class World:
         elif contents.state is not None:
             emptied(service).install(*contents.state)
         life = (node.address, self._cluster.configuration, service, node.authenticator, contents.records)
-        return Replica(*life, entropy=entropy)
+        replica = Replica(*life, entropy=entropy)
+        replica.core.timers.waits_for_quorum = self.waits_for_quorum
+        return replica
 
     def _tools(self, node: ReplicaNode) -> Tools:
         configuration = self._cluster.configuration
