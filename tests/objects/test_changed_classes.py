@@ -381,3 +381,25 @@ def test_an_earlier_version_migrates_entries_at_a_few_times_the_cost(bank):
     in_its_own_version = calls_to_read_all()
     bank.switch(body + "y: int = 0")
     assert calls_to_read_all() < 5 * in_its_own_version
+
+
+@pytest.mark.parametrize("cls", ["Flag", "IntFlag"])
+@pytest.mark.parametrize(
+    ("members", "fits"),
+    [("R=1, W=2, X=4, ALL=7", False), ("R=1, W=2, ALL=1", False), ("X=1, R=2, W=4, ALL=6", True)],
+)
+def test_a_named_combination_keeps_its_flags(bank_of, cls, members, fits):  # noqa: F811
+    def head(members):
+        return HEAD.replace("Colour =", f"import enum\nRight = enum.{cls}('Right', dict({members}))\nColour =")
+
+    bank, body = bank_of("x: int = 0"), "rights: list[Right] = []\n"
+    bank.switch(body, head("R=1, W=2, ALL=3"))
+    bank["a"].do("self.rights.append(Right.R | Right.W)")
+    bank.switch(body, head(members))
+    shown = "[one.name for one in self.rights[0]]"
+    if not fits:
+        with pytest.raises(TypeError, match="Right"):
+            bank["a"].show(shown)
+        bank.switch(body + "def upgrade(self, old): self.rights = [Right(one) for one in old['rights']]", head(members))
+        assert bank["a"].show("type(self.rights[0].value)") == "<class 'int'>"
+    assert bank["a"].show(shown) == "['R', 'W']"

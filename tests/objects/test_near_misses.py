@@ -100,3 +100,8 @@ def test_it_may_be_inherited(bank):
 def test_a_change_to_old_alone_is_refused(bank, change):
     with pytest.raises(ValueError, match="changes only `old`"):
         bank.switch(FIELDS + f"def upgrade(self, old): {change}")
+
+
+def test_a_migration_that_asks_for_its_objects_name_is_refused_at_once(bank):
+    with pytest.raises(ValueError, match="nor `name_of`"):
+        bank.switch(FIELDS + "def upgrade(self, old): self.x = len(quorate.name_of(self))")

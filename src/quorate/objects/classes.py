@@ -23,7 +23,18 @@ from datetime import UTC, datetime
 from functools import cached_property
 from reprlib import recursive_repr
 from types import ModuleType
-from typing import Annotated, Any, ClassVar, Final, TypeVar, dataclass_transform, get_args, get_origin, get_type_hints
+from typing import (
+    Annotated,
+    Any,
+    ClassVar,
+    Final,
+    TypeGuard,
+    TypeVar,
+    dataclass_transform,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 from warnings import warn
 
 from quorate.objects import codec
@@ -108,6 +119,11 @@ def migration(name: str) -> Callable[[_Function], _Function]:
     return label
 
 
+def is_replicated(value: object) -> TypeGuard[type]:
+    """Whether this is a replicated class."""
+    return isinstance(value, type) and _KIND in vars(value)
+
+
 def kind_of(cls: type) -> Kind:
     """What is known of a replicated class. Raises TypeError for any other."""
     kind = getattr(cls, _KIND, None)
@@ -119,7 +135,7 @@ def kind_of(cls: type) -> Kind:
 def kinds_in(names: dict[str, Any]) -> dict[str, Kind]:
     """The replicated classes among the names of a module. Of those with one name, the last is under that name and the
     others are under their full names."""
-    found = [kind_of(value) for value in names.values() if isinstance(value, type) and _KIND in vars(value)]
+    found = [kind_of(value) for value in names.values() if is_replicated(value)]
     kinds = {kind.name: kind for kind in found}
     return kinds | {kind.full_name: kind for kind in found if kinds[kind.name].full_name != kind.full_name}
 

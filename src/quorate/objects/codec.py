@@ -19,7 +19,18 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
-from quorate.objects.instances import Layout, Parts, Scope, StandIn, has_names, layout_of, parts_of, plain, stand_in
+from quorate.objects.instances import (
+    MEMBER,
+    Layout,
+    Parts,
+    Scope,
+    StandIn,
+    has_names,
+    layout_of,
+    parts_of,
+    plain,
+    stand_in,
+)
 from quorate.objects.renamed_fields import has_renamed_field
 from quorate.objects.rows import encode
 from quorate.objects.validation import validate
@@ -382,6 +393,7 @@ class _Reader:
 
     def _instance(self, parts: Parts, is_mutable: bool) -> Any:
         if self._is_plain and has_names(parts):
+            _make_combinations(self._scope, parts)
             return plain(parts)
         layout = self._scope.find(parts.name, parts.module)
         is_refused = layout is not None and self._refuses_renames and has_renamed_field(layout, parts)
@@ -397,3 +409,10 @@ class _Reader:
         if self._repeated_max is not None and layout.validate is not None:
             self.to_validate.append((layout, made))
         return made
+
+
+def _make_combinations(scope: Scope, parts: Parts) -> None:
+    """A `Flag` makes each combination once, and keeps the very number that it was given. In `Right(old["rights"])` that
+    would be one that is stored as the former member, so the combination is made from a plain number before."""
+    for layout in scope.flags if parts.base and type(parts.base[0]) is int else ():
+        layout.try_to_put_together(parts._replace(attributes={MEMBER: None}))

@@ -32,6 +32,10 @@ _LIFE: Final = b"\0\0life"
 """With the key of an object: the number by which its timers know it."""
 _TOKEN: Final = b"\0token\0"
 """With the name of a class: the highest `Token` of its deleted objects."""
+_NOT_BY_ITS_NAME: Final = (
+    "a timer calls a method under its own name, as in `quorate.call_later(5, self._close)`: not by an alias, and not "
+    "one with two leading underscores"
+)
 _DUE_MAX: Final = 1 << 62
 
 
@@ -276,7 +280,7 @@ class Execution:
         used, rows = self._used_as(getattr(method, "__self__", None)), self._rows
         stored = used.loaded.stored
         if getattr(stored.kind.cls, method.__name__, None) is not method.__func__:
-            raise TypeError("a timer calls a method under its own name, as in `quorate.call_later(5, self.close)`")
+            raise TypeError(_NOT_BY_ITS_NAME)
         found = method_named(stored.kind.cls, method.__name__)
         bound = found.bind(arguments, named)
         written = found.write_arguments(bound, stored.scope)

@@ -209,10 +209,12 @@ class Layout:
         return attributes | gained | {EXTRA: others} if gained else attributes
 
     def _member(self, name: str | None, value: Any) -> Any:
-        """A member is found by its name, since a new one may renumber those of `auto()`."""
+        """A member is found by its name, since a new one may renumber those of `auto()`. But a named combination of
+        flags, such as `ALL`, may not gain or lose one: that would change what somebody was allowed."""
         members = self.cls.__members__
         if name in members:
-            return members[name]
+            is_flag = issubclass(self.cls, Flag) and type(value) is int
+            return None if is_flag and members[name]._value_.bit_count() != value.bit_count() else members[name]
         if not issubclass(self.cls, Flag):
             made = self.cls(value)  # `_missing_` may make one
             return made if made._name_ == name else None
@@ -532,6 +534,7 @@ class Scope:
         self._is_exact: Final = is_exact
         """Otherwise a class is also found after it has moved to another module, if no other one has its name."""
         self._known: Final[dict[str, dict[str, Layout]]] = {}
+        self.flags: Final[set[Layout]] = set()
         for cls in classes:
             self.add(cls)
 
@@ -539,6 +542,8 @@ class Scope:
         """Know this class too, unless one of its name and module is known."""
         if (layout := layout_of(cls)) is not None:
             self._known.setdefault(layout.name, {}).setdefault(layout.module, layout)
+            if issubclass(cls, Flag):
+                self.flags.add(layout)
 
     def find(self, name: str, module: str) -> Layout | None:
         """The class of this name."""

@@ -27,8 +27,8 @@ from quorate.objects.near_misses import misplaced, near_misses
 
 CATALOGUE: Final = b"\0classes"
 """The key of its row."""
-ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers: do that in an ordinary method"
-_FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call"})
+ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers, nor `name_of`: do that in an ordinary method"
+_FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call", "name_of"})
 _VERSIONS_MAX: Final = 100
 """A migration remembers so many of its versions. Whoever goes back to an older one has to name the migration."""
 _UNCLEAR: Final = (

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from quorate.objects.classes import Kind
+from quorate.objects.classes import Kind, is_replicated
 from quorate.objects.fingerprints import LABEL, definition_of
 
 _LIKE_UPGRADE: Final = re.compile("upgrad|migrat", re.IGNORECASE)
@@ -49,7 +49,8 @@ def near_misses(kind: Kind, methods_before: Collection[str], *, have_fields_chan
 
 def misplaced(kinds: Sequence[Kind]) -> list[str]:
     """The same for migrations that stand outside the replicated classes: in a dataclass, or in the module."""
-    bases = {base for kind in kinds for base in kind.cls.__mro__}
+    replicated = {cls for kind in kinds for cls in (kind.cls, *kind.classes) if is_replicated(cls)}
+    bases = {base for cls in replicated for base in cls.__mro__}
     titles = {
         function.__qualname__
         for kind in kinds
