@@ -99,6 +99,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis.lab": {"client", "errors", "lab.attack", "lab.chaos", "lab.sim", "redis.engine"},
     "redis.migration": {"errors", "gateways", "redis.engine", "redis.gateway", "redis.rdb"},
     "files.client": {"client", "errors", "files.protocol"},
+    "files.fuse": {"client", "errors", "files.client", "files.protocol"},
     "files.text": {"errors", "files.protocol"},
     "files.tools": {"files.protocol"},
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
@@ -107,7 +108,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("folder_sync", "services", "storage", "store"),
     },
     "cli": {
-        "own_command",
+        *("files.fuse", "files.protocol", "own_command"),
         *("auth", "backup", "client", "config", "core", "errors", "folder", "gateways", "generals", "local"),
         *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
         *(

@@ -1,0 +1,109 @@
+"""`quorate mount`: a volume of the file service as a folder of this machine."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+import click
+import uvloop
+
+import quorate
+from quorate.cli.native_notice import log_if_native_is_missing
+from quorate.cli.options import Seconds
+from quorate.cli.output import say
+from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.client.aio import CONNECT_SECONDS
+from quorate.errors import ConfigurationError, RequestTimeout
+from quorate.files.fuse import device
+from quorate.files.fuse.mount import Wanted, open_volume, serve
+from quorate.files.protocol.limits import LEASE_SECONDS_MAX
+from quorate.files.protocol.operations import DEFAULT_VOLUME
+from quorate.folder import load_client
+from quorate.runtime.telemetry import configure_logging
+
+FILES: Final = "files"
+_ANSWER_SECONDS: Final = 30
+
+
+@click.command()
+@click.argument("client_dir", type=click.Path(path_type=Path))
+@click.argument("folder", type=click.Path(path_type=Path))
+@click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to mount.")
+@click.option(
+    "--allow-other",
+    is_flag=True,
+    help="Let all users of this machine in, as far as the files' modes do. Others than root need user_allow_other in "
+    "/etc/fuse.conf for this.",
+)
+@click.option(
+    "--lease",
+    default=30,
+    show_default=True,
+    type=click.IntRange(1, LEASE_SECONDS_MAX),
+    help="Seconds after which a mount that is dead or cut off loses its locks.",
+)
+@click.option(
+    "--wait",
+    "patience",
+    default=CONNECT_SECONDS,
+    show_default=True,
+    type=Seconds(),
+    help="Seconds that it waits for the replicas when it starts. Once mounted, it waits for ever.",
+)
+@passphrase_option
+def mount(client_dir: Path, folder: Path, volume: str, allow_other: bool, lease: int, patience: float) -> None:
+    """Mount the cluster's files on FOLDER, with FUSE, until Ctrl-C, SIGTERM or `umount`.
+
+    CLIENT_DIR is the folder of a client of a cluster with the service `files`. FOLDER has to be empty, and is made if
+    it is missing. Users other than root need fusermount3, from the package fuse3.
+
+    `fsync` and `close` return once the cluster has committed the file. Locks and appends work across mounts. Without a
+    quorum, programs wait.
+
+    \b
+    Example:  quorate up --service files
+              quorate mount quorate-data/client ~/shared
+
+    Exit codes: 0 unmounted; 1 the cluster could not be reached in time, or has not confirmed the last writes; 2 an
+    option or a folder is wrong, or this user cannot mount.
+    """
+    configure_logging("text", "warning")
+    log_if_native_is_missing()
+    _, configuration = load_client(client_dir, ask_passphrase)
+    if configuration.service != FILES:
+        raise ConfigurationError(
+            f"{client_dir} is of a cluster that replicates {configuration.service}; a mount needs one that replicates "
+            f"{FILES}: quorate up --service {FILES}"
+        )
+    wanted = Wanted(device.prepare(folder), volume, allow_other, lease)
+    uvloop.run(_until_signal(client_dir, wanted, patience))
+
+
+async def _until_signal(client_dir: Path, wanted: Wanted, patience: float) -> None:
+    """The first signal unmounts. A second one ends the wait for the cluster."""
+    mounting = asyncio.create_task(_mount(client_dir, wanted, patience))
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            asyncio.get_running_loop().add_signal_handler(number, mounting.cancel)
+    with suppress(asyncio.CancelledError):
+        await mounting
+
+
+async def _mount(client_dir: Path, wanted: Wanted, patience: float) -> None:
+    async with quorate.connect(client_dir, wait_seconds=patience) as client:
+        seconds = max(patience, _ANSWER_SECONDS)
+        try:
+            volume = await asyncio.wait_for(open_volume(client, wanted), seconds)
+        except TimeoutError:
+            raise RequestTimeout(f"no answer within {seconds:g} seconds; `quorate status` says why") from None
+        await serve(volume, wanted, partial(_announce, wanted))
+
+
+def _announce(wanted: Wanted, options: device.Options) -> None:
+    how = ", read-only as this client is" if options.is_read_only else ""
+    say(f"the volume {wanted.volume} is mounted on {wanted.folder}{how}; Ctrl-C unmounts it")

@@ -1,0 +1,106 @@
+"""Requests about attributes, extended attributes and free space."""
+
+from __future__ import annotations
+
+import errno
+from enum import IntFlag
+from struct import Struct
+from typing import Final, Literal
+
+from msgspec.structs import replace
+
+from quorate.files.fuse import wire
+from quorate.files.fuse.cluster import refusal
+from quorate.files.fuse.job import Job
+from quorate.files.protocol import operations as op
+
+_SETATTR: Final = Struct("=I12xQ8xqq8xII4xI4xII")
+_SETXATTR: Final = Struct("=4xI")
+_GETXATTR: Final = Struct("=I4x")
+_MUST_EXIST: Final = {1: False, 2: True}
+"""For XATTR_CREATE and XATTR_REPLACE."""
+_NAMESPACES: Final = (b"user.", b"trusted.")
+
+
+class _Set(IntFlag):
+    """Which arguments of SETATTR count."""
+
+    MODE = 1 << 0
+    UID = 1 << 1
+    GID = 1 << 2
+    SIZE = 1 << 3
+    ATIME = 1 << 4
+    MTIME = 1 << 5
+    HANDLE = 1 << 6
+    ATIME_NOW = 1 << 7
+    MTIME_NOW = 1 << 8
+
+
+async def get_attributes(job: Job) -> bytes:
+    if job.inode == job.root.inode:
+        return wire.attributes(await job.root.attributes())
+    await job.open_files.flush(job.inode)
+    return wire.attributes(await job.ask(op.GetAttributes(job.inode)))
+
+
+async def set_attributes(job: Job) -> bytes:
+    async with job.open_files.turn(job.inode):
+        file = (await job.change(_wanted(job))).after
+    # The kernel takes this mtime without checking its cached contents, and so would miss another mount's write. With a
+    # wrong one that it may not keep, it asks again before any use, and then finds a change.
+    return wire.attributes(replace(file, mtime=file.mtime ^ 1), cache_seconds=0)
+
+
+def _wanted(job: Job) -> op.SetAttributes:
+    valid, size, atime, mtime, atime_rest, mtime_rest, mode, uid, gid = _SETATTR.unpack_from(job.request.body)
+    return op.SetAttributes(
+        job.inode,
+        mode=mode & 0o7777 if valid & _Set.MODE else None,
+        uid=uid if valid & _Set.UID else None,
+        gid=gid if valid & _Set.GID else None,
+        size=size if valid & _Set.SIZE else None,
+        atime=_time(valid & _Set.ATIME_NOW, atime, atime_rest) if valid & _Set.ATIME else None,
+        mtime=_time(valid & _Set.MTIME_NOW, mtime, mtime_rest) if valid & _Set.MTIME else None,
+        opened=op.Opened.YES if valid & _Set.HANDLE else op.Opened.NO,
+    )
+
+
+def _time(is_now: int, seconds: int, nanoseconds: int) -> int | Literal["now"]:
+    """A time that cannot be stored becomes the nearest that can, as on a local disk."""
+    return op.NOW if is_now else max(-(2**63), min(seconds * wire.SECOND + nanoseconds, 2**63 - 1))
+
+
+async def get_space(job: Job) -> bytes:
+    return wire.space(await job.root.space())
+
+
+async def get_xattr(job: Job) -> bytes:
+    [name] = job.request.names(_GETXATTR.size)
+    if not name.startswith(_NAMESPACES):  # the kernel and `ls` ask for others all the time
+        raise refusal(errno.EOPNOTSUPP)
+    return _fitted(job, (await job.ask(op.GetXattr(job.inode, name))).data)
+
+
+async def list_xattrs(job: Job) -> bytes:
+    names = (await job.ask(op.ListXattrs(job.inode))).names
+    return _fitted(job, b"".join(name + b"\0" for name in names))
+
+
+def _fitted(job: Job, value: bytes) -> bytes:
+    """A program that offers no room asks how much is needed."""
+    [room] = _GETXATTR.unpack_from(job.request.body)
+    if 0 < room < len(value):
+        raise refusal(errno.ERANGE)
+    return value if room else wire.size(len(value))
+
+
+async def set_xattr(job: Job) -> bytes:
+    [flags] = _SETXATTR.unpack_from(job.request.body)
+    name, _, value = job.request.body[_SETXATTR.size :].partition(b"\0")
+    await job.change(op.SetXattr(job.inode, name, value, _MUST_EXIST.get(flags)))
+    return b""
+
+
+async def remove_xattr(job: Job) -> bytes:
+    await job.change(op.RemoveXattr(job.inode, *job.request.names()))
+    return b""

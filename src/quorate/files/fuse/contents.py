@@ -1,0 +1,133 @@
+"""Requests that open, read, write and close regular files.
+
+After ESTALE the kernel forgets the names on the path, and tries once more. That is how `open` gets past a name that
+another mount has changed.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from stat import S_IMODE
+from struct import Struct
+from typing import Final
+
+from quorate.files.fuse import wire
+from quorate.files.fuse.cluster import refusal
+from quorate.files.fuse.job import Job
+from quorate.files.fuse.lease import Locker
+from quorate.files.fuse.open_files import Handle
+from quorate.files.protocol import operations as op
+
+_OPEN: Final = Struct("=I")
+_CREATE: Final = Struct("=II8x")
+_READ: Final = Struct("=8xQI")
+_WRITE: Final = Struct("=QQ4xI8xI4x")
+_HANDLE: Final = Struct("=Q")
+_FLUSH: Final = Struct("=Q8xQ")
+_FALLOCATE: Final = Struct("=8xQQI")
+_DIRECT_IO: Final = 1
+_FROM_MAPPED_MEMORY: Final = 1
+_PUNCH_HOLE_AND_KEEP_SIZE: Final = 3
+
+
+async def open_file(job: Job) -> bytes:
+    [flags] = _OPEN.unpack_from(job.request.body)
+    job.open_files.need_room()
+    handle = _new_handle(job, job.inode, flags)
+    try:
+        async with job.open_files.turn(job.inode):
+            file = await job.lease.hold(job.inode)
+        if not file.links and len(handle.file.handles) == 1:  # else it may be opened again through /proc
+            raise refusal(errno.ESTALE)
+    except OSError:
+        await job.open_files.remove(handle)
+        raise
+    job.expire_cache()
+    return await _hand_over(job, handle, flags)
+
+
+async def create(job: Job) -> bytes:
+    (flags, mode), [name] = _CREATE.unpack_from(job.request.body), job.request.names(_CREATE.size)
+    job.open_files.need_room()
+    # Always exclusive: the kernel checks no permission on a file that it takes for new.
+    creation = op.Create(job.inode, name, S_IMODE(mode), is_exclusive=True)
+    try:
+        file = await job.lease.hold_after([creation], op.FOUND, job.author)
+    except FileExistsError:
+        raise refusal(errno.EEXIST if flags & os.O_EXCL else errno.ESTALE) from None
+    return wire.entry(file) + await _hand_over(job, _new_handle(job, file.inode, flags), flags)
+
+
+def _new_handle(job: Job, inode: int, flags: int) -> Handle:
+    return job.open_files.add(inode, may_write=flags & os.O_ACCMODE != os.O_RDONLY)
+
+
+async def _hand_over(job: Job, handle: Handle, flags: int) -> bytes:
+    """Appends go around the kernel's cache, which would cut them up, and guess where they land."""
+    if job.is_abandoned:  # the kernel will never release what it has not got
+        await job.open_files.remove(handle)
+    return wire.opened(handle.number, _DIRECT_IO if flags & os.O_APPEND else 0)
+
+
+async def read(job: Job) -> bytes:
+    offset, count = _READ.unpack_from(job.request.body)
+    await job.open_files.flush(job.inode)
+    return (await job.ask(op.Read(job.inode, offset, count, op.Opened.YES))).data
+
+
+async def write(job: Job) -> bytes:
+    number, offset, origin, flags = _WRITE.unpack_from(job.request.body)
+    handle, data = job.open_files[number], job.request.body[_WRITE.size :]
+    if origin & _FROM_MAPPED_MEMORY:  # nobody would hear of a refusal
+        await job.open_files.write(handle.file, job.author, offset, data)
+    elif flags & (os.O_APPEND | os.O_DSYNC | os.O_DIRECT):
+        async with job.open_files.turn(job.inode):
+            _report_failure(handle)
+            await job.change(op.Write(job.inode, None if flags & os.O_APPEND else offset, data, op.Opened.YES))
+    else:
+        _report_failure(handle)
+        await job.open_files.write(handle.file, job.author, offset, data)
+    return wire.size(len(data))
+
+
+async def allocate(job: Job) -> bytes:
+    """The service cannot reserve room. `posix_fallocate` then writes zeros."""
+    offset, count, mode = _FALLOCATE.unpack_from(job.request.body)
+    if mode != _PUNCH_HOLE_AND_KEEP_SIZE:
+        raise refusal(errno.EOPNOTSUPP)
+    async with job.open_files.turn(job.inode):
+        await job.change(op.PunchHole(job.inode, offset, count, op.Opened.YES))
+    return b""
+
+
+async def sync(job: Job) -> bytes:
+    """As in Linux, `fsync` tells of a failure once."""
+    handle = job.open_files[_HANDLE.unpack_from(job.request.body)[0]]
+    await job.open_files.flush(job.inode)
+    if handle.failure and not job.is_abandoned:
+        failure, handle.failure = handle.failure, 0
+        raise refusal(failure)
+    return b""
+
+
+async def close(job: Job) -> bytes:
+    """Each `close` of a descriptor, also of a child's copy. So a failure stays, for the one who looks."""
+    number, owner = _FLUSH.unpack_from(job.request.body)
+    handle = job.open_files[number]
+    async with job.open_files.turn(job.inode):
+        await job.lease.unlock(job.inode, Locker(owner, is_flock=False))
+    if handle.may_write:
+        _report_failure(handle)
+    return b""
+
+
+async def release(job: Job) -> bytes:
+    """The last descriptor and the last mapping are gone. No program waits for this."""
+    await job.open_files.remove(job.open_files[_HANDLE.unpack_from(job.request.body)[0]])
+    return b""
+
+
+def _report_failure(handle: Handle) -> None:
+    if handle.failure:
+        raise refusal(handle.failure)

@@ -1,0 +1,135 @@
+"""Mounts and unmounts a folder: root with system calls, and other users through `fusermount3`."""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import os
+import re
+import shutil
+import socket
+import subprocess
+import sys
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from quorate.errors import ConfigurationError
+from quorate.files.fuse.wire import TRANSFER_BYTES
+
+DEVICE: Final = "/dev/fuse"
+_HELPER: Final = "fusermount3"
+_TYPE: Final = "fuse.quorate"
+_MS_RDONLY: Final = 1
+_MS_NOSUID_AND_NODEV: Final = 2 | 4
+"""Any client of the volume may claim to be root, so its files must give no rights on this machine."""
+_MNT_DETACH_AND_NOFOLLOW: Final = 2 | 8
+
+
+class Options(NamedTuple):
+    """How a folder is mounted."""
+
+    source: str
+    """What `df` and `mount` call it."""
+    is_for_all_users: bool = False
+    is_read_only: bool = False
+
+    @property
+    def of_fuse(self) -> list[str]:
+        """With `default_permissions` the kernel checks what the service is never asked, such as `open`."""
+        return ["default_permissions", f"max_read={TRANSFER_BYTES}", *(["allow_other"] * self.is_for_all_users)]
+
+
+def prepare(folder: Path) -> Path:
+    """The full path of an empty folder to mount on. It is made if it is missing, and a dead mount is taken off it."""
+    if sys.platform != "linux":
+        raise ConfigurationError("mounting needs Linux")
+    if not os.path.exists(DEVICE):
+        raise ConfigurationError(f"{DEVICE} is missing: run `modprobe fuse`, or give the container this device")
+    if not os.access(DEVICE, os.R_OK | os.W_OK):
+        raise ConfigurationError(f"this user may not open {DEVICE}: mount as root, or ask for access to it")
+    folder = Path(os.path.realpath(folder))
+    unmount_if_dead(folder)
+    if is_mounted(folder):
+        raise ConfigurationError(f"{folder} is mounted already")
+    try:
+        if not folder.exists():
+            folder.mkdir()
+        if os.listdir(folder):
+            raise ConfigurationError(f"{folder} is not empty, and a mount would hide its files: name another folder")
+    except OSError as error:
+        raise ConfigurationError(f"{folder} cannot be used as a folder to mount on: {error.strerror}") from None
+    return folder
+
+
+def mount(folder: Path, options: Options) -> int:
+    """Mount, and return the open device. Closing it fails every request, and leaves the mount dead."""
+    return mount_directly(folder, options) if os.geteuid() == 0 else mount_through_helper(folder, options)
+
+
+def mount_directly(folder: Path, options: Options) -> int:
+    """`mount` for root."""
+    flags = ctypes.c_ulong(_MS_NOSUID_AND_NODEV | (_MS_RDONLY if options.is_read_only else 0))
+    try:
+        device = os.open(DEVICE, os.O_RDWR)
+    except OSError as error:
+        raise ConfigurationError(f"{DEVICE} cannot be opened: {error.strerror}") from None
+    data = ",".join([f"fd={device},rootmode=40000,user_id={os.getuid()},group_id={os.getgid()}", *options.of_fuse])
+    if reason := _call("mount", options.source.encode(), bytes(folder), _TYPE.encode(), flags, data.encode()):
+        os.close(device)
+        raise ConfigurationError(f"{folder} cannot be mounted: {reason}; in a container, root needs CAP_SYS_ADMIN")
+    return device
+
+
+def mount_through_helper(folder: Path, options: Options) -> int:
+    """`mount` for any user. The helper sets nosuid and nodev, and sends the device over a socket."""
+    words = [f"fsname={options.source}", "subtype=quorate", "ro" if options.is_read_only else "rw", *options.of_fuse]
+    ours, theirs = socket.socketpair()
+    with ours:
+        with theirs:
+            _run_helper(["-o", ",".join(words), "--", str(folder)], theirs.fileno())
+        _, [device], _, _ = socket.recv_fds(ours, 1, 1)
+    os.set_inheritable(device, False)
+    return device
+
+
+def is_mounted(folder: Path) -> bool:
+    """Whether a volume is mounted on this full path, dead or alive."""
+    for line in Path("/proc/self/mounts").read_bytes().split(b"\n")[:-1]:
+        _, place, kind, *_ = line.split(b" ")
+        place = re.sub(rb"\\([0-7]{3})", lambda escape: bytes([int(escape[1], 8)]), place)
+        if (place, kind) == (bytes(folder), _TYPE.encode()):
+            return True
+    return False
+
+
+def unmount_if_dead(folder: Path) -> None:
+    """Unmount a volume that nobody serves any more, even if programs still use it. A live one is another process's."""
+    if not is_mounted(folder) or not _is_dead(folder):
+        return
+    if os.geteuid() != 0:
+        _run_helper(["-u", "-z", "--", str(folder)])
+    elif reason := _call("umount2", bytes(folder), _MNT_DETACH_AND_NOFOLLOW):
+        raise ConfigurationError(f"{folder} cannot be unmounted: {reason}")
+
+
+def _is_dead(folder: Path) -> bool:
+    try:
+        os.statvfs(folder)
+    except OSError as error:
+        return error.errno in (errno.ENOTCONN, errno.ECONNABORTED)
+    return False
+
+
+def _call(function: str, *arguments: object) -> str:
+    """Call the C library. Returns why it failed, or nothing."""
+    has_failed = getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments)
+    return os.strerror(ctypes.get_errno()) if has_failed else ""
+
+
+def _run_helper(arguments: list[str], *channel: int) -> None:
+    if shutil.which(_HELPER) is None:
+        raise ConfigurationError(f"{_HELPER} is missing, and only root can do without it: install the package fuse3")
+    environment = os.environ | ({"_FUSE_COMMFD": str(channel[0])} if channel else {})
+    done = subprocess.run([_HELPER, *arguments], env=environment, pass_fds=channel, capture_output=True, check=False)
+    if done.returncode:
+        raise ConfigurationError(os.fsdecode(done.stderr).strip() or f"{_HELPER} failed")

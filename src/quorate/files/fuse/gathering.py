@@ -1,0 +1,65 @@
+"""Writes to one file that the cluster does not have yet, packed into few calls. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from quorate.files.protocol.calls import Caller
+from quorate.files.protocol.limits import STEPS_MAX
+
+
+class Author(NamedTuple):
+    """Who asks for a change, and when."""
+
+    caller: Caller
+    epoch: int
+    """`Lease.epoch` at that time."""
+
+
+@dataclass
+class Batch:
+    """The writes of one call. They stay in their order, so they may overlap."""
+
+    author: Author
+    pieces: list[tuple[int, bytearray]] = field(default_factory=list)
+    """The offset and the data of each."""
+    size: int = 0
+
+    def add(self, offset: int, data: bytes) -> None:
+        """Add a write. One that continues the last becomes a part of it."""
+        if self.pieces and self.pieces[-1][0] + len(self.pieces[-1][1]) == offset:
+            self.pieces[-1][1].extend(data)
+        else:
+            self.pieces.append((offset, bytearray(data)))
+        self.size += len(data)
+
+
+class Gathered:
+    """Batches of up to *batch_bytes*, oldest first."""
+
+    def __init__(self, batch_bytes: int) -> None:
+        self._batch_bytes: Final = batch_bytes
+        self._batches: list[Batch] = []
+
+    @property
+    def is_full(self) -> bool:
+        """Whether it is time to send."""
+        return len(self._batches) > 1 or any(batch.size >= self._batch_bytes for batch in self._batches)
+
+    def add(self, author: Author, offset: int, data: bytes) -> None:
+        """Add a write after all others."""
+        if not self._has_room(author, len(data)):
+            self._batches.append(Batch(author))
+        self._batches[-1].add(offset, data)
+
+    def take(self) -> list[Batch]:
+        """Remove all batches."""
+        batches, self._batches = self._batches, []
+        return batches
+
+    def _has_room(self, author: Author, size: int) -> bool:
+        if not self._batches:
+            return False
+        last = self._batches[-1]
+        return last.author == author and last.size + size <= self._batch_bytes and len(last.pieces) <= STEPS_MAX

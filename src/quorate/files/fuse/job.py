@@ -1,0 +1,85 @@
+"""One request of the kernel while it is served, and the parts of the mount that it may use."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+from collections.abc import Callable
+from functools import cached_property
+from typing import Final, NamedTuple
+
+from quorate.files.fuse import programs, wire
+from quorate.files.fuse.cluster import Cluster, R, refusal
+from quorate.files.fuse.gathering import Author
+from quorate.files.fuse.lease import Lease
+from quorate.files.fuse.open_files import OpenFiles
+from quorate.files.fuse.root import Root
+from quorate.files.protocol.calls import Caller
+from quorate.files.protocol.operations import Operation, Query
+
+
+class Volume(NamedTuple):
+    """What is mounted."""
+
+    root: Root
+    cluster: Cluster
+    lease: Lease
+    open_files: OpenFiles
+
+
+class Job:
+    """What every handler is given. A handler returns the result as bytes, or raises OSError."""
+
+    def __init__(self, request: wire.Request, volume: Volume, notify: Callable[[bytes], None]) -> None:
+        self.request: Final = request
+        self.root: Final = volume.root
+        self.lease: Final = volume.lease
+        self.open_files: Final = volume.open_files
+        self._cluster = volume.cluster
+        self._notify = notify
+        self._epoch = volume.lease.epoch
+        self._asking: asyncio.Task[object] | None = None
+        self.is_interrupted = False
+        """Whether the program has got a signal."""
+        self.is_abandoned = False
+        """Whether the program has got EINTR, and waits no more."""
+
+    @property
+    def inode(self) -> int:
+        """The file that the request is about."""
+        return self.inode_of(self.request.node)
+
+    def inode_of(self, node: int) -> int:
+        """The file that the kernel means by a number."""
+        return self.root.inode if node == wire.ROOT_NODE else node
+
+    @cached_property
+    def author(self) -> Author:
+        """The user of the program. Groups make no difference to root."""
+        request = self.request
+        groups = programs.groups_of(request.pid) if request.uid else ()
+        return Author(Caller(request.uid, request.gid, groups), self._epoch)
+
+    async def ask(self, query: Query[R]) -> R:
+        """The result of a query."""
+        if self.is_abandoned:
+            raise refusal(errno.EINTR)
+        self._asking = asyncio.current_task()
+        try:
+            return await self._cluster.run(query, self.author.caller, lease=self.lease.number)
+        finally:
+            self._asking = None
+
+    async def change(self, operation: Operation[R]) -> R:
+        """The result of an operation that changes something, once the cluster has committed it."""
+        return await self.lease.change(operation, self.author)
+
+    def expire_cache(self) -> None:
+        """Let the kernel ask for the file's attributes before it uses them, or the file's contents, again."""
+        self._notify(wire.encode_expiry(self.request.node))
+
+    def abandon(self) -> None:
+        """End a query. A change goes on: it may be executed anyway, and later ones must not overtake it."""
+        self.is_interrupted = self.is_abandoned = True
+        if self._asking is not None:
+            self._asking.cancel()

@@ -1,0 +1,107 @@
+"""The life of a mount: it finds its volume, serves it, and leaves nothing behind."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from quorate.client.aio import AsyncClient
+from quorate.client.request_sizes import largest_operation
+from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed
+from quorate.files.client import AsyncFiles
+from quorate.files.fuse import device, wire
+from quorate.files.fuse.cluster import Cluster
+from quorate.files.fuse.job import Volume
+from quorate.files.fuse.lease import Lease
+from quorate.files.fuse.open_files import OpenFiles
+from quorate.files.fuse.root import Root
+from quorate.files.fuse.server import Server
+from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
+from quorate.files.protocol.operations import GetRoot, GetSpace, ListVolumes
+from quorate.files.protocol.results import Attributes
+
+FAREWELL_SECONDS: Final = 5
+"""How long a mount that ends waits for the cluster."""
+_GATHERING_SECONDS: Final = 1
+_CALL_OVERHEAD_BYTES: Final = 16 << 10
+"""Room for all that a call has besides data, with the longest list of groups."""
+
+
+class Wanted(NamedTuple):
+    """What to mount, and where."""
+
+    folder: Path
+    """From `device.prepare`."""
+    volume: str
+    is_for_all_users: bool
+    lease_seconds: int
+
+
+async def open_volume(client: AsyncClient, wanted: Wanted) -> Volume:
+    """Find the volume, and begin a lease unless the client may only read."""
+    batch_bytes = min(TRANSFER_BYTES_MAX, largest_operation(client.configuration) - _CALL_OVERHEAD_BYTES)
+    if batch_bytes < wire.TRANSFER_BYTES:
+        raise ConfigurationError("a mount needs a cluster whose request_bytes_max is 256 KiB or more")
+    files = AsyncFiles(client)
+    cluster, top = Cluster(files), await _find_root(files, wanted.volume)
+    root = Root(cluster, top, await files.run(GetSpace(top.inode)))
+    lease = Lease(cluster, wanted.lease_seconds)
+    try:
+        await lease.begin()
+    except OSError as error:
+        if not isinstance(error.__cause__, PermissionDenied):
+            raise RequestFailed(f"the cluster gives this mount no lease: {error.strerror}") from None
+    return Volume(root, cluster, lease, OpenFiles(lease, batch_bytes))
+
+
+async def _find_root(files: AsyncFiles, name: str) -> Attributes:
+    try:
+        return await files.run(GetRoot(os.fsencode(name)))
+    except (FileNotFoundError, PermissionError):
+        others = b", ".join((await files.run(ListVolumes())).names).decode() or "none"
+        raise ConfigurationError(f"this client has no volume {name!r}; with --volume it can mount: {others}") from None
+
+
+async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Options], None]) -> None:
+    """Mount the volume until the folder is unmounted, or this is cancelled. Raises RequestFailed if writes are lost."""
+    options = device.Options(f"quorate:{wanted.volume}", wanted.is_for_all_users, is_read_only=not volume.lease.number)
+    chores = [asyncio.create_task(volume.lease.keep()), asyncio.create_task(_flush_now_and_then(volume.open_files))]
+    server = None
+    try:
+        opened = device.mount(wanted.folder, options)
+        try:
+            server = Server(opened, volume)
+            announce(options)
+            await server.serve()
+        finally:
+            os.close(opened)
+            device.unmount_if_dead(wanted.folder)
+    finally:
+        try:
+            await _say_farewell(volume, server)
+        finally:
+            for chore in chores:
+                chore.cancel()
+
+
+async def _flush_now_and_then(open_files: OpenFiles) -> None:
+    """What a program never syncs reaches the other mounts all the same."""
+    while True:
+        await asyncio.sleep(_GATHERING_SECONDS)
+        await open_files.flush_all()
+
+
+async def _say_farewell(volume: Volume, server: Server | None) -> None:
+    failed_before = volume.open_files.failed_bytes
+    with suppress(TimeoutError, asyncio.CancelledError):  # whoever will not wait is told of the loss too
+        async with asyncio.timeout(FAREWELL_SECONDS):
+            if server is not None:
+                await server.finish()
+            await volume.open_files.flush_all()
+            await volume.lease.end()
+    if lost := sum(volume.open_files.unwritten.values()) + volume.open_files.failed_bytes - failed_before:
+        raise RequestFailed(f"unmounted, but the cluster has not confirmed {lost} bytes that were never synced")

@@ -1,0 +1,104 @@
+"""Requests that look names up, list them, make them and remove them. The kernel has applied the umask."""
+
+from __future__ import annotations
+
+import errno
+from stat import S_IFMT, S_IMODE, S_ISREG
+from struct import Struct
+from typing import Final
+
+from quorate.files.fuse import wire
+from quorate.files.fuse.cluster import refusal
+from quorate.files.fuse.job import Job
+from quorate.files.protocol import operations as op
+
+_MKNOD: Final = Struct("=II8x")
+_MKDIR: Final = Struct("=I4x")
+_NODE: Final = Struct("=Q")
+_RENAME2: Final = Struct("=QI4x")
+_READDIR: Final = Struct("=8xQI")
+
+
+async def lookup(job: Job) -> bytes:
+    [name] = job.request.names()
+    unwritten = set(job.open_files.unwritten)
+    file = (await job.ask(op.Lookup(job.inode, name))).file
+    if file.inode in unwritten:  # the kernel would take the old size for a truncation
+        await job.open_files.flush(file.inode)
+        file = await job.ask(op.GetAttributes(file.inode))
+    return wire.entry(file)
+
+
+async def open_directory(job: Job) -> bytes:
+    """A listing needs no state here: the kernel's offset is the cookie."""
+    return wire.opened(0)
+
+
+async def do_nothing(job: Job) -> bytes:
+    """For closing and syncing a directory. Its changes were committed when they were answered."""
+    return b""
+
+
+async def read_directory(job: Job) -> bytes:
+    cookie, room = _READDIR.unpack_from(job.request.body)
+    query = op.ReadDirectory(job.inode, cookie, room // wire.ENTRY_BYTES_MIN, opened=op.Opened.YES)
+    return wire.listing((await job.ask(query)).entries, room)
+
+
+async def read_link(job: Job) -> bytes:
+    return (await job.ask(op.ReadLink(job.inode))).data
+
+
+async def make_directory(job: Job) -> bytes:
+    [mode], [name] = _MKDIR.unpack_from(job.request.body), job.request.names(_MKDIR.size)
+    return wire.entry((await job.change(op.MakeDirectory(job.inode, name, S_IMODE(mode)))).file)
+
+
+async def make_symlink(job: Job) -> bytes:
+    name, target = job.request.names()
+    return wire.entry((await job.change(op.MakeSymlink(job.inode, name, target))).file)
+
+
+async def make_node(job: Job) -> bytes:
+    (mode, device), [name] = _MKNOD.unpack_from(job.request.body), job.request.names(_MKNOD.size)
+    if S_ISREG(mode):
+        made = await job.change(op.Create(job.inode, name, S_IMODE(mode), is_exclusive=True))
+    else:
+        made = await job.change(
+            op.MakeSpecial(job.inode, name, S_IFMT(mode), S_IMODE(mode), wire.decode_device(device))
+        )
+    return wire.entry(made.file)
+
+
+async def link(job: Job) -> bytes:
+    [node], [name] = _NODE.unpack_from(job.request.body), job.request.names(_NODE.size)
+    await job.open_files.flush(node)
+    return wire.entry((await job.change(op.Link(job.inode_of(node), job.inode, name))).file)
+
+
+async def unlink(job: Job) -> bytes:
+    await job.change(op.Unlink(job.inode, *job.request.names()))
+    return b""
+
+
+async def remove_directory(job: Job) -> bytes:
+    await job.change(op.RemoveDirectory(job.inode, *job.request.names()))
+    return b""
+
+
+async def rename(job: Job) -> bytes:
+    [node] = _NODE.unpack_from(job.request.body)
+    return await _rename(job, node, job.request.names(_NODE.size), op.RenameFlag.REPLACE)
+
+
+async def rename_with_flags(job: Job) -> bytes:
+    node, flags = _RENAME2.unpack_from(job.request.body)
+    if flags not in list(op.RenameFlag):
+        raise refusal(errno.EINVAL)
+    return await _rename(job, node, job.request.names(_RENAME2.size), op.RenameFlag(flags))
+
+
+async def _rename(job: Job, node: int, names: list[bytes], flag: op.RenameFlag) -> bytes:
+    old, new = names
+    await job.change(op.Rename(job.inode, old, job.inode_of(node), new, flag))
+    return b""

@@ -1,0 +1,131 @@
+"""The files that programs have open, and their writes on the way to the cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from itertools import count
+from typing import Final
+
+from quorate.files.fuse.cluster import log, refusal
+from quorate.files.fuse.gathering import Author, Batch, Gathered
+from quorate.files.fuse.lease import Lease
+from quorate.files.protocol.operations import Opened, Write
+
+HANDLES_MAX: Final = 65_536
+GATHERED_BYTES_MAX: Final = 32 << 20
+"""Above this, in all files together, each write waits for the cluster."""
+
+
+@dataclass(eq=False)
+class OpenFile:
+    """What all handles of one file share."""
+
+    inode: int
+    gathered: Gathered
+    handles: set[Handle] = field(default_factory=set)
+    turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """The cluster executes concurrent calls in any order. So whoever changes the file, its hold or its locks takes
+    turns."""
+
+
+@dataclass(eq=False)
+class Handle:
+    """One `open`."""
+
+    number: int
+    file: OpenFile
+    may_write: bool
+    failure: int = 0
+    """The errno of a gathered write to the file that failed, until `fsync` has told it."""
+
+
+class OpenFiles:
+    """The table of handles. A call carries up to *batch_bytes* of gathered writes."""
+
+    def __init__(self, lease: Lease, batch_bytes: int) -> None:
+        self._lease = lease
+        self._batch_bytes = batch_bytes
+        self._numbers: Iterator[int] = count(1)
+        self._handles: dict[int, Handle] = {}
+        self._files: dict[int, OpenFile] = {}
+        self.unwritten: Final[dict[int, int]] = {}
+        """By inode: the bytes that programs have written and the cluster has not answered."""
+        self.failed_bytes = 0
+
+    def __getitem__(self, number: int) -> Handle:
+        return self._handles[number]
+
+    def need_room(self) -> None:
+        """Refuse with ENFILE unless one more file may be opened."""
+        if len(self._handles) >= HANDLES_MAX:
+            raise refusal(errno.ENFILE)
+
+    def add(self, inode: int, *, may_write: bool) -> Handle:
+        """A new handle."""
+        if inode not in self._files:
+            self._files[inode] = OpenFile(inode, Gathered(self._batch_bytes))
+        handle = Handle(next(self._numbers), self._files[inode], may_write)
+        self._handles[handle.number] = handle
+        handle.file.handles.add(handle)
+        return handle
+
+    async def remove(self, handle: Handle) -> None:
+        """End a handle with the locks that were taken through it. The hold ends with the file's last handle."""
+        file = handle.file
+        async with self.turn(file.inode):
+            try:
+                for locker, through in self._lease.lockers(file.inode).items():
+                    if through == handle.number:
+                        await self._lease.unlock(file.inode, locker)
+                if file.handles == {handle}:
+                    await self._lease.release(file.inode)
+            finally:
+                file.handles.remove(self._handles.pop(handle.number))
+                if not file.handles:
+                    del self._files[file.inode]
+
+    async def write(self, file: OpenFile, author: Author, offset: int, data: bytes) -> None:
+        """Gather a write. It waits for the cluster only if enough has been gathered."""
+        file.gathered.add(author, offset, data)
+        self.unwritten[file.inode] = self.unwritten.get(file.inode, 0) + len(data)
+        if file.gathered.is_full or sum(self.unwritten.values()) > GATHERED_BYTES_MAX:
+            await self.flush(file.inode)
+
+    async def flush(self, inode: int) -> None:
+        """Wait until the cluster has answered all writes to a file so far. Its handles learn of a failure."""
+        if inode in self.unwritten:
+            async with self.turn(inode):
+                pass
+
+    async def flush_all(self) -> None:
+        """The same for all files."""
+        await asyncio.gather(*map(self.flush, list(self.unwritten)))
+
+    @asynccontextmanager
+    async def turn(self, inode: int) -> AsyncIterator[None]:
+        """Do something to a file after all that was asked of it before, gathered writes included."""
+        file = self._files.get(inode)
+        if file is None:
+            yield
+            return
+        async with file.turn:
+            for batch in file.gathered.take():
+                await self._send(file, batch)
+            yield
+
+    async def _send(self, file: OpenFile, batch: Batch) -> None:
+        *first, last = (Write(file.inode, offset, bytes(data), Opened.YES) for offset, data in batch.pieces)
+        try:
+            await self._lease.change(last, batch.author, first)
+        except OSError as error:
+            log.warning("write-failed", extra={"fields": {"inode": file.inode, "reason": error.strerror}})
+            self.failed_bytes += batch.size
+            for handle in file.handles:
+                handle.failure = error.errno or errno.EIO
+        self.unwritten[file.inode] -= batch.size
+        if not self.unwritten[file.inode]:
+            del self.unwritten[file.inode]

@@ -1,0 +1,49 @@
+"""What `/proc` tells about the thread behind a request, and FUSE does not."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from signal import SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM
+from typing import Final
+
+from quorate.files.protocol.limits import GROUPS_MAX
+
+_ENDING_SIGNALS: Final = sum(1 << (number - 1) for number in (SIGHUP, SIGINT, SIGQUIT, SIGKILL, SIGTERM))
+"""Any other signal that is fatal shows as SIGKILL."""
+_PF_SIGNALED: Final = 0x400
+
+
+def groups_of(pid: int) -> tuple[int, ...]:
+    """The supplementary groups; none if the thread cannot be seen."""
+    return tuple(map(int, _status(pid).get(b"Groups", b"").split()[:GROUPS_MAX]))
+
+
+def is_asked_to_end(pid: int) -> bool:
+    """Whether the signal that has interrupted a thread is one like Ctrl-C. In doubt it is."""
+    status = _status(pid)
+    if not status:
+        return True
+    own, shared, blocked = (int(status[name], 16) for name in (b"SigPnd", b"ShdPnd", b"SigBlk"))
+    return bool((own | shared) & ~blocked & _ENDING_SIGNALS)
+
+
+def was_killed(pid: int) -> bool:
+    """Whether a signal has ended the thread, so that it only has to close its files."""
+    # Only a thread that is ending has no memory. Reading `stat` of another would wait for its `exec`, and that may be
+    # waiting for the mount.
+    if b"VmSize" in _status(pid):
+        return False
+    fields = _read(pid, "stat").rpartition(b")")[2].split()
+    return bool(fields and int(fields[6]) & _PF_SIGNALED)
+
+
+def _status(pid: int) -> dict[bytes, bytes]:
+    lines = (line.partition(b":") for line in _read(pid, "status").split(b"\n") if line)
+    return {name: value for name, _, value in lines}
+
+
+def _read(pid: int, name: str) -> bytes:
+    try:
+        return Path(f"/proc/{pid}/{name}").read_bytes()
+    except OSError:
+        return b""

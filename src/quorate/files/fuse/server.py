@@ -1,0 +1,171 @@
+"""Reads the kernel's requests, runs a task for each, and lets programs go that shall end.
+
+The kernel cannot even kill a program whose request the mount has read. But programs do not expect EINTR from a disk,
+and would repeat a change that is still under way. So only a signal like Ctrl-C ends a wait, and only a long one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import sys
+from collections import deque
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Final
+
+from quorate.files.fuse import attributes, contents, locks, names, programs, wire
+from quorate.files.fuse.cluster import log
+from quorate.files.fuse.job import Job, Volume
+from quorate.files.fuse.wire import Opcode
+
+HANDLERS: Final[dict[int, Callable[[Job], Awaitable[bytes]]]] = {
+    Opcode.LOOKUP: names.lookup,
+    Opcode.OPENDIR: names.open_directory,
+    Opcode.READDIR: names.read_directory,
+    Opcode.FSYNCDIR: names.do_nothing,
+    Opcode.RELEASEDIR: names.do_nothing,
+    Opcode.READLINK: names.read_link,
+    Opcode.MKDIR: names.make_directory,
+    Opcode.SYMLINK: names.make_symlink,
+    Opcode.MKNOD: names.make_node,
+    Opcode.LINK: names.link,
+    Opcode.UNLINK: names.unlink,
+    Opcode.RMDIR: names.remove_directory,
+    Opcode.RENAME: names.rename,
+    Opcode.RENAME2: names.rename_with_flags,
+    Opcode.GETATTR: attributes.get_attributes,
+    Opcode.SETATTR: attributes.set_attributes,
+    Opcode.STATFS: attributes.get_space,
+    Opcode.GETXATTR: attributes.get_xattr,
+    Opcode.LISTXATTR: attributes.list_xattrs,
+    Opcode.SETXATTR: attributes.set_xattr,
+    Opcode.REMOVEXATTR: attributes.remove_xattr,
+    Opcode.OPEN: contents.open_file,
+    Opcode.CREATE: contents.create,
+    Opcode.READ: contents.read,
+    Opcode.WRITE: contents.write,
+    Opcode.FALLOCATE: contents.allocate,
+    Opcode.FSYNC: contents.sync,
+    Opcode.FLUSH: contents.close,
+    Opcode.RELEASE: contents.release,
+    Opcode.GETLK: locks.get_lock,
+    Opcode.SETLK: locks.set_lock,
+    Opcode.SETLKW: locks.wait_for_lock,
+}
+
+JOBS_MAX: Final = 1024
+"""Further requests get ENOMEM. Leaving them unread would also leave the interrupts unread."""
+_CLOSING: Final = (Opcode.FLUSH, Opcode.RELEASE)
+"""The kernel never repeats these, so they have room of their own."""
+_CLOSING_JOBS_MAX: Final = 65_536
+_REQUESTS_A_TURN: Final = 64
+_PATIENCE_SECONDS: Final = 0.5
+_LET_GO_MAX: Final = 256
+
+
+class Server:
+    """Serves *volume* on *device*, the open `/dev/fuse` of a mount."""
+
+    def __init__(self, device: int, volume: Volume) -> None:
+        self._device = device
+        self._volume = volume
+        self._jobs: dict[int, Job] = {}
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._let_go: deque[int] = deque(maxlen=_LET_GO_MAX)
+        """Threads that got EINTR. They are about to close their files, and shall not need another Ctrl-C for each. One
+        that asks for anything else has gone on."""
+        self._is_serving = True
+
+    async def serve(self) -> None:
+        """Serve until the folder is unmounted, or this is cancelled. The device is not used afterwards."""
+        loop = asyncio.get_running_loop()
+        os.set_blocking(self._device, False)
+        loop.add_reader(self._device, self._read)
+        try:
+            while self._is_serving:
+                earlier = set(self._jobs)
+                await asyncio.sleep(_PATIENCE_SECONDS)
+                self._read()  # the loop may stop watching a device that has an error, as after unmounting
+                self._let_programs_go([job for unique, job in self._jobs.items() if unique in earlier])
+        finally:
+            self._is_serving = False
+            loop.remove_reader(self._device)
+            for job in self._jobs.values():
+                job.abandon()
+
+    async def finish(self) -> None:
+        """After `serve`: wait for the changes that are under way."""
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+
+    def _read(self) -> None:
+        for _ in range(_REQUESTS_A_TURN):
+            try:
+                message = os.read(self._device, wire.REQUEST_BYTES_MAX)
+            except (BlockingIOError, FileNotFoundError):  # the latter: a request was withdrawn
+                return
+            except OSError:
+                self._is_serving = False
+                asyncio.get_running_loop().remove_reader(self._device)
+                return
+            self._receive(wire.decode_request(message))
+
+    def _receive(self, request: wire.Request) -> None:
+        match request.opcode:
+            case Opcode.FORGET | Opcode.BATCH_FORGET:
+                pass  # the mount keeps nothing about a file that is not open
+            case Opcode.INTERRUPT:
+                if job := self._jobs.get(int.from_bytes(request.body, sys.byteorder)):
+                    job.is_interrupted = True
+            case Opcode.INIT:
+                self._reply(request, wire.welcome(request))
+            case opcode if opcode not in HANDLERS:
+                self._reply(request, errno.ENOSYS)
+            case opcode if len(self._jobs) >= JOBS_MAX + (_CLOSING_JOBS_MAX if opcode in _CLOSING else 0):
+                self._reply(request, errno.ENOMEM)
+            case _:
+                self._start(Job(request, self._volume, self._send))
+
+    def _start(self, job: Job) -> None:
+        if job.request.opcode not in _CLOSING and job.request.pid in self._let_go:
+            self._let_go.remove(job.request.pid)
+        self._jobs[job.request.unique] = job
+        task = asyncio.create_task(self._run(job))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _run(self, job: Job) -> None:
+        outcome: bytes | int = errno.EIO
+        try:
+            outcome = await HANDLERS[job.request.opcode](job)
+        except OSError as error:
+            outcome = error.errno or errno.EIO
+        except Exception:  # noqa: BLE001 (a defect must not leave a program waiting)
+            log.exception("request-failed")
+        finally:
+            del self._jobs[job.request.unique]
+            if not job.is_abandoned:
+                self._reply(job.request, outcome)
+
+    def _let_programs_go(self, waiting: list[Job]) -> None:
+        for job in waiting:
+            if not job.is_abandoned and self._shall_end(job):
+                job.abandon()
+                if job.request.pid and job.request.pid not in self._let_go:
+                    self._let_go.append(job.request.pid)
+                self._reply(job.request, errno.EINTR)
+
+    def _shall_end(self, job: Job) -> bool:
+        pid = job.request.pid
+        if job.request.opcode == Opcode.FLUSH and (pid in self._let_go or programs.was_killed(pid)):
+            return True
+        return job.is_interrupted and programs.is_asked_to_end(pid)
+
+    def _reply(self, request: wire.Request, outcome: bytes | int) -> None:
+        self._send(wire.encode_reply(request.unique, outcome))
+
+    def _send(self, message: bytes) -> None:
+        if self._is_serving:
+            with suppress(FileNotFoundError):  # the kernel has forgotten the request or the file
+                os.write(self._device, message)

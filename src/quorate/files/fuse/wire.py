@@ -1,0 +1,197 @@
+"""The kernel's FUSE protocol as bytes, in version 7.31 (`linux/fuse.h`). Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import IntEnum
+from struct import Struct
+from typing import Final, NamedTuple
+
+from quorate.files.protocol.limits import NAME_BYTES_MAX, UNIT_BYTES
+from quorate.files.protocol.results import Attributes, Entry, Space
+
+ROOT_NODE: Final = 1
+"""What the kernel calls the root of a mount. Every other file goes by its inode number."""
+TRANSFER_BYTES: Final = 128 << 10
+"""The most bytes of one READ or WRITE. Replicas answer a read of this size without ordering it."""
+REQUEST_BYTES_MAX: Final = TRANSFER_BYTES + 4096
+CACHE_SECONDS: Final = 1
+"""How long the kernel believes a name or attributes. It never remembers that a name is missing."""
+SECOND: Final = 10**9
+
+
+class Opcode(IntEnum):
+    """The requests that a mount knows. The kernel does without the others after their first ENOSYS."""
+
+    LOOKUP = 1
+    FORGET = 2
+    GETATTR = 3
+    SETATTR = 4
+    READLINK = 5
+    SYMLINK = 6
+    MKNOD = 8
+    MKDIR = 9
+    UNLINK = 10
+    RMDIR = 11
+    RENAME = 12
+    LINK = 13
+    OPEN = 14
+    READ = 15
+    WRITE = 16
+    STATFS = 17
+    RELEASE = 18
+    FSYNC = 20
+    SETXATTR = 21
+    GETXATTR = 22
+    LISTXATTR = 23
+    REMOVEXATTR = 24
+    FLUSH = 25
+    INIT = 26
+    OPENDIR = 27
+    READDIR = 28
+    RELEASEDIR = 29
+    FSYNCDIR = 30
+    GETLK = 31
+    SETLK = 32
+    SETLKW = 33
+    CREATE = 35
+    INTERRUPT = 36
+    BATCH_FORGET = 42
+    FALLOCATE = 43
+    RENAME2 = 45
+
+
+class Feature(IntEnum):
+    """What a mount asks of the kernel. The write-back cache is left out: it hides that another mount made a file
+    grow."""
+
+    ASYNC_READ = 1 << 0
+    POSIX_LOCKS = 1 << 1
+    BIG_WRITES = 1 << 5
+    FLOCK_LOCKS = 1 << 10
+    AUTO_INVAL_DATA = 1 << 12
+    """The kernel drops the cached contents of a file whose size or mtime has changed."""
+    PARALLEL_DIROPS = 1 << 18
+    HANDLE_KILLPRIV = 1 << 19
+    """The service clears the set-id bits."""
+    MAX_PAGES = 1 << 22
+    HANDLE_KILLPRIV_V2 = 1 << 28
+
+
+_IN_HEADER: Final = Struct("=4xIQQIII4x")
+_OUT_HEADER: Final = Struct("=IiQ")
+_INIT_IN: Final = Struct("=8xII")
+_INIT_OUT: Final = Struct("=IIIIHHIIH34x")
+_ATTRIBUTES: Final = Struct("=QQQqqqIIIIIIIII4x")
+_ENTRY_OUT: Final = Struct("=Q8xQQ8x")
+_ATTRIBUTES_OUT: Final = Struct("=Q8x")
+_OPEN_OUT: Final = Struct("=QI4x")
+_SIZE_OUT: Final = Struct("=I4x")
+_STATFS_OUT: Final = Struct("=QQQQQIII28x")
+_DIRENT: Final = Struct("=QQII")
+_INVALIDATE_INODE: Final = Struct("=Qqq")
+_NOTIFY_INVALIDATE_INODE: Final = 2
+_BLOCK_BYTES: Final = 64 << 10
+_BACKGROUND_REQUESTS: Final = 64
+_PAGES_A_REQUEST: Final = 256
+
+ENTRY_BYTES_MIN: Final = _DIRENT.size + 8
+
+
+class Request(NamedTuple):
+    """What the kernel asks, and for whom."""
+
+    opcode: int
+    unique: int
+    node: int
+    uid: int
+    gid: int
+    pid: int
+    """Of the thread that waits; 0: there is none, or it is in a namespace that the mount cannot see."""
+    body: bytes
+
+    def names(self, after: int = 0) -> list[bytes]:
+        """The names that follow so many bytes of other arguments."""
+        return self.body[after:-1].split(b"\0")
+
+
+def decode_request(message: bytes) -> Request:
+    """What one read of the device returned."""
+    return Request._make((*_IN_HEADER.unpack_from(message), message[_IN_HEADER.size :]))
+
+
+def encode_reply(unique: int, outcome: bytes | int) -> bytes:
+    """The reply with a result, or with an errno."""
+    error, body = (outcome, b"") if isinstance(outcome, int) else (0, outcome)
+    return _OUT_HEADER.pack(_OUT_HEADER.size + len(body), -error, unique) + body
+
+
+def encode_expiry(node: int) -> bytes:
+    """The notice that a file's cached attributes are out of date.
+
+    It spares the cached pages. For those the kernel would wait, unkillably, for reads that the mount has yet to
+    answer. They go with the next read, if the new attributes show a change."""
+    body = _INVALIDATE_INODE.pack(node, -1, 0)
+    return _OUT_HEADER.pack(_OUT_HEADER.size + len(body), _NOTIFY_INVALIDATE_INODE, 0) + body
+
+
+def welcome(request: Request) -> bytes:
+    """The result of INIT."""
+    read_ahead, offered = _INIT_IN.unpack_from(request.body)
+    background = (_BACKGROUND_REQUESTS, _BACKGROUND_REQUESTS * 3 // 4)
+    return _INIT_OUT.pack(7, 31, read_ahead, offered & sum(Feature), *background, TRANSFER_BYTES, 1, _PAGES_A_REQUEST)
+
+
+def entry(file: Attributes) -> bytes:
+    """The result that tells what a name stands for."""
+    return _ENTRY_OUT.pack(file.inode, CACHE_SECONDS, CACHE_SECONDS) + _attributes(file)
+
+
+def attributes(file: Attributes, cache_seconds: int = CACHE_SECONDS) -> bytes:
+    """The result of GETATTR and SETATTR."""
+    return _ATTRIBUTES_OUT.pack(cache_seconds) + _attributes(file)
+
+
+def opened(handle: int, flags: int = 0) -> bytes:
+    """The result of OPEN and OPENDIR."""
+    return _OPEN_OUT.pack(handle, flags)
+
+
+def size(count: int) -> bytes:
+    """The result that is only a number of bytes."""
+    return _SIZE_OUT.pack(count)
+
+
+def space(volume: Space) -> bytes:
+    """The result of STATFS. A volume that was made smaller may hold more than its size."""
+    free = max(volume.bytes_max - volume.bytes_used, 0) // UNIT_BYTES
+    files = (volume.files_max, max(volume.files_max - volume.files_used, 0))
+    return _STATFS_OUT.pack(volume.bytes_max // UNIT_BYTES, free, free, *files, UNIT_BYTES, NAME_BYTES_MAX, UNIT_BYTES)
+
+
+def listing(entries: Iterable[Entry], room: int) -> bytes:
+    """The result of READDIR, with as many entries as fit."""
+    result = bytearray()
+    for one in entries:
+        record = _DIRENT.pack(one.inode, one.cookie, len(one.name), one.kind >> 12) + one.name
+        record += bytes(-len(record) % 8)
+        if len(result) + len(record) > room:
+            break
+        result += record
+    return bytes(result)
+
+
+def decode_device(number: int) -> tuple[int, int]:
+    """The major and the minor number."""
+    return number >> 8 & 0xFFF, number & 0xFF | number >> 12 & 0xFFF00
+
+
+def _encode_device(major: int, minor: int) -> int:
+    return minor & 0xFF | (major & 0xFFF) << 8 | (minor & 0xFFF00) << 12
+
+
+def _attributes(file: Attributes) -> bytes:
+    seconds, nanoseconds = zip(*(divmod(time, SECOND) for time in (file.atime, file.mtime, file.ctime)), strict=True)
+    sizes = (file.size, -(-file.used // 512))
+    rest = (file.mode, file.links, file.uid, file.gid, _encode_device(*file.device), _BLOCK_BYTES)
+    return _ATTRIBUTES.pack(file.inode, *sizes, *seconds, *nanoseconds, *rest)

@@ -1,0 +1,174 @@
+"""What a real mount cannot be made to do on demand. The service runs in this process, and a socket is the device."""
+
+import asyncio
+import errno
+import socket
+import struct
+
+import pytest
+from click.testing import CliRunner
+
+from files.machine import Machine
+from quorate.cli.main import cli
+from quorate.errors import RequestRefused
+from quorate.files.client import AsyncFiles
+from quorate.files.fuse import open_files, server, wire
+from quorate.files.fuse.cluster import MOUNT, Cluster
+from quorate.files.fuse.gathering import Author, Gathered
+from quorate.files.fuse.job import Volume
+from quorate.files.fuse.lease import Lease, Locker
+from quorate.files.fuse.open_files import OpenFiles
+from quorate.files.fuse.root import Root
+from quorate.files.protocol import operations as op
+from quorate.files.protocol.calls import Caller
+from quorate.files.protocol.limits import STEPS_MAX
+
+AUTHOR = Author(MOUNT, 0)
+
+
+class Client:
+    """It can lose answers, or the quorum."""
+
+    def __init__(self):
+        self.machine, self.answers_to_lose, self.quorum = Machine(), 0, asyncio.Event()
+        self.quorum.set()
+
+    async def invoke(self, operation, timeout):
+        await self.quorum.wait()
+        answer = self.machine.service.execute(operation, self.machine.context())
+        if self.answers_to_lose:
+            self.answers_to_lose -= 1
+            raise RequestRefused("the session was closed")
+        return answer
+
+    query = invoke
+
+
+async def opened_volume():
+    client = Client()
+    cluster = Cluster(AsyncFiles(client))
+    lease = Lease(cluster, 30)
+    await lease.begin()
+    root = Root(cluster, client.machine.run(op.GetRoot()), client.machine.run(op.GetSpace(op.ROOT)))
+    return client, Volume(root, cluster, lease, OpenFiles(lease, 1 << 20))
+
+
+def test_writes_that_continue_each_other_become_one():
+    gathered = Gathered(100)
+    for offset, data in ((0, b"ab"), (2, b"cd"), (1, b"X"), (2, b"Y")):
+        gathered.add(AUTHOR, offset, data)
+    assert not gathered.is_full
+    assert [batch.pieces for batch in gathered.take()] == [[(0, b"abcd"), (1, b"XY")]]
+
+
+@pytest.mark.parametrize(
+    ("writes", "last"),
+    [(1, (AUTHOR, 0, bytes(100))), (1, (Author(Caller(7), 0), 1, b"x")), (STEPS_MAX + 1, (AUTHOR, 0, b"x"))],
+)
+def test_a_batch_is_what_one_call_can_carry(writes, last):
+    gathered = Gathered(100)
+    for _ in range(writes):
+        gathered.add(AUTHOR, 0, b"x")
+    gathered.add(*last)
+    assert gathered.is_full
+    assert [len(batch.pieces) for batch in gathered.take()] == [writes, 1]
+
+
+def test_a_change_whose_answer_is_lost_runs_once(run):
+    async def scenario():
+        client, volume = await opened_volume()
+        inode = client.machine.create()
+        client.answers_to_lose = 2
+        for _ in range(2):
+            await volume.lease.change(op.Write(inode, None, b"line\n"), AUTHOR)
+        assert client.machine.run(op.Read(inode)).data == b"line\nline\n"
+
+    run(scenario())
+
+
+def test_a_lease_without_locks_is_replaced_with_its_holds(run):
+    async def scenario():
+        client, volume = await opened_volume()
+        inode = client.machine.create()
+        await volume.lease.hold(inode)
+        client.machine.wait(31)
+        await volume.lease.change(op.Write(inode, 0, b"kept"), AUTHOR)
+        await volume.lease.change(op.Unlink(op.ROOT, b"file"), AUTHOR)
+        assert client.machine.run(op.Read(inode)).data == b"kept"
+
+    run(scenario())
+
+
+def test_what_was_written_under_a_lost_lock_is_never_sent(run):
+    async def scenario():
+        client, (_, _, lease, files) = await opened_volume()
+        lock, guarded = client.machine.create(b"lock"), client.machine.create(b"guarded")
+        await lease.lock(lock, op.LockRange(1, op.LockKind.EXCLUSIVE), handle=9)
+        handle = files.add(guarded, may_write=True)
+        await files.write(handle.file, AUTHOR, 0, b"stale")
+        client.machine.wait(31)
+        with pytest.raises(OSError, match="Input/output"):
+            await lease.change(op.Unlink(op.ROOT, b"guarded"), AUTHOR)
+        await files.write(handle.file, Author(MOUNT, lease.epoch), 5, b"stale too")
+
+        await lease.unlock(lock, Locker(1, is_flock=False))
+        await files.flush(guarded)
+        assert handle.failure == errno.EIO
+        await lease.change(op.Write(guarded, None, b"fresh"), Author(MOUNT, lease.epoch))
+        assert client.machine.run(op.Read(guarded)).data == b"fresh"
+
+    run(scenario())
+
+
+def test_gathered_bytes_and_handles_have_bounds(run, monkeypatch):
+    monkeypatch.setattr(open_files, "GATHERED_BYTES_MAX", 10)
+    monkeypatch.setattr(open_files, "HANDLES_MAX", 2)
+
+    async def scenario():
+        client, (*_, files) = await opened_volume()
+        one, other = (files.add(client.machine.create(name), may_write=True) for name in (b"one", b"other"))
+        for handle in (one, other):
+            await files.write(handle.file, AUTHOR, 0, bytes(6))
+        assert files.unwritten == {one.file.inode: 6}
+        with pytest.raises(OSError, match="Too many open files"):
+            files.need_room()
+        await files.remove(one)
+        files.need_room()
+        assert client.machine.run(op.GetAttributes(one.file.inode)).size == 6
+
+    run(scenario())
+
+
+def test_a_full_server_refuses_requests_and_still_hears_an_interrupt(run, monkeypatch):
+    monkeypatch.setattr(server, "JOBS_MAX", 2)
+
+    async def scenario():
+        def send(opcode, unique, body):
+            kernel.send(struct.pack("=IIQQ16x", 40 + len(body), opcode, unique, wire.ROOT_NODE) + body)
+
+        async def reply():
+            return struct.unpack_from("=4xiQ", await asyncio.get_running_loop().sock_recv(kernel, 4096))
+
+        client, volume = await opened_volume()
+        client.quorum.clear()
+        serving = asyncio.create_task(server.Server(device.fileno(), volume).serve())
+        for unique in (1, 2, 3):
+            send(wire.Opcode.LOOKUP, unique, b"missing\0")
+        assert await reply() == (-errno.ENOMEM, 3)
+        send(wire.Opcode.INTERRUPT, 4, struct.pack("=Q", 1))
+        assert await reply() == (-errno.EINTR, 1)
+        client.quorum.set()
+        assert await reply() == (-errno.ENOENT, 2)
+        serving.cancel()
+
+    kernel, device = socket.socketpair(type=socket.SOCK_DGRAM)
+    with kernel, device:
+        kernel.setblocking(False)
+        run(scenario())
+
+
+def test_only_a_cluster_of_files_is_mounted(cluster_folder, tmp_path, monkeypatch):
+    monkeypatch.setattr("quorate.cli.mount.configure_logging", lambda *_: None)
+    done = CliRunner().invoke(cli, ["mount", str(cluster_folder.path / "client"), str(tmp_path / "shared")])
+    assert done.exit_code == 2
+    assert "replicates redis; a mount needs one that replicates files" in done.stderr
