@@ -1,0 +1,397 @@
+"""Real mounts of real replicas. The tests share one cluster."""
+
+import errno
+import fcntl
+import mmap
+import os
+import shutil
+import signal
+import struct
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+from itertools import count
+from pathlib import Path
+from random import Random
+
+import pytest
+from click.testing import CliRunner
+
+from end_to_end.conftest import Helpers, eventually
+from files.fuse.rig import SECONDS, Rig, kill, unmount, why_no_mount
+from quorate import connect_sync
+from quorate.cli.main import cli
+from quorate.files.client import Files
+from quorate.files.fuse import device
+from quorate.files.protocol.operations import FOUND, ROOT, GetRoot, Lookup, Read, SetVolume
+
+pytestmark = pytest.mark.processes
+
+HANG_SECONDS = 240
+MKDIR_UNDER_SIGNALS = """
+import os, signal, sys
+signal.signal(signal.SIGALRM, lambda *_: None)
+signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)
+os.mkdir(sys.argv[1])
+signal.setitimer(signal.ITIMER_REAL, 0)
+"""
+
+
+@pytest.fixture(scope="module")
+def rig(tmp_path_factory):
+    home = tmp_path_factory.mktemp("fuse")
+    if reason := why_no_mount(home / "probe"):
+        pytest.skip(reason)
+    with closing(Rig(home)) as rig:
+        yield rig
+
+
+@pytest.fixture(autouse=True)
+def _running_and_watched(rig):
+    """The alarm of pytest-timeout does not end a wait in a mount."""
+    rig.start_replicas()
+    timer = threading.Timer(HANG_SECONDS, rig.kill_mounts)
+    timer.start()
+    yield
+    timer.cancel()
+    assert not [name for name in rig.mounts if "request-failed" in rig.log(name.name)]
+
+
+def mounted(rig, name):
+    process = rig.mounts.get(rig.home / name)
+    return rig.home / name if process and process.poll() is None else rig.mount(name)
+
+
+@pytest.fixture
+def a(rig):
+    return mounted(rig, "a")
+
+
+@pytest.fixture
+def b(rig):
+    return mounted(rig, "b with a space")
+
+
+@contextmanager
+def program(*command):
+    process = subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    try:
+        yield process
+    finally:
+        kill(process)
+        process.stdin.close()
+
+
+def waits_for_the_mount(process):
+    """Whether it sleeps in one system call for a while. Its status counts how often it was woken."""
+    status = Path(f"/proc/{process.pid}/status")
+    before = status.read_text()
+    time.sleep(0.2)
+    return "(running)" not in before and before == status.read_text()
+
+
+def is_free(path):
+    with path.open("rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+        fcntl.flock(file, fcntl.LOCK_UN)
+        return True
+
+
+def fails_with(number):
+    return pytest.raises(OSError, match=os.strerror(number))
+
+
+def test_what_one_mount_makes_the_other_sees(a, b):
+    name, data = os.fsdecode(b"\xff\n"), Random(1).randbytes(300_000)
+    (a / "tree").mkdir()
+    (a / "tree" / name).write_bytes(data)
+    os.link(a / "tree" / name, a / "tree" / "link")
+    (a / "tree" / "symlink").symlink_to(name)
+    os.mkfifo(a / "tree" / "pipe")
+    os.setxattr(a / "tree" / "link", "user.note", b"a\0b")
+    os.chmod(a / "tree" / "link", 0o640)
+    os.utime(a / "tree" / "link", ns=(-5, 2**32 * 10**9 + 7))
+    (a / "tree").rename(a / "moved")
+
+    assert sorted(os.listdir(b / "moved")) == ["link", "pipe", "symlink", name]
+    assert (b / "moved" / "symlink").read_bytes() == data
+    seen = (b / "moved" / "link").stat()
+    assert (seen.st_mode, seen.st_nlink, seen.st_atime_ns, seen.st_mtime_ns) == (0o100640, 2, -5, 2**32 * 10**9 + 7)
+    assert os.listxattr(b / "moved" / "link") == ["user.note"]
+    assert os.getxattr(b / "moved" / "link", "user.note") == b"a\0b"
+    assert (b / "moved" / "pipe").is_fifo()
+    assert shutil.disk_usage(b).used >= len(data)
+    shutil.rmtree(b / "moved")
+    assert "moved" not in os.listdir(a)
+
+
+def test_open_sees_what_another_mount_has_closed(a, b):
+    for text in ("one", "longer", "LONGER"):
+        (a / "grows").write_text(text)
+        assert (b / "grows").read_text() == text
+    (a / "next").write_text("replaced")
+    (a / "next").replace(a / "grows")
+    assert (b / "grows").read_text() == "replaced"
+    (a / "grows").unlink()
+    (b / "grows").write_text("made again")
+    assert (a / "grows").read_text() == "made again"
+
+
+def test_overlapping_writes_keep_their_order_and_fsync_commits_them(rig, a):
+    random, expected = Random(2), bytearray(3000)
+    with connect_sync(rig.client, wait_seconds=SECONDS) as client, (a / "overlaps").open("w+b", buffering=0) as file:
+        file.truncate(len(expected))
+        for _ in range(40):
+            offset, data = random.randrange(2000), random.randbytes(random.randint(1, 1000))
+            os.pwrite(file.fileno(), data, offset)
+            expected[offset : offset + len(data)] = data
+        with mmap.mmap(file.fileno(), 0) as memory:
+            memory[5:11] = expected[5:11] = b"mapped"
+        os.fsync(file.fileno())
+        assert Files(client).run(Read(FOUND), after=[Lookup(ROOT, b"overlaps")]).data == expected
+
+
+def test_an_open_file_outlives_its_name(a, b):
+    with (a / "doomed").open("w+b", buffering=0) as file:
+        (b / "doomed").unlink()
+        file.write(b"still here")
+        os.fsync(file.fileno())
+        assert (os.fstat(file.fileno()).st_nlink, os.pread(file.fileno(), 99, 0)) == (0, b"still here")
+
+
+def append_lines(path, mark, numbers):
+    with path.open("ab", buffering=0) as file:
+        for number in numbers:
+            file.write(b"%b%d\n" % (mark, number))
+
+
+def assert_lines(path, marks, total):
+    lines = path.read_bytes().split()
+    assert len(lines) == len(marks) * total
+    for mark in marks:
+        assert [int(line[1:]) for line in lines if line.startswith(mark)] == list(range(total))
+
+
+def test_appends_of_two_mounts_lose_nothing(a, b):
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(append_lines, (a / "log", b / "log"), (b"a", b"b"), [range(10)] * 2))
+    assert_lines(a / "log", (b"a", b"b"), 10)
+
+
+@pytest.mark.parametrize("lock", [fcntl.flock, fcntl.lockf])
+def test_a_lock_hands_an_open_file_over(a, b, lock):
+    def count_up(folder):
+        with (folder / "counter").open("r+b", buffering=0) as file:
+            for _ in range(3):
+                lock(file, fcntl.LOCK_EX)
+                os.pwrite(file.fileno(), b"%4d" % (int(os.pread(file.fileno(), 4, 0)) + 1), 0)
+                lock(file, fcntl.LOCK_UN)
+
+    (a / "counter").write_text("   0")
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(count_up, (a, b)))
+    assert (a / "counter").read_text() == "   6"
+
+
+def test_a_lock_shows_a_write_that_came_before_a_chmod(a, b):
+    (a / "mode").write_text("old")
+    with (b / "mode").open("rb", buffering=0) as file:
+        assert file.read() == b"old"
+        (a / "mode").write_text("new")
+        os.fchmod(file.fileno(), 0o600)
+        fcntl.flock(file, fcntl.LOCK_SH)
+        assert os.pread(file.fileno(), 3, 0) == b"new"
+
+
+def test_ranges_are_locked_until_their_file_is_closed(a, b):
+    layout = struct.Struct("hhqqi4x")
+    with (b / "ranges").open("wb") as other:
+        with (a / "ranges").open("wb") as file:
+            fcntl.lockf(file, fcntl.LOCK_EX, 10, 20)
+            fcntl.lockf(other, fcntl.LOCK_EX | fcntl.LOCK_NB, 20, 0)
+            with pytest.raises(BlockingIOError):
+                fcntl.lockf(other, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 29)
+            in_the_way = fcntl.fcntl(other, fcntl.F_GETLK, layout.pack(fcntl.F_WRLCK, 0, 0, 0, 0))
+            assert layout.unpack(in_the_way) == (fcntl.F_WRLCK, 0, 20, 10, 0)
+        fcntl.lockf(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
+def test_a_signal_ends_the_wait_for_a_lock(a, b):
+    with (a / "wanted").open("wb") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        assert subprocess.run(["flock", "--wait", "0.2", b / "wanted", "true"], check=False).returncode == 1
+    eventually(lambda: is_free(b / "wanted"), "the end of the lock", SECONDS)
+
+
+def test_a_failed_write_is_reported_and_ctrl_c_saves_the_last_ones(rig):
+    with connect_sync(rig.client, wait_seconds=SECONDS) as client:
+        Files(client).run(SetVolume(b"small", 64 << 10, 10))
+    small = rig.mount("small", "--volume", "small")
+    assert os.listdir(small) == []
+    file = os.open(small / "full", os.O_CREAT | os.O_RDWR)
+    os.write(file, b"synced")
+    os.fsync(file)
+    os.write(file, bytes(100_000))
+    with fails_with(errno.ENOSPC):
+        os.fsync(file)
+    os.write(file, bytes(100_000))
+    with fails_with(errno.ENOSPC):
+        os.close(file)
+    assert (small / "full").read_bytes() == b"synced"
+
+    with (small / "unsynced").open("wb", buffering=0) as unsynced:
+        unsynced.write(b"last words")
+        rig.mounts[small].send_signal(signal.SIGINT)
+        assert rig.mounts[small].wait(SECONDS) == 0
+        with suppress(OSError):
+            unsynced.close()
+    assert not device.is_mounted(small)
+    with connect_sync(rig.client, wait_seconds=SECONDS) as client:
+        found = [GetRoot(b"small"), Lookup(FOUND, b"unsynced")]
+        assert Files(client).run(Read(FOUND), after=found).data == b"last words"
+
+
+@pytest.mark.parametrize(
+    ("folder", "options", "words"),
+    [
+        ("a", (), "is mounted already"),
+        ("cluster", (), "is not empty"),
+        ("no/such", (), "No such file or directory"),
+        ("unused", ("--volume", "nowhere"), "no volume 'nowhere'; with --volume it can mount: default"),
+    ],
+)
+def test_a_mistake_is_named(rig, a, folder, options, words, monkeypatch):
+    monkeypatch.setattr("quorate.cli.mount.configure_logging", lambda *_: None)
+    done = CliRunner().invoke(cli, ["mount", str(rig.client), str(rig.home / folder), "--wait", "30", *options])
+    assert (done.exit_code, words in done.stderr) == (2, True), done.stderr
+
+
+@pytest.mark.skipif(shutil.which("fusermount3") is None, reason="fusermount3 is not installed")
+def test_fusermount3_hands_the_device_over(rig):
+    folder = device.prepare(rig.home / "by helper")
+    opened = device.mount_through_helper(folder, device.Options("quorate:default"))
+    try:
+        assert device.is_mounted(folder)
+        assert os.read(opened, 1 << 20)[4:8] == struct.pack("I", 26)  # INIT
+    finally:
+        os.close(opened)
+        device.unmount_if_dead(folder)
+    assert not device.is_mounted(folder)
+
+
+@pytest.mark.long
+def test_a_client_that_may_only_read_mounts_read_only(rig, a):
+    (a / "published").write_text("news")
+    added = Helpers.quorate("client", "add", str(rig.directory), "reader", "--out", f"{rig.home}/key", "--read-only")
+    assert added.returncode == 0, added.stderr
+    reader = rig.mount("reader", client=rig.home / "key")
+    assert (reader / "published").read_text() == "news"
+    with fails_with(errno.EROFS):
+        (reader / "published").write_text("fake")
+
+
+@pytest.mark.long
+def test_a_frozen_mount_cannot_write_after_losing_its_lock(rig, b):
+    frozen = rig.mount("frozen", "--lease", "3")
+    (frozen / "guarded").write_text("first")
+    lock, guarded = (frozen / "lock").open("wb"), os.open(frozen / "guarded", os.O_RDWR)
+    fcntl.flock(lock, fcntl.LOCK_EX)
+    rig.mounts[frozen].send_signal(signal.SIGSTOP)
+    eventually(lambda: is_free(b / "lock"), "the end of the lease", 2 * SECONDS)
+    (b / "guarded").write_text("other")
+    rig.mounts[frozen].send_signal(signal.SIGCONT)
+
+    os.write(guarded, b"stale")
+    with fails_with(errno.EIO):
+        (frozen / "guarded").unlink()
+    fcntl.flock(lock, fcntl.LOCK_UN)
+    with fails_with(errno.EIO):
+        os.close(guarded)
+    lock.close()
+    assert (frozen / "guarded").read_text() == "other"
+    (frozen / "guarded").unlink()
+
+
+def test_a_dead_primary_is_a_pause_and_nothing_runs_twice(rig, a):
+    primary = max(replica["view"] or 0 for replica in Helpers.status(rig.directory)["replicas"]) % 4
+
+    def numbers():
+        yield from range(2)
+        threading.Timer(0.005, rig.kill_replicas, [primary]).start()
+        yield from range(2, 8)
+        eventually(lambda: primary not in rig.replicas, "the kill")
+        yield from range(8, 10)
+
+    append_lines(a / "pause", b"a", numbers())
+    assert_lines(a / "pause", (b"a",), 10)
+
+
+def contents_of(number):
+    random = Random(number)
+    return random.randbytes(random.choice((10, 5000, 150_000)))
+
+
+def write_until_it_fails(folder, numbers, synced):
+    with suppress(OSError):
+        for number in numbers:
+            with (folder / str(number)).open("wb", buffering=0) as file:
+                file.write(contents_of(number))
+                os.fsync(file.fileno())
+                synced.append(number)
+
+
+def test_synced_files_survive_the_death_of_everything(rig, a, b):
+    """All replicas and one mount are killed in the middle of writing. On the other mount programs wait."""
+    (a / "day").mkdir()
+    numbers, synced = count(), []
+    with ThreadPoolExecutor() as pool:
+        for _ in range(3):
+            pool.submit(write_until_it_fails, a / "day", numbers, synced)
+        try:
+            eventually(lambda: len(synced) >= 9, "files", SECONDS)
+        finally:
+            kill(*rig.replicas.values(), rig.mounts[a])
+            rig.kill_replicas()
+
+    with (
+        program(sys.executable, "-ISc", MKDIR_UNDER_SIGNALS, b / "patient") as patient,
+        program("cat", b / "day" / "0") as impatient,
+    ):
+        eventually(lambda: waits_for_the_mount(impatient), "a wait", SECONDS)
+        impatient.send_signal(signal.SIGINT)
+        assert impatient.wait(SECONDS) == -signal.SIGINT
+        assert patient.poll() is None
+        rig.start_replicas()
+        assert patient.wait(2 * SECONDS) == 0
+
+    assert rig.mount("a") == a  # over the dead mount
+    for number in synced:
+        assert (a / "day" / str(number)).read_bytes() == contents_of(number)
+
+
+def test_without_a_quorum_a_writer_can_be_killed_and_folders_unmounted(rig, a, b):
+    with program("sh", "-c", 'exec >"$0"; printf x; read line; while :; do printf %99999s; done', a / "full") as writer:
+        eventually(lambda: (a / "full").exists() and (a / "full").stat().st_size, "a write", SECONDS)
+        rig.kill_replicas()
+        writer.stdin.close()
+        eventually(lambda: waits_for_the_mount(writer), "a full buffer", SECONDS)
+        writer.send_signal(signal.SIGTERM)
+        assert writer.wait(SECONDS) == -signal.SIGTERM
+    time.sleep(1)  # so that the kernel's cache cannot answer for the mounts
+
+    with program("cat", a / "full") as waiting:
+        eventually(lambda: waits_for_the_mount(waiting), "a wait", SECONDS)
+        rig.mounts[a].terminate()
+        unmount(b)
+        assert waiting.wait(SECONDS) != 0
+    assert rig.mounts[b].wait(SECONDS) == 0
+    assert rig.mounts[a].wait(SECONDS) == 1
+    assert "the cluster has not confirmed" in rig.log("a")
+    assert not device.is_mounted(a)
+    assert not device.is_mounted(b)
