@@ -142,6 +142,17 @@ random-scripts: $(VENV)/.installed-for-development native  ## 100,000 random Lua
 rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier commit under load, and check that nothing is lost; ARGS="--from COMMIT".
 	@$(BIN)/python tools/rolling_upgrade.py $(ARGS)
 
+# Others' tests of file systems: from the PATH, or else built into the virtual environment.
+with_judge = export PATH="$$PATH:$(abspath $(VENV))/judges/bin"; \
+  type -P $(1) >/dev/null || cargo install --debug --root $(VENV)/judges $(1)@$(2) || exit; cd tests &&
+
+.PHONY: mount-pjdfstest mount-fsx
+mount-pjdfstest: $(VENV)/.installed native  ## pjdfstest's cases of POSIX on a FUSE mount, as root; ARGS="rename chmod" chooses.
+	@$(call with_judge,pjdfstest,0.2.2) $(abspath $(BIN))/python -m files.fuse.judges pjdfstest $(ARGS)
+
+mount-fsx: $(VENV)/.installed native  ## 200,000 operations of fsx on a FUSE mount while replicas are killed in turn; ARGS="--operations 5000 --seed 7".
+	@$(call with_judge,fsx,0.3.2) $(abspath $(BIN))/python -m files.fuse.judges fsx $(ARGS)
+
 clean:  ## Remove the virtual environment and what tools have cached. Clusters' folders stay.
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
