@@ -100,6 +100,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis.migration": {"errors", "gateways", "redis.engine", "redis.gateway", "redis.rdb"},
     "files.client": {"client", "errors", "files.protocol"},
     "files.fuse": {"client", "errors", "files.client", "files.protocol"},
+    "files.nfs": {"errors", "files.client", "files.protocol"},
     "files.text": {"errors", "files.protocol"},
     "files.tools": {"files.protocol"},
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
@@ -112,6 +113,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("auth", "backup", "client", "config", "core", "errors", "folder", "gateways", "generals", "local"),
         *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
         *(
+            *("files.client", "files.nfs", "files.protocol"),
             "lab.run_file",
             "lab.sim",
             "lab.small_worlds",

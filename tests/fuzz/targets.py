@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from fuzz import access, backups, folders, hostile, ports, reading, resp
+from fuzz import access, backups, folders, hostile, nfs, ports, reading, resp
 
 TARGETS: dict[str, Callable[[bytes], object]] = {
     "codec": reading.codec,
@@ -25,6 +25,8 @@ TARGETS: dict[str, Callable[[bytes], object]] = {
     "connection": resp.connection,
     "parser": resp.parser,
     "service": resp.service,
+    "nfs-records": nfs.records,
+    "nfs-calls": nfs.calls,
     "cluster-file": folders.cluster_file,
     "replica-file": folders.replica_file,
     "key-file": folders.key_file,

@@ -18,7 +18,15 @@ from samples import short_and_long
 
 TIMES = int(os.environ.get("QUORATE_FUZZ_TIMES", "1"))
 """How much longer than in the test suite."""
-EXAMPLES = {"replica": 60, "padded": 20, "rules": 20, "listener": 60, "service": 120, "connection": 150}
+EXAMPLES = {
+    "replica": 60,
+    "padded": 20,
+    "rules": 20,
+    "listener": 60,
+    "service": 120,
+    "connection": 150,
+    "nfs-calls": 80,
+}
 """How many fresh inputs a target gets; others are quick."""
 EXAMPLES_OF_OTHERS = 300
 KEPT = [(target, path) for target in TARGETS for path in corpus_of(target)]

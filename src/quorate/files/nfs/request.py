@@ -1,0 +1,68 @@
+"""What a procedure is given: the export, and one call with the file that it is about."""
+
+from __future__ import annotations
+
+import secrets
+from dataclasses import dataclass, field
+from typing import Final, TypeVar
+
+from quorate.files.client import AsyncFiles
+from quorate.files.nfs import rpc
+from quorate.files.nfs.admission import ExportName, Handle, Handles
+from quorate.files.nfs.xdr import opaque, words
+from quorate.files.protocol.limits import NAME_BYTES_MAX, TRANSFER_BYTES_MAX
+from quorate.files.protocol.operations import DEFAULT_VOLUME, Operation, Query
+from quorate.files.protocol.results import Result
+
+R = TypeVar("R", bound=Result)
+
+VERIFIER_BYTES: Final = 8
+READ_BYTES_MAX: Final = 128 << 10
+"""Of a read or a listing. Results above 256 KiB, attributes included, would have to be ordered."""
+_HANDLE_BYTES_MAX: Final = 64
+
+
+@dataclass(frozen=True)
+class Export:
+    """A volume, as one run of the gateway serves it."""
+
+    files: AsyncFiles
+    handles: Handles
+    name: ExportName
+    volume: bytes = DEFAULT_VOLUME
+    write_bytes_max: int = TRANSFER_BYTES_MAX
+    write_verifier: bytes = field(default_factory=lambda: secrets.token_bytes(VERIFIER_BYTES))
+    """It changes when the gateway restarts, and only then. A client that sees it change writes again."""
+
+
+class Request:
+    """A call of NFS. Its first argument, a handle, has been read and checked."""
+
+    def __init__(self, export: Export, call: rpc.Call) -> None:
+        self.export: Final = export
+        self.arguments: Final = call.arguments
+        self._call = call
+        self._handle = self._read_handle()
+        self.inode: Final = self._handle.inode
+
+    def read_inode(self) -> int:
+        """The next argument, which is another handle."""
+        return self._read_handle().inode
+
+    def read_name(self, at_most: int = NAME_BYTES_MAX) -> bytes:
+        """The next argument, which is a name. Of one that is too long, just enough is kept to have it refused."""
+        return self.arguments.opaque()[: at_most + 1]
+
+    def handle_of(self, inode: int) -> bytes:
+        """`nfs_fh3` of another file, for the same mount."""
+        return opaque(self.export.handles.seal(Handle(self._handle.mount, inode)))
+
+    async def run(self, operation: Operation[R], *after: Operation[Result]) -> R:
+        """Have the cluster execute an operation for the caller, in one transaction with those that it comes *after*.
+
+        A client repeats a call that got no reply, perhaps to a new gateway. The token gets it the first answer."""
+        token = b"" if isinstance(operation, Query) else self._handle.mount + words(self._call.xid)
+        return await self.export.files.run(operation, self._call.caller, after=after, token=token)
+
+    def _read_handle(self) -> Handle:
+        return self.export.handles.open(self.arguments.opaque(_HANDLE_BYTES_MAX))

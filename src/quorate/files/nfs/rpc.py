@@ -1,0 +1,111 @@
+"""ONC RPC (RFC 5531) on TCP: the marks that cut a stream into records, the header of a call, and replies."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+from quorate.files.nfs.xdr import Malformed, Reader, words
+from quorate.files.protocol.calls import Caller
+from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
+
+MARK_BYTES: Final = 4
+RECORD_BYTES_MAX: Final = TRANSFER_BYTES_MAX + 4096
+"""The largest write, with its headers."""
+AUTH_NONE: Final = 0
+AUTH_SYS: Final = 1
+NOBODY: Final = Caller(65534, 65534)
+
+_LAST_FRAGMENT: Final = 1 << 31
+_VERSION: Final = 2
+_CALL, _REPLY = 0, 1
+_ACCEPTED, _DENIED = 0, 1
+_RPC_MISMATCH, _AUTH_ERROR = 0, 1
+_AUTH_BADCRED: Final = 1
+_AUTH_BYTES_MAX: Final = 400
+_MACHINE_NAME_BYTES_MAX: Final = 255
+_GROUPS_MAX: Final = 16
+
+
+class Outcome(IntEnum):
+    """`accept_stat`: whether the procedure was run."""
+
+    SUCCESS = 0
+    PROG_UNAVAIL = 1
+    PROG_MISMATCH = 2
+    PROC_UNAVAIL = 3
+    GARBAGE_ARGS = 4
+
+
+class Call(NamedTuple):
+    """A call whose header has been read."""
+
+    xid: int
+    """The client's number for the call. A retransmission has the same."""
+    program: int
+    version: int
+    procedure: int
+    caller: Caller
+    arguments: Reader
+
+
+class Denied(Exception):
+    """A call has a version of RPC or credentials that are not supported."""
+
+    def __init__(self, xid: int, *reason: int) -> None:
+        super().__init__(xid, *reason)
+        self.reply: Final = words(xid, _REPLY, _DENIED, *reason)
+
+
+def read_mark(mark: bytes, received: int) -> tuple[int, bool]:
+    """The size of the fragment that follows, and whether it ends its record, of which so many bytes were *received*.
+
+    Raises Malformed for a record that is too large or makes no progress, so that nobody waits for its bytes."""
+    is_last, size = divmod(int.from_bytes(mark), _LAST_FRAGMENT)
+    if received + size > RECORD_BYTES_MAX:
+        raise Malformed(f"a record has more than {RECORD_BYTES_MAX} bytes")
+    if not size and not is_last:
+        raise Malformed("a fragment is empty")
+    return size, bool(is_last)
+
+
+def mark_of(record: bytes) -> bytes:
+    """What precedes a record that is sent in one fragment."""
+    return words(_LAST_FRAGMENT | len(record))
+
+
+def read_call(record: bytes) -> Call:
+    """Raises Denied, or Malformed if this is no call, so that there is nothing to reply to."""
+    reader = Reader(record)
+    xid = reader.word()
+    if reader.word() != _CALL:
+        raise Malformed("the message is no call")
+    if reader.word() != _VERSION:
+        raise Denied(xid, _RPC_MISMATCH, _VERSION, _VERSION)
+    program, version, procedure = reader.word(), reader.word(), reader.word()
+    try:
+        caller = _read_caller(reader)
+        _read_authentication(reader)  # the verifier, which neither flavour uses
+    except Malformed:
+        raise Denied(xid, _AUTH_ERROR, _AUTH_BADCRED) from None
+    return Call(xid, program, version, procedure, caller, reader)
+
+
+def reply(call: Call, outcome: Outcome, body: bytes = b"") -> bytes:
+    """The reply to a call that was not denied."""
+    return words(call.xid, _REPLY, _ACCEPTED, AUTH_NONE, 0, outcome) + body
+
+
+def _read_authentication(reader: Reader) -> tuple[int, Reader]:
+    return reader.word(), Reader(reader.opaque(_AUTH_BYTES_MAX))
+
+
+def _read_caller(reader: Reader) -> Caller:
+    flavour, body = _read_authentication(reader)
+    if flavour == AUTH_NONE:
+        return NOBODY
+    if flavour != AUTH_SYS:
+        raise Malformed(f"credentials of flavour {flavour}")
+    _stamp, _machine = body.word(), body.opaque(_MACHINE_NAME_BYTES_MAX)
+    uid, gid = body.word(), body.word()
+    return Caller(uid, gid, tuple(body.word() for _ in range(body.word(_GROUPS_MAX))))
