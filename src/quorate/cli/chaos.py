@@ -187,7 +187,9 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
     progress.tell(0, f"seed {terms.seed}; the same plan again: {again}")
     if terms.why_no_partitions is not None:
         progress.tell(0, f"no partitions, for there can be no network namespaces here: {terms.why_no_partitions}")
-    gateways = [(LOOPBACK, port) for port in free_ports(len(GATEWAYS))] if describe(terms.service).gateway else []
+    description = describe(terms.service)
+    uses_gateways = description.gateway and description.callers
+    gateways = [(LOOPBACK, port) for port in free_ports(len(GATEWAYS))] if uses_gateways else []
     async with _cluster(folder, terms, gateways) as (machines, clients):
         course = Course(machines, clients[0], _callers(terms, clients, gateways), progress.tell)
         try:

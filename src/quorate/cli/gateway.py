@@ -35,7 +35,7 @@ from quorate.redis.gateway.limits import SHORT_COMMAND_BYTES
 from quorate.redis.gateway.scanner import split_arguments
 from quorate.redis.gateway.users import DEFAULT, Users
 from quorate.runtime.telemetry import configure_logging
-from quorate.services.registry import describe, descriptions, resolve
+from quorate.services.registry import Gateway, descriptions, gateway_name, resolve
 
 REDIS: Final = "redis"
 PASSWORD_FILE: Final = "redis.password"
@@ -47,16 +47,20 @@ PASSWORD_SECONDS: Final = 2.0
 
 
 class _Gateways(click.Group):
-    """Has a command for each service with a gateway, under the service's name."""
+    """Has a command for each service with a gateway."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """The services that have a gateway."""
-        return [name for name, description in descriptions().items() if description.gateway]
+        """The names of the gateways."""
+        return list(_gateways())
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Import the command."""
-        found = describe(cmd_name).gateway
+        found = _gateways().get(cmd_name)
         return None if found is None else cast(click.Command, resolve(found.command))
+
+
+def _gateways() -> dict[str, Gateway]:
+    return {gateway_name(service): found.gateway for service, found in descriptions().items() if found.gateway}
 
 
 @click.group(cls=_Gateways)

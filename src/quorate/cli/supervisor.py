@@ -22,7 +22,7 @@ from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer
 from quorate.runtime.durability import STORAGE_FOLDER
 from quorate.runtime.inspection import CONNECTED
 from quorate.services.loading import source_of
-from quorate.services.registry import Gateway, describe
+from quorate.services.registry import Gateway, describe, gateway_name
 
 PROGRESS_SECONDS: Final = 10.0
 """How often the start says which replicas it waits for."""
@@ -65,6 +65,7 @@ class Supervisor:
         self._quorums = quorums_of(cluster.configuration.replica_count)
         self._children = Children()
         self._replicas: dict[int, Child] = {}
+        self._gateway: Child | None = None
         self._end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._is_starting = True
         self._primary = 0
@@ -97,7 +98,11 @@ class Supervisor:
             await self._start(client)
             self._is_starting = False
             self._explain()
-            await self._watch_views(client)
+            passing_on = asyncio.create_task(self._pass_on_gateway())
+            try:
+                await self._watch_views(client)
+            finally:
+                passing_on.cancel()
 
     # ------------------------------------------------------------------------------------------- starting
 
@@ -170,12 +175,16 @@ class Supervisor:
         return self._replicas[replica_id].pid
 
     async def _start_gateway(self, listener: Listener) -> None:
-        arguments = ["gateway", self._service, str(self._cluster.client()), "--listen", str(listener)]
+        arguments = ["gateway", gateway_name(self._service), str(self._cluster.client()), "--listen", str(listener)]
         arguments += ["--log-level", self._log_level]
         child = await self._children.start("the gateway", arguments, self._gateway_ended, output=PIPE)
-        if not await child.first_line():  # that connections are accepted there may be the work of another program
+        words = await child.next_words()
+        if not words:  # that connections are accepted there may be the work of another program
             await asyncio.Event().wait()  # it ends: `_gateway_ended` tells that, and ends this
         say(f"the gateway is up: {listener.gateway.protocol} protocol at {listener}, pid {child.pid}")
+        for line in words.splitlines()[1:]:
+            say(line)
+        self._gateway = child
 
     async def _start_page(self) -> None:
         """The lab page. The cluster does not need it, so nobody minds if it ends."""
@@ -194,6 +203,8 @@ class Supervisor:
             gateway, host, port = self._listener
             for example in gateway.examples(host, port, f"{command} invoke {client} --"):
                 say(f"  {example}")
+        for example in describe(self._service).examples(command, client):
+            say(f"  {example}")
         say(f"  {command} status {directory}")
         if describe(self._service).load:
             say(f"  {command} bench {directory}")
@@ -207,6 +218,11 @@ class Supervisor:
         say("Ctrl-C stops everything.")
 
     # ------------------------------------------------------------------------------------------- watching
+
+    async def _pass_on_gateway(self) -> None:
+        """Show what the gateway says, such as the way to mount once more."""
+        while self._gateway is not None and (words := await self._gateway.next_words()):
+            say(words.removesuffix("\n"))
 
     async def _watch_views(self, client: AsyncClient) -> None:
         """Report when the replicas have elected a new primary."""
@@ -248,7 +264,7 @@ class Supervisor:
         self._finish(FAILED)
 
     def _gateway_command(self) -> str:
-        return f"{own_name()} gateway {self._service} {self._cluster.client()} --listen {self._listener}"
+        return f"{own_name()} gateway {gateway_name(self._service)} {self._cluster.client()} --listen {self._listener}"
 
 
 def describe_failed_switch(report: Mapping[str, Any], error: QuorateError) -> str:

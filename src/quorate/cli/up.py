@@ -74,7 +74,8 @@ class Wanted(NamedTuple):
     "--redis",
     "address",
     metavar="HOST:PORT",
-    help=f"Where the service's gateway listens, if it has one.  [default for redis: {LOOPBACK}:6379]",
+    help=f"Where the service's gateway listens, if it has one.  "
+    f"[default for redis: {LOOPBACK}:6379; for files: {LOOPBACK}:2049]",
 )
 @click.option("--no-gateway", "--no-redis", "no_gateway", is_flag=True, help="Start no gateway.")
 @click.option("--fresh", is_flag=True, help="Start from an empty state, whatever the folder holds.")

@@ -3,10 +3,12 @@
 from typing import Final
 
 from quorate.files.protocol.calls import is_refusal
-from quorate.services.registry import Description, lazy
+from quorate.services.registry import Description, Gateway, lazy
 
 DESCRIPTION: Final = Description(
     service="quorate.files.engine.service:FileService",
+    gateway=Gateway(protocol="NFS", command="quorate.cli.gateway_nfs:nfs", port=2049, name="nfs"),
+    examples=lazy("quorate.files.tools:examples"),
     encode=lazy("quorate.files.text:encode"),
     for_people=lazy("quorate.files.text:for_people"),
     for_programs=lazy("quorate.files.text:for_programs"),

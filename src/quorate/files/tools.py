@@ -1,4 +1,4 @@
-"""The calls with which the file service is measured and simulated."""
+"""The calls with which the file service is measured and simulated, and the commands that `quorate up` suggests."""
 
 from __future__ import annotations
 
@@ -14,6 +14,11 @@ from quorate.files.protocol.operations import FOUND, ROOT
 _NAMES: Final = (b"a", b"b", b"c", b"\xff")
 _OFFSETS: Final = (0, 5, 300, 1 << 16, 1 << 22, 1 << 40)
 """Some make a file's tree grow. All are near the start of a block, so that the state stays small."""
+
+
+def examples(quorate: str, client: str) -> list[str]:
+    """The other way to mount. The gateway tells its own, because only it knows the export's name."""
+    return [f"{quorate} mount {client} FOLDER    # with FUSE in place of NFS: locks and appends work across mounts"]
 
 
 def load(only_reads: bool) -> Iterator[bytes]:

@@ -36,6 +36,10 @@ class Child:
         """What it says first, where its output is a pipe; nothing, when it ends without a word."""
         return b"" if self.process.stdout is None else await self.process.stdout.readline()
 
+    async def next_words(self) -> str:
+        """What it says next, where its output is a pipe; nothing, when it has ended. A short write comes whole."""
+        return "" if self.process.stdout is None else (await self.process.stdout.read(1 << 16)).decode(errors="replace")
+
     def how_it_ended(self) -> str:
         """For people: its exit code, or what killed it."""
         code = self.process.returncode

@@ -36,14 +36,17 @@ class Gateway(NamedTuple):
     protocol: str
     """The protocol's name, for people."""
     command: str
-    """The click command behind `quorate gateway SERVICE`, as `module:name`. It takes a client's folder, `--listen`,
-    `--timeout`, `--wait` and `--log-level`, and prints one line when it listens."""
+    """The click command behind `quorate gateway NAME`, as `module:name`. It takes a client's folder, `--listen` and
+    `--log-level`, and for `chaos` also `--timeout` and `--wait`. It prints one line when it listens. `quorate up`
+    passes on whatever else it prints."""
     port: int
     """Where `quorate up` lets it listen by default."""
     option: str = "--gateway"
     """The option of `quorate up` that error messages name for its address."""
     examples: Callable[[str, int, str], Sequence[str]] = lambda host, port, invoke: ()
     """Command lines that `quorate up` suggests. *invoke* is the start of a `quorate invoke` for this cluster."""
+    name: str | None = None
+    """The NAME of its command, if that is not the service's."""
 
 
 class Description(NamedTuple):
@@ -54,7 +57,7 @@ class Description(NamedTuple):
     service: str
     """What replicas run: `module:Class`, or a module with replicated classes."""
     gateway: Gateway | None = None
-    """For `up`, `gateway` and `chaos`."""
+    """For `up` and `gateway`; and for `chaos`, if there are `callers` to use it."""
     encode: Callable[[Sequence[bytes]], bytes] = b" ".join
     """For `invoke` and `bench`: the operation that the words of a command line stand for."""
     for_people: Callable[[bytes], str] = _as_text
@@ -74,6 +77,8 @@ class Description(NamedTuple):
     callers: Callable[[Sequence[Any], Sequence[tuple[str, int]], int], Any] | None = None
     """For `chaos`, instead of the dialect: makes a `lab.chaos.course.Work` from clients, the gateways' addresses and a
     seed."""
+    examples: Callable[[str, str], Sequence[str]] = lambda quorate, client: ()
+    """For `up`: command lines that need no gateway. It is given the program's name and the client's folder."""
 
 
 def describe(name: str) -> Description:
@@ -86,6 +91,12 @@ def describe(name: str) -> Description:
 def descriptions() -> dict[str, Description]:
     """All built-in services, by their names."""
     return {name: describe(name) for name in BUILT_IN}
+
+
+def gateway_name(service: str) -> str:
+    """What follows `quorate gateway` for a service that has one."""
+    gateway = describe(service).gateway
+    return service if gateway is None or gateway.name is None else gateway.name
 
 
 @cache

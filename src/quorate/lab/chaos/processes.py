@@ -17,6 +17,7 @@ from quorate.lab.attack.paths import Path as LinkPath
 from quorate.lab.chaos.members import GATEWAYS
 from quorate.local.processes import Child, Children
 from quorate.runtime.durability import storage_of
+from quorate.services.registry import gateway_name
 
 _GATEWAY_SECONDS: Final = 30.0
 _PATIENCE_SECONDS: Final = 600.0
@@ -84,7 +85,7 @@ class LocalMachines:
     async def _start_gateway(self, gateway: int) -> None:
         host, port = self._gateway_addresses[gateway]
         service, folder = self._cluster.configuration.service, self._cluster.path / GATEWAYS[gateway]
-        arguments = ["gateway", service, str(folder), "--listen", f"{host}:{port}"]
+        arguments = ["gateway", gateway_name(service), str(folder), "--listen", f"{host}:{port}"]
         arguments += ["--timeout", str(_GATEWAY_SECONDS), "--wait", str(_PATIENCE_SECONDS)]
         self._gateways[gateway] = await self._start(GATEWAYS[gateway], arguments, ())
 

@@ -1,0 +1,172 @@
+"""`quorate gateway nfs`: serves a volume of the file service to NFS clients."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shlex
+import signal
+import sys
+from contextlib import AsyncExitStack, suppress
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import click
+import uvloop
+
+import quorate
+from quorate.cli.gateway import connects
+from quorate.cli.native_notice import log_if_native_is_missing
+from quorate.cli.options import Seconds
+from quorate.cli.output import print_json, say
+from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.client.aio import CONNECT_SECONDS, AsyncClient
+from quorate.client.request_sizes import largest_operation
+from quorate.config import ClusterConfiguration
+from quorate.errors import ConfigurationError
+from quorate.files.client import AsyncFiles
+from quorate.files.nfs.admission import ALL_PORTS, RESERVED_PORTS, ExportName, Handles
+from quorate.files.nfs.directions import Directions
+from quorate.files.nfs.programs import answer
+from quorate.files.nfs.request import Export
+from quorate.files.nfs.server import listening
+from quorate.files.protocol.limits import TRANSFER_BYTES_MAX, UNIT_BYTES
+from quorate.files.protocol.operations import DEFAULT_VOLUME, GetRoot
+from quorate.folder import load_client
+from quorate.local.addresses import LOOPBACK, parse_address
+from quorate.runtime.telemetry import configure_logging
+
+_SERVICE: Final = "files"
+_OPERATION_BYTES_MIN: Final = 2 * UNIT_BYTES
+"""Room for the smallest write that is offered, and for the longest symbolic link."""
+
+
+class _Listener(NamedTuple):
+    """Where NFS clients connect, and how the user learns of it."""
+
+    host: str
+    port: int
+    source_ports: range
+    as_json: bool
+
+    def announce(self, headline: str, name: str) -> None:
+        """Say how to use an export's name. It is one write, which `quorate up` passes on as a whole."""
+        directions = Directions(self.host, self.port, name)
+        mount, url = directions.mount_command(sys.platform), directions.url()
+        if self.as_json:
+            place = {"protocol": "nfs", "host": self.host, "port": self.port, "pid": os.getpid()}
+            print_json({**place, "export": f"/{name}", "mount": mount, "url": url})
+            return
+        sudo = "sudo " if self.source_ports == RESERVED_PORTS else ""
+        say(f"{headline}\n  sudo {mount} FOLDER\n  {sudo}nfs-ls {shlex.quote(url)}")
+
+    def announce_next(self, name: str) -> None:
+        """A mount must not fail because nobody reads the output any more."""
+        with suppress(OSError):
+            self.announce("The export was mounted. For another mount:", name)
+
+
+@click.command()
+@click.argument("client_dir", type=click.Path(path_type=Path))
+@click.option("--listen", default=f"{LOOPBACK}:2049", show_default=True, help="Where NFS clients connect.")
+@click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to export.")
+@click.option(
+    "--any-port",
+    is_flag=True,
+    help="Admit clients that are not root. Then only the export's name and the file handles keep other users out.",
+)
+@click.option(
+    "--wait",
+    "patience",
+    default=CONNECT_SECONDS,
+    show_default=True,
+    type=Seconds(),
+    help="Seconds that it waits for the cluster when it starts. One that may start before the replicas needs more.",
+)
+@click.option("--json", "as_json", is_flag=True, help="Say how to mount as JSON: one document for each name.")
+@click.option(
+    "--log-level",
+    type=click.Choice(["debug", "info", "warning", "error"]),
+    default="warning",
+    show_default=True,
+    help="What is logged on standard error.",
+)
+@passphrase_option
+def nfs(
+    client_dir: Path, listen: str, volume: str, any_port: bool, patience: float, as_json: bool, log_level: str
+) -> None:
+    """Serve NFS version 3 until Ctrl-C or SIGTERM.
+
+    CLIENT_DIR is the folder of the client that the gateway is towards the cluster. The gateway prints a `mount`
+    command, and a URL for libnfs' tools. The export's name in them is a secret that works once; after each mount the
+    next one is printed. Mounts outlast a restart of the gateway. Unmount before you stop it for good.
+
+    Only connections from ports below 1024 are admitted, which need root. NFS is not encrypted, so run a gateway on
+    each machine that mounts.
+
+    \b
+    Example:  quorate gateway nfs quorate-data/client
+              quorate gateway nfs camera --volume photos --listen 127.0.0.1:2050
+
+    Exit codes: 0 stopped by a signal; 1 the cluster could not be reached in time; 2 an option or the folder is wrong,
+    or the address cannot be had.
+    """
+    listener = _Listener(*parse_address(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json)
+    key_pair, configuration = load_client(client_dir, ask_passphrase)
+    _check_cluster(client_dir, configuration)
+    configure_logging("text", log_level)
+    log_if_native_is_missing()
+    # The domain is new after a restore, when inode numbers may come to stand for other files.
+    handles = Handles(key_pair.derive(b"nfs handles" + configuration.domain() + os.fsencode(volume)))
+    uvloop.run(_serve(listener, client_dir, handles, os.fsencode(volume), patience))
+
+
+def _check_cluster(client_dir: Path, configuration: ClusterConfiguration) -> None:
+    if configuration.service != _SERVICE:
+        raise ConfigurationError(
+            f"{client_dir} is of a cluster that replicates {configuration.service}; an NFS gateway needs one that "
+            f"replicates {_SERVICE}: quorate init DIR --service {_SERVICE}"
+        )
+    if largest_operation(configuration) < _OPERATION_BYTES_MIN:
+        raise ConfigurationError(
+            f"{client_dir} is of a cluster whose request_bytes_max is too small for NFS; "
+            f"it needs one with {2 * _OPERATION_BYTES_MIN} or more"
+        )
+
+
+def _write_bytes_max(configuration: ClusterConfiguration) -> int:
+    """The largest power of two that fits into a request, with the rest of its call."""
+    room = largest_operation(configuration) - UNIT_BYTES
+    return min(1 << room.bit_length() - 1, TRANSFER_BYTES_MAX)
+
+
+async def _serve(listener: _Listener, client_dir: Path, handles: Handles, volume: bytes, patience: float) -> None:
+    """Serve until a signal comes. The address is opened first, so that a problem with it shows at once."""
+    is_over = asyncio.Event()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        asyncio.get_running_loop().add_signal_handler(number, is_over.set)
+    host, port = listener.host, listener.port
+    async with AsyncExitStack() as stack:
+        client = await stack.enter_async_context(quorate.connect(client_dir, wait_seconds=0))
+        name = ExportName(listener.announce_next)
+        export = Export(AsyncFiles(client), handles, name, volume, _write_bytes_max(client.configuration))
+        try:
+            await stack.enter_async_context(listening(partial(answer, export), host, port, listener.source_ports))
+        except OSError as error:
+            raise ConfigurationError(f"--listen {host}:{port}: {error.strerror}; name another address") from error
+        if await connects(client, patience, is_over):
+            await _check_volume(client, volume, patience)
+            advice = "The export's name works once. To mount it, or to list it with libnfs:"
+            listener.announce(f"NFS protocol at {host}:{port}\n{advice}", name.current)
+            await is_over.wait()
+
+
+async def _check_volume(client: AsyncClient, volume: bytes, patience: float) -> None:
+    """Tell of a wrong volume at the start. A cluster that is slow to answer is no reason to give up: mounts wait."""
+    try:
+        with suppress(quorate.RequestTimeout):
+            await AsyncFiles(client, timeout=min(patience, CONNECT_SECONDS)).run(GetRoot(volume))
+    except OSError as error:
+        reason = "this client may not use it" if isinstance(error, PermissionError) else "there is no such volume"
+        raise ConfigurationError(f"--volume {os.fsdecode(volume)}: {reason}; name another") from error
