@@ -133,6 +133,11 @@ redis-py: $(VENV)/.installed  ## redis-py's own tests against a cluster of four,
 applications: $(VENV)/.installed  ## Celery, BullMQ and others that use Redis, unchanged, while the primary is killed; ARGS="celery bullmq" chooses.
 	@nice -n 10 $(BIN)/python tools/applications/run.py $(ARGS)
 
+.PHONY: nfs-guest packages-for-nfs-guest
+nfs-guest: $(VENV)/.installed native packages-for-nfs-guest  ## pjdfstest through the NFS gateway, with Linux' own client in qemu; ARGS="crashes mounts programs" runs other checks.
+	@PATH="$$PATH:$(BIN)" type -P pjdfstest >/dev/null || cargo install --quiet --debug --root $(VENV) --version 0.2.2 pjdfstest
+	@PATH="$$PATH:$(abspath $(BIN))" $(BIN)/python tools/nfs_guest/run.py $(ARGS)
+
 .PHONY: random-scripts
 random-scripts: $(VENV)/.installed-for-development native  ## 100,000 random Lua scripts at replicas with other hash seeds, libraries and free memory; ARGS=5000 runs fewer.
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest lupa==2.4 hiredis==3.0.0 msgspec==0.19.0
@@ -186,6 +191,10 @@ packages-for-test: packages-for-chaos
 
 packages-for-chaos:
 	@type -P ip >/dev/null || [ "$$(id -u)" != 0 ] || $(call apt_install,iproute2)  # else what needs it is skipped
+
+NFS_GUEST_PACKAGES := qemu-system-x86 busybox-static kmod socat libtirpc3 netbase git
+packages-for-nfs-guest:
+	@dpkg --status $(NFS_GUEST_PACKAGES) >/dev/null 2>&1 || $(call apt_install,$(NFS_GUEST_PACKAGES))
 
 packages-for-bench: packages-for-test
 	@type -P etcd >/dev/null || $(call apt_install,etcd-server) || $(call apt_install,etcd)

@@ -1,0 +1,72 @@
+# What the guest does: the checks that /job/checks names. A line that begins with "please " is a request to run.py.
+
+mount_at() {  # with the command that the gateway has printed last
+  echo "please tell how to mount"
+  until [ -s /job/mount ]; do sleep 0.2; done
+  local words=($(< /job/mount))
+  rm /job/mount
+  mkdir -p "$1"
+  mount.nfs "${words[-1]}" "$1" -o "${words[-2]}"  # what `mount` would run
+}
+
+check_pjdfstest() {
+  pjdfstest --configuration-file /job/pjdfstest.toml --path "$PWD" > /job/pjdfstest.log 2>&1 || true  # run.py judges it
+}
+
+change_something() {
+  number=$((number + 1))
+  mkdir "$number"  # each of these would fail if it were executed twice
+  mv "$number" "$number.moved"
+  cp /tmp/plain "$number.moved/copy"
+}
+
+check_crashes() {
+  head -c 1500000 /dev/urandom > /tmp/plain
+  cp /tmp/plain open
+  exec 3< open
+  number=0
+  for victims in primary everything; do
+    change_something
+    echo "please kill $victims"
+    until [ -e "/job/killed-$victims" ]; do change_something; done
+    change_something
+  done
+  echo 3 > /proc/sys/vm/drop_caches
+  cmp /tmp/plain - <&3
+  for made in $(seq "$number"); do cmp /tmp/plain "$made.moved/copy"; done
+  echo "$number copies are whole"
+}
+
+check_mounts() {
+  mount_at /other
+  for text in first second third; do  # no pause: open must not trust the cache
+    echo "$text" > shared
+    [ "$(< /other/mounts/shared)" = "$text" ]
+  done
+  flock shared flock --nonblock /other/mounts/shared echo "locks are local: both mounts hold one"
+  umount /other
+}
+
+check_programs() {
+  git init --quiet --initial-branch main first
+  echo 'int main(void) { return 0; }' > first/main.c
+  git -C first add .
+  git -C first -c user.name=guest -c user.email=guest@localhost commit --quiet --message main
+  git clone --quiet first second
+  git -C second fsck --no-progress
+  make --silent -C second main CC=gcc
+  second/main
+  mkdir third
+  tar -cf - -C second . | tar -xpf - -C third
+  diff -r second third
+  rm -r first second third
+}
+
+uname -sr
+mount_at /mnt || exit
+grep /mnt /proc/mounts
+for name in $(< /job/checks); do
+  mkdir "/mnt/$name"
+  (set -eo pipefail; cd "/mnt/$name"; "check_$name")
+  [ $? != 0 ] || echo "$name" >> /job/finished
+done

@@ -1,0 +1,157 @@
+"""Test the NFS gateway with Linux' own client: `make nfs-guest`, or with ARGS="crashes mounts programs".
+
+Four replicas and the gateway run on this machine. The client runs in qemu, so it needs neither KVM nor NFS in this
+machine's kernel. The guest sees /usr, read-only, and its network leads to the gateway and nowhere else. Emulation hides
+what the cluster costs, so this measures no speed.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import Final
+
+from quorate.config import Settings
+from quorate.folder import create_cluster
+from quorate.local.addresses import LOOPBACK, free_ports
+
+HERE: Final = Path(__file__).resolve().parent
+BUILT: Final = HERE.parents[1] / "build" / "nfs-guest"
+CHECKS: Final = ("pjdfstest", "crashes", "mounts", "programs")
+GATEWAY_IN_GUEST: Final = "10.0.2.100"
+SECONDS: Final = 3600
+IS_ROOT: Final = os.geteuid() == 0
+"""Only root can pass the guest's connections on from a port below 1024."""
+
+EXPECTED_FAILURES: Final = {
+    "utimensat::y2038": "NFS version 3 has no times after 2106",
+    "unlink::open_file_not_freed": "the client renames an open file instead of removing it, so it keeps a link",
+}
+
+
+class Cluster:
+    """Four replicas that sync their disks, and a gateway."""
+
+    def __init__(self, folder: Path) -> None:
+        self.port, *ports = free_ports(5)
+        self._folder = create_cluster(
+            folder, [(LOOPBACK, port) for port in ports], "files", Settings(durability="sync")
+        )
+        self._processes: list[subprocess.Popen[str]] = []
+
+    def start(self) -> None:
+        """Start all five processes."""
+        gateway = ["gateway", "nfs", self._folder.client(), "--listen", f"{LOOPBACK}:{self.port}", "--wait", "60"]
+        gateway += ["--json"] if IS_ROOT else ["--json", "--any-port"]
+        for words in (*(["replica", folder] for folder in self._folder.replicas()), gateway):
+            command = [sys.executable, "-m", "quorate", *words, "--log-level", "error"]
+            self._processes.append(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
+
+    def mount_command(self) -> str:
+        """The next one that the gateway prints."""
+        said = ""
+        for line in self._processes[-1].stdout:
+            said += line
+            if line == "}\n":
+                return json.loads(said)["mount"]
+        sys.exit("the gateway has ended")
+
+    def kill_primary(self) -> None:
+        """`kill -9` for the one that the replicas name."""
+        status = [sys.executable, "-m", "quorate", "status", self._folder.client(), "--json"]
+        replicas = json.loads(subprocess.run(status, capture_output=True, check=False).stdout)["replicas"]
+        view = max(replica["view"] or 0 for replica in replicas)
+        self._processes[view % len(replicas)].kill()
+
+    def kill(self) -> None:
+        """`kill -9` for everything."""
+        for process in self._processes:
+            process.kill()
+        while self._processes:
+            self._processes.pop().communicate()
+
+
+def qemu(job: Path, port: int) -> list[str]:
+    """The command that runs the guest."""
+    relay = f"socat -lf/dev/null -b262144 - TCP:{LOOPBACK}:{port},,nodelay" + ",,lowport" * IS_ROOT
+    return [
+        *("timeout", "--foreground", str(SECONDS), "qemu-system-x86_64", "-accel", "tcg", "-m", "1024"),
+        *("-nodefaults", "-display", "none", "-serial", "stdio", "-no-reboot"),
+        *("-kernel", str(BUILT / "vmlinuz"), "-initrd", str(BUILT / "initrd")),
+        *("-append", "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests"),
+        *("-netdev", f"user,id=net,restrict=on,ipv6=off,guestfwd=tcp:{GATEWAY_IN_GUEST}:{port}-cmd:{relay}"),
+        *("-device", "virtio-net-pci,netdev=net,romfile="),
+        *("-virtfs", "local,path=/usr,mount_tag=usr,security_model=none,readonly=on"),
+        *("-virtfs", f"local,path={job},mount_tag=job,security_model=none"),
+    ]
+
+
+def run_guest(cluster: Cluster, job: Path) -> None:
+    """Run the guest to its end, and do what it asks for."""
+    cluster.start()
+    command = qemu(job, cluster.port)
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, errors="replace") as guest:
+        try:
+            for line in map(str.rstrip, guest.stdout):
+                print(line, flush=True)
+                if line == "please tell how to mount":
+                    (job / "draft").write_text(cluster.mount_command().replace(LOOPBACK, GATEWAY_IN_GUEST))
+                    (job / "draft").rename(job / "mount")
+                elif line == "please kill primary":
+                    cluster.kill_primary()
+                    (job / "killed-primary").touch()
+                elif line == "please kill everything":
+                    cluster.kill()
+                    (job / "killed-everything").touch()
+                    cluster.start()
+        finally:
+            guest.terminate()
+
+
+def pjdfstest_has_passed(log: Path) -> bool:
+    """Whether it ran to its end, and only those cases failed that NFS cannot pass."""
+    text = log.read_text(errors="replace")
+    failures = re.findall(r"^(\S+)\s+FAILED", text, re.MULTILINE)
+    for name in failures:
+        print(f"{name} failed: {EXPECTED_FAILURES.get(name, f'UNEXPECTED, see {log}')}")
+    summary = re.search(r"^Summary: (\d+) failed.*", text, re.MULTILINE)
+    print(summary[0] if summary else f"pjdfstest has not ended, see {log}")
+    return summary is not None and int(summary[1]) == len(failures) and set(failures) <= set(EXPECTED_FAILURES)
+
+
+def main(checks: list[str]) -> int:
+    """Returns the exit code."""
+    if not set(checks) <= set(CHECKS):
+        sys.exit(f"the checks are: {' '.join(CHECKS)}")
+    subprocess.run([HERE / "build.sh", BUILT], check=True)
+    job = BUILT / "job"
+    shutil.rmtree(job, ignore_errors=True)
+    job.mkdir()
+    (job / "checks").write_text(" ".join(checks))
+    (job / "finished").touch()
+    for path in (HERE / "job.sh", HERE / "pjdfstest.toml"):
+        shutil.copy(path, job)
+    if "pjdfstest" in checks:
+        shutil.copy(shutil.which("pjdfstest") or sys.exit("pjdfstest is not on the PATH"), job)
+    with tempfile.TemporaryDirectory() as folder:
+        cluster = Cluster(Path(folder) / "cluster")
+        try:
+            run_guest(cluster, job)
+        finally:
+            cluster.kill()
+    passed = set((job / "finished").read_text().split())
+    if "pjdfstest" in passed and not pjdfstest_has_passed(job / "pjdfstest.log"):
+        passed.remove("pjdfstest")
+    for name in checks:
+        print(f"{name}: {'passed' if name in passed else 'FAILED'}")
+    return int(passed != set(checks))
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:] or ["pjdfstest"]))
