@@ -215,7 +215,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         tomli_w.dumps({"cluster_id": configuration.cluster_id, "incarnation": configuration.incarnation}),
         tomli_w.dumps({"restored": configuration.restored}),
         *_render_state_format(configuration),
-        '\n# What is replicated: "redis", "counter", "files", or "module:Class".',
+        '\n# What is replicated: "redis", "counter", "quorate.files", or "module:Class".',
         tomli_w.dumps({"service": configuration.service}),
         "\n# One value for the whole cluster. docs/reference/settings.md says how each can be changed.",
         "[settings]\n",

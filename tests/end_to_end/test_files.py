@@ -60,7 +60,7 @@ async def write_until_killed(directory, processes):
 def test_every_acknowledged_file_is_whole_after_all_replicas_are_killed(helpers, tmp_path):
     addresses = [("127.0.0.1", port) for port in free_ports(4)]
     settings = Settings(durability="sync", checkpoint_interval=8)
-    directory = create_cluster(tmp_path / "cluster", addresses, "files", settings).path
+    directory = create_cluster(tmp_path / "cluster", addresses, "quorate.files", settings).path
     acknowledged = asyncio.run(write_until_killed(directory, start(helpers, directory)))
 
     start(helpers, directory)

@@ -17,13 +17,13 @@ from quorate.services.conformance import assert_conforms
 
 def test_it_conforms():
     random = Random(0)
-    assert_conforms("files", [DESCRIPTION.sample_operation(random) for _ in range(100)])
+    assert_conforms("quorate.files", [DESCRIPTION.sample_operation(random) for _ in range(100)])
 
 
 @pytest.mark.parametrize("profile", ["everything", "crashes"])
 @pytest.mark.parametrize("seeds", [range(1), pytest.param(range(1, 30), marks=pytest.mark.long)], ids=["one", "many"])
 def test_it_survives_hostile_worlds(profile, seeds):
-    campaign = Campaign(profile, service="files")
+    campaign = Campaign(profile, service="quorate.files")
     assert [(seed, verdict) for seed in seeds for verdict in World(campaign.plan(seed)).run().verdicts] == []
 
 
@@ -44,7 +44,7 @@ def invoker(machine):
 
 
 def test_files_are_registers():
-    invoke, dialect, random = invoker(Machine()), dialect_of("files"), Random(0)
+    invoke, dialect, random = invoker(Machine()), dialect_of("quorate.files"), Random(0)
 
     async def compare():
         value = ABSENT
@@ -61,7 +61,7 @@ def test_files_are_registers():
 
 
 def test_one_of_several_swaps_wins():
-    invoke, dialect = invoker(Machine()), dialect_of("files")
+    invoke, dialect = invoker(Machine()), dialect_of("quorate.files")
 
     async def race(old, new):
         return await asyncio.gather(*(dialect.perform(invoke, b"swap k %s %s" % (old, new)) for _ in range(3)))

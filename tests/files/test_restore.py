@@ -11,7 +11,7 @@ from quorate.store.layout import is_leaf
 
 @pytest.fixture
 def configuration(tmp_path):
-    return create_cluster(tmp_path / "cluster", [("127.0.0.1", 7200)], "files", Settings()).configuration
+    return create_cluster(tmp_path / "cluster", [("127.0.0.1", 7200)], "quorate.files", Settings()).configuration
 
 
 def test_the_leaves_of_a_backup_go_into_a_store(configuration, tmp_path):

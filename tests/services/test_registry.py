@@ -6,6 +6,7 @@ import ast
 import re
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import click
@@ -92,3 +93,15 @@ for service in ("counter", "redis"):
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
 
     assert done.stdout.splitlines() == ["[]", "['engine']"]
+
+
+def test_a_module_of_the_users_keeps_a_name_that_a_later_service_has(tmp_path):
+    def service_of(folder):
+        command = [sys.executable, "-m", "quorate", "init", folder, "--service", "files"]
+        subprocess.run(command, cwd=tmp_path, check=True, capture_output=True)
+        return tomllib.loads((tmp_path / folder / "client" / "cluster.toml").read_text())["service"]
+
+    assert describe(service_of("built-in")).gateway.protocol == "NFS"
+    (tmp_path / "files.py").write_text("import quorate\n@quorate.replicated\nclass Folder:\n    size: int = 0\n")
+    assert service_of("own") == "files"
+    assert describe("files") == Description("files")

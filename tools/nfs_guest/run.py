@@ -41,7 +41,7 @@ class Cluster:
     def __init__(self, folder: Path) -> None:
         self.port, *ports = free_ports(5)
         self._folder = create_cluster(
-            folder, [(LOOPBACK, port) for port in ports], "files", Settings(durability="sync")
+            folder, [(LOOPBACK, port) for port in ports], "quorate.files", Settings(durability="sync")
         )
         self._processes: list[subprocess.Popen[str]] = []
 

@@ -32,7 +32,8 @@ from quorate.lab.sim.explore import names_in
 from quorate.lab.sim.profiles import MIXED, PROFILES
 from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
 from quorate.lab.sim.switches import OFF
-from quorate.services.registry import BUILT_IN
+from quorate.services.loading import service_named
+from quorate.services.registry import SHORT_NAMES
 from quorate.wording import counted
 
 STRATEGIES: Final = {
@@ -49,7 +50,11 @@ _REPORT_SECONDS: Final = 60.0
 @click.option("--replicas", default="4,7,10", show_default=True, metavar="N,...", help="Sizes of clusters, in turn.")
 @click.option("--strategies", default="", metavar="NAME,...", help="How every traitor lies.  [default: by the seed]")
 @click.option(
-    "--service", default="", help=f"{', '.join(BUILT_IN)}, or your own: module or module:Class.  [default: registers]"
+    "--service",
+    type=service_named,
+    metavar="TEXT",
+    default="",
+    help=f"{', '.join(SHORT_NAMES)}, or your own: module or module:Class.  [default: registers]",
 )
 @click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
 @click.option("--scheduler", metavar="ADDRESS", help="A Dask scheduler.  [default: one on this machine]")

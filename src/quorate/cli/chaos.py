@@ -38,6 +38,7 @@ from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.stopping import until_stopped
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.own_command import own_command
+from quorate.services.loading import service_named
 from quorate.services.registry import DEFAULT_SERVICE, describe
 
 BAD: Final = 1
@@ -76,6 +77,8 @@ class Terms(NamedTuple):
 )
 @click.option(
     "--service",
+    type=service_named,
+    metavar="TEXT",
     default=DEFAULT_SERVICE,
     show_default=True,
     help="What is replicated: a built-in service such as redis or objects, or a module with replicated classes.",

@@ -36,8 +36,8 @@ from quorate.files.protocol.operations import DEFAULT_VOLUME, GetRoot
 from quorate.folder import load_client
 from quorate.local.addresses import LOOPBACK, parse_address
 from quorate.runtime.telemetry import configure_logging
+from quorate.services.registry import FILES
 
-_SERVICE: Final = "files"
 _OPERATION_BYTES_MIN: Final = 2 * UNIT_BYTES
 """Room for the smallest write that is offered, and for the longest symbolic link."""
 
@@ -123,10 +123,10 @@ def nfs(
 
 
 def _check_cluster(client_dir: Path, configuration: ClusterConfiguration) -> None:
-    if configuration.service != _SERVICE:
+    if configuration.service != FILES:
         raise ConfigurationError(
             f"{client_dir} is of a cluster that replicates {configuration.service}; an NFS gateway needs one that "
-            f"replicates {_SERVICE}: quorate init DIR --service {_SERVICE}"
+            "replicates files: quorate init DIR --service files"
         )
     if largest_operation(configuration) < _OPERATION_BYTES_MIN:
         raise ConfigurationError(

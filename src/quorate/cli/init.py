@@ -18,8 +18,8 @@ from quorate.errors import ConfigurationError
 from quorate.folder import ClusterFolder, create_cluster
 from quorate.local.addresses import PORT_MAX
 from quorate.messages.protocol import REPLICAS_MAX
-from quorate.services.loading import load_service
-from quorate.services.registry import BUILT_IN, DEFAULT_SERVICE
+from quorate.services.loading import load_service, service_named
+from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
 
 
 @click.command()
@@ -42,9 +42,11 @@ from quorate.services.registry import BUILT_IN, DEFAULT_SERVICE
 @click.option("--port-base", default=7100, show_default=True, help="Replica i listens on this port plus i.")
 @click.option(
     "--service",
+    type=service_named,
+    metavar="TEXT",
     default=DEFAULT_SERVICE,
     show_default=True,
-    help=f"{', '.join(BUILT_IN)}, or your own: bank for the replicated classes of bank.py, or module:Class.",
+    help=f"{', '.join(SHORT_NAMES)}, or your own: bank for the replicated classes of bank.py, or module:Class.",
 )
 @click.option(
     "--request-authentication",

@@ -25,8 +25,8 @@ from quorate.files.protocol.limits import LEASE_SECONDS_MAX
 from quorate.files.protocol.operations import DEFAULT_VOLUME
 from quorate.folder import load_client
 from quorate.runtime.telemetry import configure_logging
+from quorate.services.registry import FILES
 
-FILES: Final = "files"
 _ANSWER_SECONDS: Final = 30
 
 
@@ -78,7 +78,7 @@ def mount(client_dir: Path, folder: Path, volume: str, allow_other: bool, lease:
     if configuration.service != FILES:
         raise ConfigurationError(
             f"{client_dir} is of a cluster that replicates {configuration.service}; a mount needs one that replicates "
-            f"{FILES}: quorate up --service {FILES}"
+            "files: quorate up --service files"
         )
     wanted = Wanted(device.prepare(folder), volume, allow_other, lease)
     uvloop.run(_until_signal(client_dir, wanted, patience))

@@ -25,7 +25,8 @@ from quorate.lab.sim.shrink import shrink
 from quorate.lab.sim.switches import OFF
 from quorate.lab.sim.trace import Tracer
 from quorate.lab.sim.world import Outcome, World
-from quorate.services.registry import BUILT_IN
+from quorate.services.loading import service_named
+from quorate.services.registry import SHORT_NAMES
 from quorate.wording import counted
 
 
@@ -36,7 +37,11 @@ from quorate.wording import counted
 @click.option("--profile", default=MIXED, show_default=True, help=f"One of {', '.join([MIXED, *PROFILES])}.")
 @click.option("--strategies", default="", metavar="NAME,...", help="How every traitor lies.  [default: by the seed]")
 @click.option(
-    "--service", default="", help=f"{', '.join(BUILT_IN)}, or your own: module or module:Class.  [default: registers]"
+    "--service",
+    type=service_named,
+    metavar="TEXT",
+    default="",
+    help=f"{', '.join(SHORT_NAMES)}, or your own: module or module:Class.  [default: registers]",
 )
 @click.option("--without", default="", metavar="NAME,...", help=f"Switches that are off: {', '.join(OFF)}.")
 @click.option("--reads", type=click.Choice(["on", "off"]), help="The read-only path.  [default: by the seed]")

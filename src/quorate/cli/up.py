@@ -38,8 +38,8 @@ from quorate.local.addresses import DENIED, LOOPBACK, PORT_MAX, TAKEN, free_port
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.durability import STORAGE_FOLDER, check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
-from quorate.services.loading import load_service
-from quorate.services.registry import BUILT_IN, DEFAULT_SERVICE, Gateway, describe
+from quorate.services.loading import load_service, service_named
+from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES, Gateway, describe
 
 DEFAULT_REPLICAS: Final = 4
 Durability = Literal["sync", "async", "memory"]
@@ -81,8 +81,10 @@ class Wanted(NamedTuple):
 @click.option("--fresh", is_flag=True, help="Start from an empty state, whatever the folder holds.")
 @click.option(
     "--service",
-    help=f"{', '.join(BUILT_IN)}, or your own: bank for the replicated classes of bank.py, or module:Class. It counts "
-    f"when the folder is made.  [default: {DEFAULT_SERVICE}]",
+    type=service_named,
+    metavar="TEXT",
+    help=f"{', '.join(SHORT_NAMES)}, or your own: bank for the replicated classes of bank.py, or module:Class. It "
+    f"counts when the folder is made.  [default: {DEFAULT_SERVICE}]",
 )
 @click.option(
     "--durability",

@@ -19,12 +19,12 @@ from quorate.errors import ConfigurationError, NotReady
 from quorate.objects.classes import Kind, kinds_in
 from quorate.service_import import import_service, search_current_folder
 from quorate.services.objects import ObjectsService, service_of
-from quorate.services.registry import BUILT_IN, describe
+from quorate.services.registry import BUILT_IN, SHORT_NAMES, describe
 from quorate.services.sources import files_of, imported_by_name, syntax_errors
 from quorate.services.versions import Versions, fallback_versions
 
 _KNOWN: Final = (
-    f"known are {', '.join(sorted(BUILT_IN))} and your own: `module` for its replicated classes, or `module:Class`"
+    f"known are {', '.join(sorted(SHORT_NAMES))} and your own: `module` for its replicated classes, or `module:Class`"
 )
 _INSTALL: Final = "install what is missing, or start where it can be imported from"
 _SETTINGS: Final = Settings()
@@ -112,6 +112,14 @@ def try_version(name: str, path: Path) -> None:
         remedy = "a running replica imports it after another version, so importing it twice has to work"
         remedy = "; ".join(getattr(error.__cause__, "__notes__", [remedy]))
         raise ConfigurationError(f"{error}; {remedy}") from error
+
+
+def service_named(word: str) -> str:
+    """The service that `--service` means. A module of the user's comes before a short name."""
+    if SHORT_NAMES.get(word, word) == word:
+        return word
+    search_current_folder()
+    return word if source_of(word) else SHORT_NAMES[word]
 
 
 def source_of(name: str) -> Path | None:

@@ -16,13 +16,17 @@ from quorate.messages.tree import Path
 if TYPE_CHECKING:
     from random import Random
 
+FILES: Final = "quorate.files"
+"""The name of the file service. Clusters of a user's own `files.py` are older than it, and have the short name."""
 BUILT_IN: Final = {
     "redis": "quorate.redis",
     "counter": "quorate.services.counter",
     "objects": "quorate.services.objects",
-    "files": "quorate.files",
+    FILES: "quorate.files",
 }
 """The module that has the `DESCRIPTION` of each service, by the service's name in `cluster.toml`."""
+SHORT_NAMES: Final = {name.removeprefix("quorate."): name for name in BUILT_IN}
+"""What the command line calls them."""
 DEFAULT_SERVICE: Final = "redis"
 
 

@@ -38,7 +38,7 @@ class Rig:
     def __init__(self, home: Path) -> None:
         self.home = home.resolve()
         addresses = [(LOOPBACK, port) for port in free_ports(4)]
-        self.directory = create_cluster(home / "cluster", addresses, "files", Settings(durability="sync")).path
+        self.directory = create_cluster(home / "cluster", addresses, "quorate.files", Settings(durability="sync")).path
         self.client = self.directory / "client"
         self.replicas: dict[int, subprocess.Popen[bytes]] = {}
         self.mounts: dict[Path, subprocess.Popen[bytes]] = {}

@@ -21,7 +21,7 @@ def client_of(tmp_path, service, settings):
     ("service", "settings", "complaint"),
     [
         ("counter", Settings(), "quorate init DIR --service files"),
-        ("files", Settings(request_bytes_max=4096), "request_bytes_max is too small"),
+        ("quorate.files", Settings(request_bytes_max=4096), "request_bytes_max is too small"),
     ],
     ids=["another service", "small requests"],
 )
@@ -35,7 +35,7 @@ def test_a_cluster_that_cannot_serve_nfs_is_refused(tmp_path, service, settings,
 def test_a_taken_port_is_told_without_waiting_for_the_cluster(tmp_path):
     with socket.create_server((LOOPBACK, 0)) as taken:
         address = f"{LOOPBACK}:{taken.getsockname()[1]}"
-        done = run_quorate("gateway", "nfs", client_of(tmp_path, "files", Settings()), "--listen", address)
+        done = run_quorate("gateway", "nfs", client_of(tmp_path, "quorate.files", Settings()), "--listen", address)
 
     assert (done.returncode, done.stdout) == (2, "")
     assert "name another address" in done.stderr

@@ -36,7 +36,7 @@ class Cluster:
     def __init__(self, folder, replicas):
         self.port, *ports = free_ports(1 + replicas)
         addresses, settings = [(LOOPBACK, port) for port in ports], Settings(durability="sync", checkpoint_interval=8)
-        self.folder, self.processes = create_cluster(folder, addresses, "files", settings), []
+        self.folder, self.processes = create_cluster(folder, addresses, "quorate.files", settings), []
         self.gateway = ["gateway", "nfs", str(self.folder.client()), "--wait", str(SECONDS)]
 
     def start(self):

@@ -27,7 +27,7 @@ from quorate.lab.chaos.workload import PATIENCE_SECONDS, CallersAtWork, patient_
 from quorate.objects.calls import decode_calls, encode_plain
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService
-from quorate.services.registry import descriptions
+from quorate.services.registry import SHORT_NAMES, describe
 
 CALLS_MAX: Final = 40
 """After so many calls of one object a caller goes on with another one."""
@@ -181,7 +181,9 @@ class ClassCallers(CallersAtWork):
 def _classes(service: str) -> ObjectsService:
     found = load_service(service)
     if not isinstance(found, ObjectsService):
-        able = ", on ".join(name for name, one in descriptions().items() if one.callers or one.dialect)
+        able = ", on ".join(
+            short for short, name in SHORT_NAMES.items() if describe(name).callers or describe(name).dialect
+        )
         raise ConfigurationError(
             f"--service {service}: chaos works on {able}, on objects, and on a module with replicated classes"
         )
