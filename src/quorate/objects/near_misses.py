@@ -33,12 +33,12 @@ def near_misses(kind: Kind, methods_before: Collection[str], *, have_fields_chan
             continue
         # `upgrade(self, plan)` may well be an ordinary method, and `_migrate_history(old)` a migration's helper.
         is_new = name not in methods_before
-        could_be_one = name not in kind.methods or _LIKE_OLD.search(str(inspect.signature(function)))
+        could_be_one = name not in kind.methods or bool(_LIKE_OLD.search(str(inspect.signature(function))))
         if name in exact:
             is_meant = _takes_only_old(function) or (is_new and (could_be_one or have_fields_changed))
         else:
-            is_similar = _takes_only_old(function) or (could_be_one and _LIKE_UPGRADE.search(name))
-            is_helper = name[0] == "_" and kind.upgrades
+            is_similar = _takes_only_old(function) or (could_be_one and bool(_LIKE_UPGRADE.search(name)))
+            is_helper = name[0] == "_" and bool(kind.upgrades)
             is_meant = is_new and is_similar and not is_helper and not _is_used(name, kind)
         if is_meant or (hasattr(function, LABEL) and not _is_used(name, kind)):
             found.append(_NEAR_MISS.format(title=f"{kind.cls.__name__}.{name}"))
