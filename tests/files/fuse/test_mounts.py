@@ -209,6 +209,34 @@ def test_a_lock_shows_a_write_that_came_before_a_chmod(a, b):
         assert os.pread(file.fileno(), 3, 0) == b"new"
 
 
+@pytest.mark.parametrize("look", [os.fstat, os.stat, id], ids=["fstat", "stat", "nothing"])
+def test_a_lock_shows_a_write_that_left_size_and_mtime_as_they_were(a, b, look):
+    def put(text):
+        (a / "dated").write_text(text)
+        os.utime(a / "dated", (1000, 1000))
+
+    put("old")
+    with (b / "dated").open("rb", buffering=0) as file:
+        assert file.read() == b"old"
+        put("new")
+        fcntl.flock(file, fcntl.LOCK_SH)
+        look(b / "dated" if look is os.stat else file.fileno())
+        assert os.pread(file.fileno(), 3, 0) == b"new"
+        assert os.fstat(file.fileno()).st_mtime_ns == 1000 * 10**9
+
+
+@pytest.mark.parametrize("moved", ["rotated/log", "rotated"])
+def test_what_another_mount_has_moved_aside_is_not_overwritten(a, b, moved):
+    (a / "rotated").mkdir(exist_ok=True)
+    (a / "rotated/log").write_text("precious")
+    assert (b / "rotated/log").read_text() == "precious"
+    (a / moved).rename(a / f"{moved}.old")
+    (a / "rotated").mkdir(exist_ok=True)
+    (b / "rotated/log").write_text("new")
+    assert (a / "rotated/log".replace(moved, f"{moved}.old")).read_text() == "precious"
+    assert (a / "rotated/log").read_text() == "new"
+
+
 def test_ranges_are_locked_until_their_file_is_closed(a, b):
     layout = struct.Struct("hhqqi4x")
     with (b / "ranges").open("wb") as other:

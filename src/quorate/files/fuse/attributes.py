@@ -7,13 +7,14 @@ from enum import IntFlag
 from struct import Struct
 from typing import Final, Literal
 
-from msgspec.structs import replace
-
 from quorate.files.fuse import wire
 from quorate.files.fuse.cluster import refusal
 from quorate.files.fuse.job import Job
 from quorate.files.protocol import operations as op
 
+_GETATTR: Final = Struct("=I")
+_BEFORE_A_READ: Final = 1
+"""The kernel asks for itself, and not for `stat`."""
 _SETATTR: Final = Struct("=I12xQ8xqq8xII4xI4xII")
 _SETXATTR: Final = Struct("=4xI")
 _GETXATTR: Final = Struct("=I4x")
@@ -40,15 +41,21 @@ async def get_attributes(job: Job) -> bytes:
     if job.inode == job.root.inode:
         return wire.attributes(await job.root.attributes())
     await job.open_files.flush(job.inode)
-    return wire.attributes(await job.ask(op.GetAttributes(job.inode)))
+    file = await job.ask(op.GetAttributes(job.inode))
+    opened = job.open_files.with_stale_cache(file)
+    if opened is None:
+        return wire.attributes(file)
+    if not _GETATTR.unpack_from(job.request.body)[0] & _BEFORE_A_READ:
+        return wire.attributes(file, cache_seconds=0)
+    opened.may_be_stale = False
+    return wire.misleading_attributes(file)
 
 
 async def set_attributes(job: Job) -> bytes:
     async with job.open_files.turn(job.inode):
         file = (await job.change(_wanted(job))).after
-    # The kernel takes this mtime without checking its cached contents, and so would miss another mount's write. With a
-    # wrong one that it may not keep, it asks again before any use, and then finds a change.
-    return wire.attributes(replace(file, mtime=file.mtime ^ 1), cache_seconds=0)
+    # The kernel takes this mtime without checking its cached contents, and so would miss another mount's write.
+    return wire.misleading_attributes(file)
 
 
 def _wanted(job: Job) -> op.SetAttributes:

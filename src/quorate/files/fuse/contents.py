@@ -43,6 +43,7 @@ async def open_file(job: Job) -> bytes:
     except OSError:
         await job.open_files.remove(handle)
         raise
+    handle.file.seen = handle.file.seen or file
     job.expire_cache()
     return await _hand_over(job, handle, flags)
 
@@ -56,7 +57,9 @@ async def create(job: Job) -> bytes:
         file = await job.lease.hold_after([creation], op.FOUND, job.author)
     except FileExistsError:
         raise refusal(errno.EEXIST if flags & os.O_EXCL else errno.ESTALE) from None
-    return wire.entry(file) + await _hand_over(job, _new_handle(job, file.inode, flags), flags)
+    handle = _new_handle(job, file.inode, flags)
+    handle.file.seen = file
+    return wire.entry(file) + await _hand_over(job, handle, flags)
 
 
 def _new_handle(job: Job, inode: int, flags: int) -> Handle:

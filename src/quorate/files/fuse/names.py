@@ -26,7 +26,7 @@ async def lookup(job: Job) -> bytes:
     if file.inode in unwritten:  # the kernel would take the old size for a truncation
         await job.open_files.flush(file.inode)
         file = await job.ask(op.GetAttributes(file.inode))
-    return wire.entry(file)
+    return wire.entry(file, cache_seconds=0 if job.open_files.with_stale_cache(file) else wire.CACHE_SECONDS)
 
 
 async def open_directory(job: Job) -> bytes:

@@ -14,6 +14,7 @@ from quorate.files.fuse.cluster import log, refusal
 from quorate.files.fuse.gathering import Author, Batch, Gathered
 from quorate.files.fuse.lease import Lease
 from quorate.files.protocol.operations import Opened, Write
+from quorate.files.protocol.results import Attributes
 
 HANDLES_MAX: Final = 65_536
 GATHERED_BYTES_MAX: Final = 32 << 20
@@ -30,6 +31,10 @@ class OpenFile:
     turn: asyncio.Lock = field(default_factory=asyncio.Lock)
     """The cluster executes concurrent calls in any order. So whoever changes the file, its hold or its locks takes
     turns."""
+    seen: Attributes | None = None
+    """What the kernel has learnt of it last."""
+    may_be_stale: bool = False
+    """Whether the kernel may have cached old contents, and cannot know."""
 
 
 @dataclass(eq=False)
@@ -87,6 +92,18 @@ class OpenFiles:
                 file.handles.remove(self._handles.pop(handle.number))
                 if not file.handles:
                     del self._files[file.inode]
+
+    def with_stale_cache(self, now: Attributes) -> OpenFile | None:
+        """The kernel is about to learn these attributes. Returns the open file if its cached contents have to go.
+
+        The kernel looks only at size and mtime, and `cp -p` at another mount may leave both as they were."""
+        file = self._files.get(now.inode)
+        if file is None:
+            return None
+        before, file.seen = file.seen, now
+        if before is not None and (before.size, before.mtime) == (now.size, now.mtime) and before.ctime != now.ctime:
+            file.may_be_stale = True
+        return file if file.may_be_stale else None
 
     async def write(self, file: OpenFile, author: Author, offset: int, data: bytes) -> None:
         """Gather a write. It waits for the cluster only if enough has been gathered."""

@@ -7,6 +7,8 @@ from enum import IntEnum
 from struct import Struct
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from quorate.files.protocol.limits import NAME_BYTES_MAX, UNIT_BYTES
 from quorate.files.protocol.results import Attributes, Entry, Space
 
@@ -16,7 +18,8 @@ TRANSFER_BYTES: Final = 128 << 10
 """The most bytes of one READ or WRITE. Replicas answer a read of this size without ordering it."""
 REQUEST_BYTES_MAX: Final = TRANSFER_BYTES + 4096
 CACHE_SECONDS: Final = 1
-"""How long the kernel believes a name or attributes. It never remembers that a name is missing."""
+"""How long the kernel keeps attributes. It keeps no names: with an old one, a program would overwrite a file that
+another mount has moved aside."""
 SECOND: Final = 10**9
 
 
@@ -142,14 +145,20 @@ def welcome(request: Request) -> bytes:
     return _INIT_OUT.pack(7, 31, read_ahead, offered & sum(Feature), *background, TRANSFER_BYTES, 1, _PAGES_A_REQUEST)
 
 
-def entry(file: Attributes) -> bytes:
+def entry(file: Attributes, cache_seconds: int = CACHE_SECONDS) -> bytes:
     """The result that tells what a name stands for."""
-    return _ENTRY_OUT.pack(file.inode, CACHE_SECONDS, CACHE_SECONDS) + _attributes(file)
+    return _ENTRY_OUT.pack(file.inode, 0, cache_seconds) + _attributes(file)
 
 
 def attributes(file: Attributes, cache_seconds: int = CACHE_SECONDS) -> bytes:
     """The result of GETATTR and SETATTR."""
     return _ATTRIBUTES_OUT.pack(cache_seconds) + _attributes(file)
+
+
+def misleading_attributes(file: Attributes) -> bytes:
+    """The same with a wrong mtime, which the kernel may not keep. So no program sees it, but the kernel finds a change,
+    now or when it asks again, and drops the file's cached contents."""
+    return attributes(replace(file, mtime=file.mtime ^ 1), cache_seconds=0)
 
 
 def opened(handle: int, flags: int = 0) -> bytes:
