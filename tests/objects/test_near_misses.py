@@ -1,5 +1,7 @@
 """What is meant as a migration runs, or the upgrade is refused."""
 
+import sys
+
 import pytest
 
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
@@ -105,3 +107,9 @@ def test_a_change_to_old_alone_is_refused(bank, change):
 def test_a_migration_that_asks_for_its_objects_name_is_refused_at_once(bank):
     with pytest.raises(ValueError, match="nor `name_of`"):
         bank.switch(FIELDS + "def upgrade(self, old): self.x = len(quorate.name_of(self))")
+
+
+def test_the_annotations_of_a_private_function_are_not_evaluated(bank):
+    unknown = "OnlyForTypeCheckers" if sys.version_info >= (3, 14) else "'OnlyForTypeCheckers'"
+    bank.switch(FIELDS + f"def _help(self, one: {unknown}): ...")
+    assert bank["a"].show("self.x") == "5"

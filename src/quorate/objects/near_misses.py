@@ -6,15 +6,17 @@ from __future__ import annotations
 import ast
 import inspect
 import re
+import sys
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
 from quorate.objects.classes import Kind, is_replicated
 from quorate.objects.fingerprints import LABEL, definition_of
+from quorate.objects.methods import Method
 
 _LIKE_UPGRADE: Final = re.compile("upgrad|migrat", re.IGNORECASE)
-_LIKE_OLD: Final = re.compile(r"(\b|_)(old|prev|before|former|legacy|stored)|: '?(\w+\.)*(dict|Mapping)", re.IGNORECASE)
+_LIKE_OLD: Final = re.compile(r"(\b|_)(old|prev|before|former|legacy|stored)|: (dict|Mapping)", re.IGNORECASE)
 _CHANGING: Final = frozenset({"update", "setdefault", "append", "extend", "add", "insert", "remove"})
 _NEAR_MISS: Final = (
     "{title} looks like a migration, and would never run: in the replicated class write exactly `def upgrade(self, "
@@ -33,7 +35,7 @@ def near_misses(kind: Kind, methods_before: Collection[str], *, have_fields_chan
             continue
         # `upgrade(self, plan)` may well be an ordinary method, and `_migrate_history(old)` a migration's helper.
         is_new = name not in methods_before
-        could_be_one = name not in kind.methods or bool(_LIKE_OLD.search(str(inspect.signature(function))))
+        could_be_one = name not in kind.methods or _could_take_old(kind.methods[name])
         if name in exact:
             is_meant = _takes_only_old(function) or (is_new and (could_be_one or have_fields_changed))
         else:
@@ -74,9 +76,22 @@ def _function_in(member: Any) -> Callable[..., Any] | None:
     return function if inspect.isfunction(function) else None
 
 
+def _could_take_old(method: Method) -> bool:
+    return any(_LIKE_OLD.search(f"{parameter}: {hint.name}") for parameter, hint in method.types.items())
+
+
+def _signature_of(function: Any) -> inspect.Signature:
+    if sys.version_info >= (3, 14):  # a private function's annotations may name what only a type checker imports
+        from annotationlib import Format
+
+        return inspect.signature(function, annotation_format=Format.FORWARDREF)
+    else:
+        return inspect.signature(function)
+
+
 def _takes_only_old(function: Any) -> bool:
     """Whether it can be called with `old` alone."""
-    given = [one for one in inspect.signature(function).parameters.values() if one.name not in ("self", "cls")]
+    given = [one for one in _signature_of(function).parameters.values() if one.name not in ("self", "cls")]
     others = (one for one in given[1:] if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD))
     return bool(given) and given[0].name == "old" and all(one.default is not one.empty for one in others)
 
