@@ -21,7 +21,7 @@ NO_CHANGE: Final = FALSE + FALSE
 
 _TYPES: Final = {kind: number for number, kind in KINDS.items()}
 _SECOND: Final = 10**9
-_TIME_MAX: Final = 2**32 * _SECOND - 1
+_LATEST_TIME: Final = 2**32 * _SECOND - 1
 _SERVER_TIME, _CLIENT_TIME = 1, 2
 _pack_all_but_times: Final = Struct(">5I2Q2I2Q").pack
 
@@ -88,4 +88,4 @@ def _read_wanted_time(reader: Reader) -> int | Literal["now"] | None:
 
 def _time(nanoseconds: int) -> bytes:
     """Other clients can set times before 1970 and after 2106. NFS shows the nearest that it has."""
-    return words(*divmod(min(max(nanoseconds, 0), _TIME_MAX), _SECOND))
+    return words(*divmod(min(max(nanoseconds, 0), _LATEST_TIME), _SECOND))
