@@ -303,6 +303,7 @@ MUTANTS = [
         "key=lambda one: -one.view",
         "exile",
         rule="DISK-2",
+        budget=150,
     ),
     mutant(
         "P names the wrong view",
