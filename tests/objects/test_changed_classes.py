@@ -80,6 +80,8 @@ def test_a_migration_tells_such_keys_apart(bank):
         ("FACTOR = {}", "", "FACTOR * old['n']"),
         ("class Money:\n    @classmethod\n    def scaled(cls, n): return {} * n", "", "Money.scaled(old['n'])"),
         ("", "def _scaled(self, n): return {} * n", "self._scaled(old['n'])"),
+        ("", "FACTOR = {}", "self.FACTOR * old['n']"),
+        ("from typing import ClassVar", "FACTOR: ClassVar[int] = {}", "Account.FACTOR * old['n']"),
         ("import factors", "", "factors.FACTOR * old['n']"),
         ("from factors import FACTOR", "", "FACTOR * old['n']"),
     ],
@@ -97,6 +99,33 @@ def test_a_migration_whose_helper_has_changed_has_to_say_what_it_is(bank, defini
         switch(10)
     switch(10, "@quorate.migration('mills')")
     assert bank["a"].show("self.n") == "5000"
+
+
+MAKERS = """
+def scaling(factor):
+    def upgrade(self, old): self.n = factor * old["n"]
+    return upgrade
+def scaled(factor):
+    return lambda function: functools.wraps(function)(scaling(factor))
+"""
+
+
+@pytest.mark.parametrize(
+    "made",
+    [
+        "upgrade = scaling({})",
+        "@scaled({})\ndef upgrade(self, old): ...",
+        "upgrade = lambda self, old: setattr(self, 'n', int({}.0 * old['n']))",
+        "async def upgrade(self, old): self.n = int({}.0 * old['n'])",
+    ],
+)
+def test_a_migration_that_is_made_with_another_constant_is_not_taken_for_the_same(bank, made):
+    bank["a"].do("self.n = 5")
+    bank.switch("n: int = 0\n" + made.format(100), head(MAKERS))
+    assert bank["a"].show("self.n") == "500"
+    bank.switch("n: int = 0\ndef unrelated(self): pass\n" + made.format(100), head(MAKERS))
+    with pytest.raises(ValueError, match=r"has changed.*@quorate\.migration"):
+        bank.switch("n: int = 0\n" + made.format(10), head(MAKERS))
 
 
 @pytest.mark.parametrize(("before", "after"), [("float", "Decimal"), ("int", "str"), ("int | None", "int")])

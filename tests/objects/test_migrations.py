@@ -24,7 +24,7 @@ from quorate.services.loading import load_service
 from quorate.services.versions import folder_of, stage
 
 HEAD = """
-import quorate
+import functools, operator, quorate
 from dataclasses import dataclass, field
 from decimal import Decimal
 from collections import Counter, defaultdict, deque

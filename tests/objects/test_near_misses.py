@@ -10,6 +10,7 @@ FIELDS = "x: int = 0\nhistory: quorate.Log[int] = quorate.Log()\n"
 MIGRATION = "def upgrade(self, old): self.x *= 100\n"
 OTHER_PARAMETERS = (
     *("previous", "old_state", "_old", "data: dict", "fields: dict[str, int]", "data: 'dict'"),
+    *("*, old", "*old", "**old"),
     *("old, rate=100", "old, *, rate=100", "old, version", "version, old"),
 )
 NEAR_MISSES = (
@@ -28,6 +29,20 @@ NEAR_MISSES = (
     "@staticmethod\ndef upgrade_histroy(old): return 100 * old",
     "@staticmethod\ndef migrate_history(entry): return 100 * entry",
     MIGRATION + "@staticmethod\ndef upgrade_histroy(old): return 100 * old",
+    *(
+        f"{name} = {made}"
+        for name in ("upgrade", "upgrade_history", "upgrade_histroy")
+        for made in (
+            "functools.partialmethod(lambda self, old, rate: 0, rate=100)",
+            "functools.partial(lambda rate, old: 0, 100)",
+            "staticmethod(functools.partial(lambda rate, old: 0, 100))",
+            "operator.methodcaller('upper')",
+            "type('Scaler', (), {'__call__': lambda self, old: 0})()",
+        )
+    ),
+    *(f"upgrade_history = {made}" for made in ("Decimal", "abs", "str.upper", "staticmethod(round)", "{1: 100}")),
+    "upgrade = functools.partialmethod(lambda self, rate, old: 0, 100)",
+    "upgrade = functools.singledispatchmethod(lambda self, old: 0)",
 )
 ORDINARY = (
     "def upgrade(self, plan: str): ...",
@@ -35,6 +50,10 @@ ORDINARY = (
     "def migrate(self, region: str): ...",
     "def replace(self, old: int, new: int): ...",
     "def upgrade(self, old): ...",
+    "upgrade = None",
+    "upgrade: bool = False",
+    "UPGRADE_PRICE = 3",
+    "class UpgradeError(Exception): ...",
     "def upgrade(self, old): self.to_cents(old)\ndef to_cents(self, old): self.x *= 100",
     "def upgrade(self, old): getattr(self, f'_migrate_{1}')(old)\ndef _migrate_1(self, old): self.x *= 100",
     "def upgrade(self, old): old['x'] *= 100; self.x = old['x']",

@@ -40,7 +40,14 @@ from warnings import warn
 from quorate.objects import codec
 from quorate.objects.class_values import ClassValues
 from quorate.objects.containers import Log, Map
-from quorate.objects.fingerprints import LABEL, digests_with_helpers, fingerprint, has_no_result, names_of_quorate
+from quorate.objects.fingerprints import (
+    LABEL,
+    digests_with_helpers,
+    fingerprint,
+    has_no_result,
+    name_of_migration,
+    names_of_quorate,
+)
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
 from quorate.objects.instances import OpenScope, classes_in, is_written_out, layout_of, maker_of, module_of
 from quorate.objects.methods import READS, Method
@@ -226,7 +233,7 @@ class Kind:
     @cached_property
     def code_of_migrations(self) -> dict[str, str]:
         """A digest of each of its `upgrades`, with the code that it uses."""
-        return digests_with_helpers(self.upgrades, self.sources)
+        return digests_with_helpers(self.cls, self.upgrades, self.sources)
 
     @cached_property
     def used_by_migrations(self) -> set[str]:
@@ -345,9 +352,10 @@ def _annotations_of(cls: type) -> dict[str, Any]:
 def _upgrades_of(cls: type, fields: Iterable[str]) -> dict[str, Callable[..., Any]]:
     """The methods `upgrade_FIELD(old)` and `upgrade(self, old)`, in the order in which they run."""
     found = {}
-    for target, name in (*((field, f"upgrade_{field}") for field in fields), ("", "upgrade")):
-        function: Any = getattr(cls, name, None)
-        parameters = list(inspect.signature(function).parameters) if inspect.isroutine(function) else []
+    for target in (*fields, ""):
+        function: Any = getattr(cls, name := name_of_migration(target), None)
+        is_function = inspect.isroutine(function) and hasattr(inspect.unwrap(function), "__code__")
+        parameters = list(inspect.signature(function).parameters) if is_function else []
         if target and parameters == ["self", "old"]:
             raise TypeError(f"{cls.__name__}.{name} migrates one entry: make it a `@staticmethod` that takes `old`")
         if parameters == (["old"] if target else ["self", "old"]):

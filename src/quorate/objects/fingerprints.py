@@ -10,7 +10,7 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import Any, Final
 
-from quorate.objects.outline import Function, Outline
+from quorate.objects.outline import Function, Outline, tree_of
 
 LABEL: Final = "__quorate_migration__"
 """The attribute in which `@quorate.migration` keeps a name."""
@@ -34,25 +34,48 @@ def digest_of_code(function: Callable[..., Any]) -> str:
     return _digest(words)
 
 
-def digests_with_helpers(migrations: Mapping[str, Callable[..., Any]], sources: Mapping[str, bytes]) -> dict[str, str]:
-    """For each migration a digest of its code, and of all code and constants in *sources* that it uses."""
+def name_of_migration(target: str) -> str:
+    """The attribute that migrates the entries of a field, or with "" the object."""
+    return f"upgrade_{target}" if target else "upgrade"
+
+
+def digests_with_helpers(
+    cls: type, migrations: Mapping[str, Callable[..., Any]], sources: Mapping[str, bytes]
+) -> dict[str, str]:
+    """For each migration of a class a digest of its code, and of all code and constants in *sources* that it uses."""
     modules: dict[str, Outline] = {}
     for file, source in sources.items() if migrations else ():
         with suppress(SyntaxError, ValueError):  # a file that is never imported
             Outline(file, source, modules)
-    return {target: _digest_with_helpers(function, modules) for target, function in migrations.items()}
+    digests = {}
+    for target, function in migrations.items():
+        parts = [*_helpers_of(inspect.unwrap(function), modules), *_makers_of(cls, target, modules)]
+        words = (_words_of_body(one) if isinstance(one, Function) else _words(one) for one in parts)
+        own = digest_of_code(function)
+        digests[target] = _digest([own, *sorted(set(map(_digest, words)))]) if parts else own
+    return digests
 
 
-def _digest_with_helpers(function: Callable[..., Any], modules: Mapping[str, Outline]) -> str:
-    own, function = digest_of_code(function), inspect.unwrap(function)
+def _helpers_of(function: Callable[..., Any], modules: Mapping[str, Outline]) -> list[ast.stmt]:
     home = modules.get(function.__module__)
     definition = None if home is None else _definition_in(home.tree, function)
     if home is None or definition is None:
-        return own
+        return []
     classes = (node for node in ast.walk(home.tree) if isinstance(node, ast.ClassDef) and definition in node.body)
-    helpers = home.used_by(definition, next(classes, None))
-    words = (_words_of_body(one) if isinstance(one, Function) else _words(one) for one in helpers)
-    return _digest([own, *sorted(map(_digest, words))]) if helpers else own
+    return home.used_by(definition, next(classes, None))
+
+
+def _makers_of(cls: type, target: str, modules: Mapping[str, Outline]) -> list[ast.AST]:
+    """The code that makes a migration, as in `upgrade = scaled(100)` or `@scaled(100)`. The migration's own source does
+    not show these arguments."""
+    home = modules.get(cls.__module__)
+    match home and home.member(cls.__name__, name_of_migration(target)):
+        case (outline, _, ast.FunctionDef() | ast.AsyncFunctionDef() as definition):
+            calls = (one for one in definition.decorator_list if isinstance(one, ast.Call))
+            return [one for one in calls if outline.name_of(one.func) != "quorate.migration"]
+        case (outline, base, assignment):
+            return [assignment, *outline.used_by(assignment, base)]
+    return []
 
 
 def _digest(words: Iterable[str]) -> str:
@@ -78,17 +101,22 @@ def has_no_result(function: Callable[..., Any]) -> bool:
     return definition is not None and not any(isinstance(node, ast.Return) and node.value for node in nodes)
 
 
-def definition_of(function: Any) -> ast.FunctionDef | None:
+def definition_of(function: Any) -> Function | None:
     """A function in the syntax tree of its module. None: it was made without a file, as by `exec`."""
     with suppress(AttributeError, ImportError, KeyError, SyntaxError, TypeError):
         names = function.__globals__
-        return _definition_in(ast.parse(names["__loader__"].get_source(names["__name__"])), function)
+        return _definition_in(tree_of(names["__loader__"].get_source(names["__name__"])), function)
     return None
 
 
-def _definition_in(tree: ast.Module, function: Any) -> ast.FunctionDef | None:
+def _definition_in(tree: ast.Module, function: Any) -> Function | None:
     for node in ast.walk(tree):
-        if isinstance(node, ast.FunctionDef) and node.name == function.__name__:
+        if isinstance(node, ast.Lambda) and (function.__name__, function.__code__.co_firstlineno) == (
+            "<lambda>",
+            node.lineno,
+        ):
+            return ast.FunctionDef(name="", args=node.args, body=[ast.Return(node.body)], decorator_list=[])
+        if isinstance(node, Function) and node.name == function.__name__:
             first_line = min([node.lineno, *(one.lineno for one in node.decorator_list)])
             if first_line == function.__code__.co_firstlineno:
                 return node

@@ -4,9 +4,17 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Final
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
+SOURCES_KEPT: Final = 16
+
+
+@lru_cache(SOURCES_KEPT)
+def tree_of(source: str | bytes) -> ast.Module:
+    """The syntax tree of a file. Every class and method of the file asks for it, so it is shared: do not change it."""
+    return ast.parse(source)
 
 
 def module_in(file: str) -> str:
@@ -18,7 +26,7 @@ class Outline:
     """What one file says on its top level. It enters itself into *modules*, which has the service's files by name."""
 
     def __init__(self, file: str, source: str | bytes, modules: dict[str, Outline]) -> None:
-        self.tree: Final = (tree := ast.parse(source))
+        self.tree: Final = (tree := tree_of(source))
         self.file: Final = file
         """Its path below the folder from which it is imported."""
         self._name = module_in(file)
@@ -65,8 +73,8 @@ class Outline:
                         found.append((home, node))
         return found
 
-    def used_by(self, function: Function, cls: ast.ClassDef | None) -> list[ast.stmt]:
-        """The service's functions, methods and variables that *function*, a method of *cls*, uses, also indirectly.
+    def used_by(self, function: ast.stmt, cls: ast.ClassDef | None) -> list[ast.stmt]:
+        """The service's functions, methods and variables that *function*, a member of *cls*, uses, also indirectly.
 
         Types are not known here. So `x.scale` counts as a use of `scale` in every class that this code mentions."""
         found: list[tuple[Outline, ast.stmt]] = [(self, function)]
@@ -80,10 +88,19 @@ class Outline:
                         classes += [one for one in other.lineage(known) if one not in classes]
                     case (other, known):
                         named.append((other, known))
-            methods = ((other, one) for other, known in classes for one in known.body if isinstance(one, Function))
-            named += [(other, one) for other, one in methods if one.name in attributes]
+            members = ((other, one) for other, known in classes for one in known.body)
+            named += [(other, one) for other, one in members if attributes & _constants_or_method(one)]
             found += [one for one in dict.fromkeys(named) if one not in found]
         return [definition for _, definition in found[1:]]
+
+    def member(self, cls: str, name: str) -> tuple[Outline, ast.ClassDef, ast.stmt] | None:
+        """The statement that gives a class of this file a method or a constant, with its file and class."""
+        known = self._defined.get(cls)
+        for outline, base in self.lineage(known) if isinstance(known, ast.ClassDef) else ():
+            for statement in reversed(base.body):
+                if name in _constants_or_method(statement):
+                    return outline, base, statement
+        return None
 
     def _meaning(self, name: str, seen: set[str]) -> str | None:
         """What a name that this file imports stands for."""
@@ -104,6 +121,15 @@ class Outline:
             if module in self._modules:
                 dotted = self._modules[module]._meaning(name, set()) or dotted
         return dotted
+
+
+def _constants_or_method(statement: ast.stmt) -> set[str]:
+    """The names that a statement in a class defines, other than fields."""
+    if isinstance(statement, Function):
+        return {statement.name}
+    if isinstance(statement, ast.AnnAssign):
+        return {ast.unparse(statement.target)} if "ClassVar" in ast.unparse(statement.annotation) else set()
+    return set(map(ast.unparse, statement.targets)) if isinstance(statement, ast.Assign) else set()
 
 
 def _imports_of(tree: ast.Module, package: list[str]) -> Iterator[tuple[str, str]]:
