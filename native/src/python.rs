@@ -1,7 +1,7 @@
 //! Working with Python objects by the names of their attributes.
 
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyTuple};
+use pyo3::types::{PyBytes, PyDict, PyTuple};
 
 pub type Object<'py> = Bound<'py, PyAny>;
 
@@ -45,6 +45,14 @@ pub(crate) use {call, dict, get, number, set};
 pub fn field<'py>(tuple: &Object<'py>, place: usize) -> PyResult<Object<'py>> {
     // SAFETY is PyO3's: `cast` has checked that it is a tuple.
     tuple.cast::<PyTuple>()?.get_item(place)
+}
+
+/// A copy of data of any size. Where `PyBytes::new` would panic, this raises `MemoryError` (GUARD-2).
+pub fn try_bytes<'py>(py: Python<'py>, data: &[u8]) -> PyResult<Bound<'py, PyBytes>> {
+    PyBytes::new_with(py, data.len(), |into| {
+        into.copy_from_slice(data);
+        Ok(())
+    })
 }
 
 /// `dict.setdefault(key, {})`.

@@ -12,7 +12,7 @@ use super::commands::{name, Classes, Run, Stop};
 use super::database::{Database, Moment};
 use super::parsing::Pipeline;
 use crate::failure::unless_defect;
-use crate::python::{field, Object};
+use crate::python::{field, try_bytes, Object};
 use crate::state::leaf::Value;
 use crate::state::msgpack::Reader;
 use crate::state::shape::Address;
@@ -127,7 +127,8 @@ impl HotCommands {
                 self.try_to_begin(py, operation.cast::<PyBytes>()?.as_bytes(), milliseconds, state_format)?
             }
         };
-        Ok(begun.map(|(replies, done)| (PyBytes::new(py, &replies), done.map_or(-1, |done| done as isize))))
+        let Some((replies, done)) = begun else { return Ok(None) };
+        Ok(Some((try_bytes(py, &replies)?, done.map_or(-1, |done| done as isize))))
     }
 
     /// Whether all commands of an operation only read. False: Python has to tell.
@@ -143,7 +144,7 @@ impl HotCommands {
 
     /// The answer to an operation that only reads. None: Python has to look at it.
     fn query<'py>(&self, py: Python<'py>, operation: &[u8]) -> PyResult<Option<Bound<'py, PyBytes>>> {
-        Ok(self.answer(py, operation)?.map(|replies| PyBytes::new(py, &replies)))
+        self.answer(py, operation)?.map(|replies| try_bytes(py, &replies)).transpose()
     }
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {

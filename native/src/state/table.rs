@@ -17,6 +17,7 @@ use super::sparse::Sparse;
 use super::tree::Tree;
 use super::unhashed::Unhashed;
 use super::values::{path_tuple, Values};
+use crate::python::try_bytes;
 
 /// Hashing a leaf is as much work as hashing so many keys, besides those that it holds.
 const KEYS_A_LEAF: i64 = 3;
@@ -275,7 +276,7 @@ impl Table {
         }
         let mut contents = Vec::new();
         self.values.write_leaf(py, &leaf, &mut contents)?;
-        Ok(Some(PyBytes::new(py, &contents)))
+        Ok(Some(try_bytes(py, &contents)?))
     }
 
     fn install(&mut self, py: Python<'_>, sequence_number: u64, leaves: &Bound<'_, PyAny>) -> PyResult<()> {
@@ -461,7 +462,7 @@ impl Table {
         let Some(record) = &self.record else { return Ok(()) };
         if digest != self.tree.leaf_digest(&self.shape, number) {
             let path = path_tuple(py, self.shape.path_of(self.shape.levels, number))?;
-            record.bind(py).set_item(path, PyBytes::new(py, contents))?;
+            record.bind(py).set_item(path, try_bytes(py, contents)?)?;
         }
         Ok(())
     }

@@ -9,6 +9,7 @@ use pyo3::types::{PyBytes, PyInt, PyString, PyTuple, PyType};
 
 use super::leaf::{Item, Leaf, NewItem, Object, Value};
 use super::msgpack::{self, Plain, Reader};
+use crate::python::try_bytes;
 
 /// What is known of a table's codec.
 pub struct Values {
@@ -107,7 +108,7 @@ impl Values {
         if is_known {
             return Ok(NewItem::written(key, written.len(), |into| into.extend_from_slice(written)));
         }
-        let data = self.decode.call1(py, (PyBytes::new(py, written),))?;
+        let data = self.decode.call1(py, (try_bytes(py, written)?,))?;
         let value = self.codec.call_method1(py, intern!(py, "restore"), (data,))?;
         Ok(NewItem::object(key, value, interval))
     }
@@ -120,7 +121,7 @@ impl Values {
         };
         if let Kind::Entries(class) = &self.kind {
             let entry = StringEntry::read(written).expect("what is held in msgpack is a string's entry");
-            return class.call1(py, (PyBytes::new(py, entry.value), entry.version, entry.deadline));
+            return class.call1(py, (try_bytes(py, entry.value)?, entry.version, entry.deadline));
         }
         let value = Reader::new(written).plain().expect("what is held in msgpack is plain");
         plain_in_python(py, value).map(Bound::unbind)
@@ -220,8 +221,8 @@ pub fn write_plain(value: &Bound<'_, PyAny>, into: &mut Vec<u8>) -> bool {
 /// A plain value as Python has it.
 pub fn plain_in_python<'py>(py: Python<'py>, value: Plain<'_>) -> PyResult<Bound<'py, PyAny>> {
     Ok(match value {
-        Plain::Bytes(value) => PyBytes::new(py, value).into_any(),
-        Plain::Text(value) => PyString::new(py, value).into_any(),
+        Plain::Bytes(value) => try_bytes(py, value)?.into_any(),
+        Plain::Text(value) => PyString::from_bytes(py, value.as_bytes())?.into_any(),
         Plain::Unsigned(value) => value.into_pyobject(py)?.into_any(),
         Plain::Negative(value) => value.into_pyobject(py)?.into_any(),
     })

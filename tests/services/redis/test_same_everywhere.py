@@ -121,6 +121,40 @@ def test_too_little_free_memory_is_no_result(state_format):
     assert subprocess.run(arguments, capture_output=True, text=True, check=True).stdout.split() == ["again"] * 4
 
 
+COPYING_THE_STATE = (
+    ASKING
+    + """
+from quorate.state import PlainCodec, Table
+size = 40 << 20
+ask(b"redis.call('SETRANGE', 'k', %d, 'x')" % size)
+table = Table(PlainCodec())
+table.put(b"bytes", bytes(size))
+table.put(b"text", "x" * size)
+resource.setrlimit(resource.RLIMIT_AS, (pages(0) * resource.getpagesize() + size // 2, -1))
+for read in (lambda: ask(b"redis.call('GETBIT', 'k', 1)"), lambda: table.get(b"bytes"), lambda: table.get(b"text")):
+    try:
+        read()
+    except MemoryError:
+        pass
+"""
+)
+
+
+def test_a_value_that_cannot_be_copied_is_no_failure_of_the_extension():
+    """The compiled table holds values outside Python. A panic would turn the extension off (GUARD-2)."""
+    subprocess.run([sys.executable, "-c", COPYING_THE_STATE, "2"], check=True, timeout=120)
+
+
+def test_sort_stores_no_more_than_a_replica_can_hold_without_a_budget():
+    """It is the only command that multiplies data: these would be 3 GB at every replica."""
+    subject = Subject(state_format=2)
+    subject.ask("SETRANGE", "k", 1 << 20, "x")
+    subject.ask("RPUSH", "l", *["k"] * 3000)
+    assert subject.ask("SORT", "l", "BY", "no", "GET", "*", "STORE", "d").startswith(b"-ERR SORT would store more")
+    assert subject.ask("EXISTS", "d") == b":0\r\n"
+    assert subject.ask("SORT", "l", "BY", "no", "GET", "*", "LIMIT", 0, 9, "STORE", "d") == b":9\r\n"
+
+
 AT_THE_LIMIT = (
     ASKING
     + """

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from math import isinf, isnan
 from typing import Any, Final, NamedTuple
 
@@ -20,6 +20,9 @@ from quorate.redis.engine.work import A_NEW_BYTE
 _A_LOOK: Final = 600
 _A_SORTED_BYTE: Final = 4
 """The work that `costs` cannot know beforehand."""
+_MOST_STORED: Final = 512 << 20
+_AN_ELEMENT: Final = 8
+"""The most bytes that STORE makes, and what an element takes besides its own."""
 
 
 class _Request(NamedTuple):
@@ -123,9 +126,17 @@ def _score(weight: bytes | None) -> float:
     return score
 
 
-def _to_store(call: Call, value: bytes) -> bytes:
-    call.work.spend(A_NEW_BYTE * len(value))
-    return value
+def _to_store(call: Call, found: Iterable[bytes | None]) -> deque[bytes]:
+    """GET can name one value again and again, so the list has a limit even where there is no budget."""
+    stored: deque[bytes] = deque()
+    size = 0
+    for value in (one or b"" for one in found):
+        call.work.spend(A_NEW_BYTE * len(value))
+        size += len(value) + _AN_ELEMENT
+        if size > _MOST_STORED:
+            raise CommandError(f"ERR SORT would store more than {_MOST_STORED >> 20} MB: use LIMIT, or fewer GETs")
+        stored.append(value)
+    return stored
 
 
 def _sort(may_store: bool) -> Handler:
@@ -144,7 +155,7 @@ def _sort(may_store: bool) -> Handler:
         found = (_look_up(call, pattern, element) for element in chosen for pattern in request.get or [b"#"])
         if request.target is None:
             return array(call.dialect.null if value is None else bulk(value) for value in found)
-        stored = deque(_to_store(call, value or b"") for value in found)
+        stored = _to_store(call, found)
         if stored:
             call.database.put(request.target, stored)
         elif call.database.find(request.target) is not None:
