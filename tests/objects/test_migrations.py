@@ -115,6 +115,21 @@ def test_a_migration_runs_once_and_other_fields_stay(bank):
     assert bank["new"].show("self.euros") == "0"
 
 
+@pytest.mark.parametrize(
+    "edited", ["c: int = old['euros']; self.euros = 100 * c", "x = old['euros']; self.euros = 100 * x"]
+)
+def test_annotations_and_the_names_of_variables_make_no_new_migration(bank, edited):
+    bank.switch(EUROS + "\ndef upgrade(self, old): c = old['euros']; self.euros = 100 * c")
+    bank.switch(EUROS + f"\nmore: int = 0\ndef upgrade(self, old): {edited}")
+    assert bank["a"].show("self.euros") == "500"
+
+
+@pytest.mark.parametrize("constant", ["text: typing.ClassVar[str] = 'new'", "text = 'new'"])
+def test_a_field_of_a_record_does_not_become_a_constant_that_stored_values_would_hide(bank, constant):
+    with pytest.raises(ValueError, match=r"`Entry\.text` was a field"):
+        bank.switch(EUROS, "import typing" + HEAD.replace("text: str\n", constant + "\n"))
+
+
 def test_an_object_goes_through_all_migrations_that_it_has_missed(bank):
     bank.switch(CENTS)
     bank["a"].do("self.cents += 1")

@@ -1,11 +1,11 @@
-"""The name of a migration that has none: a digest of its code. Comments, layout, annotations and the version of Python
-do not change it."""
+"""The name of a migration that has none: a digest of its code. Comments, layout, annotations, the names of its
+variables and the version of Python do not change it."""
 
 from __future__ import annotations
 
 import ast
 import inspect
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from hashlib import sha256
 from typing import Any, Final
@@ -84,7 +84,15 @@ def _digest(words: Iterable[str]) -> str:
 
 def _words_of_body(definition: Function) -> list[str]:
     body = definition.body[1:] if ast.get_docstring(definition) is not None else definition.body
-    return [word for statement in body for word in _words(statement)]
+    names = (node for node in ast.walk(definition) if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store))
+    in_order = dict.fromkeys(node.id for node in sorted(names, key=_place_of))
+    given = {node.arg for node in ast.walk(definition) if isinstance(node, ast.arg)}
+    variables = [name for name in in_order if name not in given]
+    return list(_words(body, variables))
+
+
+def _place_of(node: ast.expr) -> tuple[int, int]:
+    return node.lineno, node.col_offset
 
 
 def names_of_quorate(function: Callable[..., Any]) -> set[str]:
@@ -123,15 +131,20 @@ def _definition_in(tree: ast.Module, function: Any) -> Function | None:
     return None
 
 
-def _words(node: Any) -> Iterator[str]:
-    if isinstance(node, ast.Constant):
+def _words(node: Any, variables: Sequence[str] = ()) -> Iterator[str]:
+    """What a node says. The *variables* go by their numbers."""
+    if isinstance(node, ast.AnnAssign):
+        yield from _words(node.value and ast.Assign([node.target], node.value), variables)
+    elif isinstance(node, ast.Name) and node.id in variables:
+        yield f"${variables.index(node.id)}"
+    elif isinstance(node, ast.Constant):
         yield from [repr(node.value)] if node.value != "" else []  # some Pythons put empty ones into f-strings
     elif isinstance(node, ast.AST):
         yield f"{type(node).__name__}("
         for name, part in ast.iter_fields(node):
-            yield from () if name in ("annotation", "returns") else _words(part)
+            yield from () if name in ("annotation", "returns") else _words(part, variables)
         yield ")"
     elif isinstance(node, list):
-        yield from (word for part in node for word in _words(part))
+        yield from (word for part in node for word in _words(part, variables))
     elif isinstance(node, str):
         yield node

@@ -121,7 +121,8 @@ def _normal(key: Any, room: int) -> Any:
     parts = parts_of(key)
     if parts is None or not _is_equal_by_parts(key):
         raise TypeError(
-            f"a {kind.__name__} cannot be the key of a Map; use text, numbers, tuples or a frozen dataclass"
+            f"a {kind.__name__} cannot be the key of a Map; use text, numbers, tuples, or a frozen dataclass with the "
+            "usual `__eq__`"
         )
     if parts.base:
         return _normal(parts.base[0], room - 1)

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from quorate.objects import codec, timers
 from quorate.objects.hints import Scalar
-from quorate.objects.instances import Scope, layout_of
+from quorate.objects.instances import Layout, Scope, layout_of
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.rows import Rows
@@ -25,6 +25,7 @@ _KEEP_IT: Final = "keep that method as it is until they have run, if only to cal
 def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str]:
     """What would be lost if the classes *after* were put into force."""
     yield from _renamed_classes(rows, before, after)
+    yield from _hidden_constants(before, after)
     if before.began_in_format_2:
         yield from _reordered_tuples(before, after)
     yield from _stranded_timers(rows, before, after)
@@ -36,12 +37,28 @@ def _renamed_classes(rows: Rows, before: Served, after: Served) -> Iterator[str]
             yield f"{name} has objects, which do not move to a class of another name: keep it, or remove it by itself"
 
 
-def _reordered_tuples(before: Served, after: Served) -> Iterator[str]:
+def _classes_in_both(before: Served, after: Served) -> Iterator[tuple[Layout, Layout]]:
+    """The classes of values, as they were and as they will be."""
     for stored in filter(lambda one: one.name in before.classes, after.classes.values()):
         for new in filter(None, map(layout_of, dict.fromkeys(stored.kind.classes))):
-            old = before.classes[stored.name].scope.find(new.name, new.module)
-            if old is not None and new.base is tuple and list(new.fields)[: len(old.fields)] != list(old.fields):
-                yield f"state format 2 stored a {new.name} by position: keep its fields in order, and add to the end"
+            if (old := before.classes[stored.name].scope.find(new.name, new.module)) is not None:
+                yield old, new
+
+
+def _hidden_constants(before: Served, after: Served) -> Iterator[str]:
+    """A record keeps a field that its class has lost. If the name is a method's now, the record is refused when it is
+    read. But an instance may rightly hide a constant, so that case is only clear here."""
+    for old, new in _classes_in_both(before, after):
+        for name in sorted(old.fields.keys() - new.fields.keys()):
+            members = [vars(cls)[name] for cls in new.cls.__mro__ if name in vars(cls)]
+            if members and not hasattr(type(members[0]), "__get__"):
+                yield f"`{new.name}.{name}` was a field, and stored values would hide the constant: rename that"
+
+
+def _reordered_tuples(before: Served, after: Served) -> Iterator[str]:
+    for old, new in _classes_in_both(before, after):
+        if new.base is tuple and list(new.fields)[: len(old.fields)] != list(old.fields):
+            yield f"state format 2 stored a {new.name} by position: keep its fields in order, and add to the end"
 
 
 def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]:

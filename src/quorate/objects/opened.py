@@ -175,7 +175,9 @@ def method_of(method: Callable[..., Any]) -> Method:
 def open_object(cls: type[_Class], name: str, cluster: Cluster) -> _Class:
     """The object of this class and name. It need not exist: an object begins with its defaults."""
     if not isinstance(name, str) or not name or "\0" in name:
-        raise TypeError(f'the name of an object is text, for example cluster.open({cls.__name__}, "alice")')
+        raise TypeError(
+            f'the name of an object is text, not empty and without NUL: cluster.open({cls.__name__}, "alice")'
+        )
     plain: type[Any] = get_origin(cls) or cls  # quorate.Queue[str] is a quorate.Queue
     remote, kind, scope = _class_of(plain, get_args(cls))  # type: ignore[arg-type]
     opened: Any = object.__new__(remote)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Iterable, Mapping, MappingView
 from collections.abc import Set as AbstractSet
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Any, Final, NamedTuple
@@ -27,6 +27,7 @@ from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit, check_classes, type_of
 from quorate.objects.instances import Scope
 from quorate.objects.migrations import Declared, History, Migration
+from quorate.objects.model_input import classes_kept, models_among
 from quorate.objects.outdated import as_one_call
 from quorate.objects.rows import ChangedRows, Entry, Rows, encode
 from quorate.objects.surroundings import surround
@@ -325,6 +326,14 @@ class StoredClass:
                 raise
         return self.in_version(self, migration.kept_by, run)
 
+    def classes_kept(self) -> AbstractContextManager[None]:
+        """A migration runs inside this, so that pydantic changes the class of no value from `old`."""
+        return classes_kept(self._models, self.scope)
+
+    @cached_property
+    def _models(self) -> list[type]:
+        return models_among(self.kind.classes)
+
     def missed_by(self, row: bytes) -> list[tuple[int, Migration]]:
         """The migrations that an object has missed. One of entries counts if these are still in the object's own row,
         as after a `dict` has become a `Map`."""
@@ -386,7 +395,8 @@ class StoredClass:
         gets no surroundings: its result must follow from the old value alone."""
         contents, before = self._contents[name], surround(None)
         try:
-            value = call_nested(self.kind.upgrades[name], contents.read_plain(entry))
+            with self.classes_kept():
+                value = call_nested(self.kind.upgrades[name], contents.read_plain(entry))
         finally:
             surround(before)
         if value is None and name in self.kind.upgrades_without_result:

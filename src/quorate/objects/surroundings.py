@@ -151,7 +151,9 @@ def open_object(cls: type[_Class], name: str) -> _Class:
 
     Example: `quorate.open_object(Account, "bob").deposit(amount)`"""
     if not isinstance(name, str) or not name or "\0" in name:
-        raise TypeError(f'the name of an object is text, for example quorate.open_object({cls.__name__}, "alice")')
+        raise TypeError(
+            f'the name of an object is text, not empty and without NUL: quorate.open_object({cls.__name__}, "alice")'
+        )
     return cast(_Class, _ask("open_object").host.open(get_origin(cls) or cls, name))
 
 

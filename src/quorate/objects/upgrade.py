@@ -86,7 +86,7 @@ def _upgrade(
     _empty(stored, changed, key, dropped & kind.containers.keys())
     loaded = writer.assemble(changed, key, Fields(given, {}, {}))
     defaults = [name for name in kind.fields if name not in given and name not in kind.containers]
-    run = partial(_call_upgrade, kind.upgrades[""], loaded.instance, old, may_return=is_of_format_2)
+    run = partial(_call_upgrade, stored, loaded.instance, old, may_return=is_of_format_2)
 
     for name in _left_alone_by(run, loaded.instance, defaults, () if is_of_format_2 else fields.misfits):
         if name in fields.values:
@@ -108,10 +108,12 @@ def _note_former_containers(kind: Kind, fields: Fields, old: _Old) -> None:
             fields.misfits[name] = Misfit(f"it was a {type(old[name]).__name__}")
 
 
-def _call_upgrade(upgrade: Callable[..., Any], instance: Any, old: _Old, *, may_return: bool) -> None:
-    result = call_nested(upgrade, instance, old)
-    if inspect.iscoroutine(result) and not may_return:
-        result = call_nested(finish, result, upgrade.__qualname__)
+def _call_upgrade(stored: StoredClass, instance: Any, old: _Old, *, may_return: bool) -> None:
+    upgrade = stored.kind.upgrades[""]
+    with stored.classes_kept():
+        result = call_nested(upgrade, instance, old)
+        if inspect.iscoroutine(result) and not may_return:
+            result = call_nested(finish, result, upgrade.__qualname__)
     if (inspect.isgenerator(result) or inspect.isasyncgen(result)) and not may_return:
         raise TypeError("`upgrade` has a `yield`, so it would never run: take that out")
     if isinstance(result, dict) and not may_return:

@@ -1,0 +1,102 @@
+"""What pydantic gets while a migration runs.
+
+In `old` a record is a dictionary and a member of an enum is its value. They get their classes back when they are
+stored. But pydantic converts them before that, to the first class that accepts them: in `Tx(legs=old["legs"])` a
+`Debit` would become a `Credit`. So they also get their classes back when they are passed to a model.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Final
+
+from quorate.objects.hints import record_of
+from quorate.objects.instances import Layout, Parts, Scope, StandIn, layout_of, parts_of
+
+_VALIDATOR: Final = "__pydantic_validator__"
+"""The attribute of a model, or of a dataclass of pydantic, through which all its input goes."""
+
+
+def models_among(classes: Iterable[type]) -> list[type]:
+    """Those whose input pydantic converts."""
+    return [cls for cls in classes if _VALIDATOR in vars(cls) and not cls.__module__.startswith("pydantic.")]
+
+
+@contextmanager
+def classes_kept(models: list[type], scope: Scope) -> Iterator[None]:
+    """Meanwhile these *models* get the values of `old` with their classes."""
+    own = {cls: vars(cls)[_VALIDATOR] for cls in models}
+    for cls, validator in own.items():
+        setattr(cls, _VALIDATOR, _Validator(validator, scope))
+    try:
+        yield
+    finally:
+        for cls, validator in own.items():
+            setattr(cls, _VALIDATOR, validator)
+
+
+class _Validator:
+    """Stands before the validator of a model."""
+
+    def __init__(self, inner: Any, scope: Scope) -> None:
+        self._inner, self._scope = inner, scope
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._inner, name)
+
+    def validate_python(self, given: Any, **options: Any) -> Any:
+        if type(given).__name__ == "ArgsKwargs":  # of a dataclass
+            given = type(given)(tuple(map(self._typed, given.args)), self._typed(given.kwargs))
+        else:  # `Model.model_validate(old)` names the class itself
+            given = self._typed(dict(given) if isinstance(given, dict) and isinstance(given, StandIn) else given)
+        return self._inner.validate_python(given, **options)
+
+    def validate_assignment(self, model: Any, name: str, value: Any, **options: Any) -> Any:
+        return self._inner.validate_assignment(model, name, self._typed(value), **options)
+
+    def _typed(self, value: Any) -> Any:
+        """The value with classes at any depth. A collection that has nothing from `old` stays the same one."""
+        if isinstance(value, StandIn):
+            return self._instance(value)
+        if isinstance(value, Mapping):
+            pairs = list(value.items())
+            return value if (typed := self._typed(pairs)) is pairs else dict(typed)
+        if not isinstance(value, Iterable) or isinstance(value, str | bytes) or layout_of(type(value)) is not None:
+            return value
+        items = list(value)
+        typed = [self._typed(item) for item in items]
+        if all(one is other for one, other in zip(typed, items, strict=True)) and not isinstance(value, Iterator):
+            return value
+        cls: Any = type(value)
+        return cls(typed) if cls in (tuple, set, frozenset) else typed
+
+    def _instance(self, value: StandIn) -> Any:
+        parts = parts_of(value)
+        assert parts is not None
+        layout = self._class_of(parts)
+        if layout is not None and isinstance(value, dict) and hasattr(layout.cls, _VALIDATOR):
+            made = self._put_together(layout, parts) if value.keys() >= layout.fields.keys() else None
+            if made is None or not _is_unchanged(layout, parts, made):  # its validators may know the old form
+                return getattr(layout.cls, _VALIDATOR).validate_python(value, by_name=True)
+            return record_of(layout.cls).adapt(made, strictly=True)
+        if layout is None or (made := self._put_together(layout, parts)) is None:
+            raise TypeError(
+                f"a `{parts.name}` of `old` has lost its class, or does not fit it, and pydantic would guess another: "
+                "convert it yourself, before you pass it to a model"
+            )
+        return made
+
+    def _class_of(self, parts: Parts) -> Layout | None:
+        later = self._scope.renamed.get(parts.name, ())
+        return self._scope.find(later[0] if len(later) == 1 else parts.name, parts.module)
+
+    def _put_together(self, layout: Layout, parts: Parts) -> Any:
+        typed = parts._replace(attributes=self._typed(parts.attributes), base=self._typed(parts.base))
+        return layout.try_to_put_together(typed)
+
+
+def _is_unchanged(layout: Layout, parts: Parts, made: Any) -> bool:
+    """Whether a record is as its class would make it today, so that no validator has to see it a second time."""
+    names = {name for name in parts.attributes or () if not name.startswith("_")}
+    return names <= layout.fields.keys() and record_of(layout.cls).fits(made)
