@@ -101,6 +101,8 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.client": {"client", "errors", "files.protocol"},
     "files.fuse": {"client", "errors", "files.client", "files.protocol"},
     "files.nfs": {"errors", "files.client", "files.protocol"},
+    "files.paths": {"client", "errors", "files.client", "files.fuse", "files.protocol", "services"},
+    "files.fsspec": {"client", "errors", "files.paths", "files.protocol"},
     "files.text": {"errors", "files.protocol"},
     "files.tools": {"files.protocol"},
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},

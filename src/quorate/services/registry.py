@@ -11,6 +11,7 @@ from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
+from quorate.errors import ConfigurationError
 from quorate.messages.tree import Path
 
 if TYPE_CHECKING:
@@ -117,3 +118,13 @@ def lazy(target: str) -> Callable[..., Any]:
         return resolve(target)(*arguments)
 
     return call
+
+
+def need_service(folder: object, found: str, wanted: str, user: str) -> None:
+    """Raise ConfigurationError unless the cluster of a client's *folder* runs the service that *user* needs."""
+    if found != wanted:
+        name = wanted.removeprefix("quorate.")
+        raise ConfigurationError(
+            f"{folder} is of a cluster that replicates {found}; {user} needs one that replicates {name}: "
+            f"quorate init DIR --service {name}"
+        )

@@ -1,0 +1,411 @@
+"""`quorate://` for fsspec, and so for pandas, Dask and others. fsspec finds it by its entry point."""
+
+from __future__ import annotations
+
+import errno
+import os
+import posixpath
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
+from glob import has_magic
+from stat import S_IFDIR, S_IFMT, S_IFREG
+from typing import Any, Final
+
+from quorate.client.aio import CONNECT_SECONDS
+from quorate.client.timeouts import checked
+from quorate.errors import ConfigurationError
+from quorate.files.paths.connection import CALL_SECONDS, Connection, about
+from quorate.files.paths.remote import Remote, Volume, umask
+from quorate.files.paths.streams import Appender, Draft
+from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, NOW, SetAttributes
+
+try:
+    from fsspec.callbacks import DEFAULT_CALLBACK
+    from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
+except ModuleNotFoundError as error:
+    raise ModuleNotFoundError('quorate:// needs fsspec: pip install "quorate[fsspec]"', name=error.name) from error
+
+Path = str | os.PathLike[str]
+Info = dict[str, Any]
+
+_TYPES: Final = {S_IFREG: "file", S_IFDIR: "directory"}
+_LEADS_NOWHERE: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG})
+_TRIES: Final = 8
+_LINE_BYTES: Final = 4096
+
+_volumes: Final[dict[tuple[str, str, float | None], Volume]] = {}
+"""fsspec makes an instance for each thread. They share a connection, as replicas keep few sessions for one key."""
+
+
+class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
+    """A volume of the file service. *client* is a client's folder.
+
+    It connects with the first call, and waits up to *wait_seconds* for the replicas. *timeout* is the seconds that each
+    call to the cluster may take; None waits for ever. Threads may share it, and it may be pickled or forked.
+
+    Example: `pandas.read_csv("quorate://sales/2026.csv", storage_options={"client": "quorate-data/client"})`"""
+
+    protocol = "quorate"
+    root_marker = "/"
+
+    def __init__(
+        self,
+        client: Path | None = None,
+        volume: str = DEFAULT_VOLUME.decode(),
+        timeout: float | str | None = CALL_SECONDS,
+        wait_seconds: float | str = CONNECT_SECONDS,
+        **options: Any,
+    ) -> None:
+        if client is None:
+            raise ConfigurationError(
+                'quorate:// needs a client\'s folder: pass storage_options={"client": FOLDER}, or set '
+                "FSSPEC_QUORATE_CLIENT"
+            )
+        super().__init__(**options)
+        # From the environment, numbers come as text.
+        self._key = (os.path.abspath(client), volume, None if timeout is None else checked(float(timeout)))
+        self._wait_seconds = checked(float(wait_seconds))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Another process may have another working directory."""
+        if self.storage_args:
+            return make_instance, (type(self), (self._key[0], *self.storage_args[1:]), self.storage_options)
+        return make_instance, (type(self), (), {**self.storage_options, "client": self._key[0]})
+
+    def close(self) -> None:
+        """Close the connection, also for equal file systems and their open files. The next call connects again."""
+        if (volume := _volumes.pop(self._key, None)) is not None:
+            volume.connection.close()
+
+    @property
+    def _volume(self) -> Volume:
+        if (volume := _volumes.get(self._key)) is None:  # without a lock, which a fork could leave held
+            folder, name, timeout = self._key
+            connection = Connection(folder, self._wait_seconds, timeout)
+            try:
+                volume = _volumes.setdefault(self._key, Volume(connection, _bytes(name)))
+            finally:
+                if volume is None or volume.connection is not connection:
+                    connection.close()
+        return volume
+
+    @classmethod
+    def _strip_protocol(cls, path: Any) -> Any:
+        """A URL has no host: `quorate://a/b` and `quorate:///a/b` are both `/a/b`."""
+        if isinstance(path, list):
+            return [cls._strip_protocol(one) for one in path]
+        return "/" + "/".join(name for name in super()._strip_protocol(path).split("/") if name not in ("", "."))
+
+    def _path(self, path: Path) -> bytes:
+        return _bytes(self._strip_protocol(path))
+
+    def _locate(self, path: Path, *, follow: bool = True) -> Remote:
+        return self._volume.locate(self._path(path), follow=follow)
+
+    def _find(self, path: Path, *, follow: bool = True) -> Remote | None:
+        """None: nothing is there. fsspec's own tests for that take every error for a no, also a timeout."""
+        try:
+            place = self._locate(path, follow=follow)
+        except OSError as error:
+            if error.errno not in _LEADS_NOWHERE:
+                raise
+            return None
+        return None if place.file is None else place
+
+    # What is there
+
+    def info(self, path: Path, **kwargs: Any) -> Info:
+        """A symbolic link has the type and size of its target, and `islink` and `destination`."""
+        place = self._locate(path, follow=False)
+        return self._describe_link(place) if place.is_link else _describe(place)
+
+    def ls(self, path: Path, detail: bool = True, **kwargs: Any) -> list[Any]:
+        """Sorted by name. A link to a directory has the type `other`, so that no walk leaves its tree or loops."""
+        place = self._locate(path)
+        if not place.is_directory:
+            info = self.info(path)
+            return [info if detail else info["name"]]
+        children = sorted(place.children(), key=lambda child: child.name)
+        return [self._describe_child(child) if detail else _text(child.path) for child in children]
+
+    def _describe_child(self, place: Remote) -> Info:
+        if not place.is_link:
+            return _describe(place)
+        info = self._describe_link(place)
+        return info if info["type"] == "file" else info | {"type": "other"}
+
+    def _describe_link(self, link: Remote) -> Info:
+        target = None
+        with suppress(PermissionError):
+            target = self._find(_text(link.path))
+        return _describe(target or link) | {"islink": True, "destination": _text(link.link_target())}
+
+    def exists(self, path: Path, **kwargs: Any) -> bool:
+        return self._find(path) is not None
+
+    def lexists(self, path: Path, **kwargs: Any) -> bool:
+        return self._find(path, follow=False) is not None
+
+    def isdir(self, path: Path) -> bool:
+        return (place := self._find(path)) is not None and place.is_directory
+
+    def isfile(self, path: Path) -> bool:
+        return (place := self._find(path)) is not None and S_IFMT(place.existing.mode) == S_IFREG
+
+    def islink(self, path: Path) -> bool:
+        return (place := self._find(path, follow=False)) is not None and place.is_link
+
+    def modified(self, path: Path) -> datetime:
+        return datetime.fromtimestamp(self.info(path)["mtime"], UTC)
+
+    # Names
+
+    def mkdir(self, path: Path, create_parents: bool = True, **kwargs: Any) -> None:
+        if create_parents:
+            self.makedirs(self._parent(path), exist_ok=True)
+        self._locate(path, follow=False).make_new_directory(0o777 & ~umask())
+
+    def makedirs(self, path: Path, exist_ok: bool = False) -> None:
+        if exist_ok:
+            self._volume.make_directories(self._path(path))
+        else:
+            self.mkdir(path)
+
+    def rmdir(self, path: Path) -> None:
+        place = self._locate(path, follow=False)
+        if place.file is not None and not place.is_directory:
+            raise place.error(errno.ENOTDIR)
+        place.remove()
+
+    def rm_file(self, path: Path) -> None:
+        self._locate(path, follow=False).remove()
+
+    def rm(self, path: Path | list[Path], recursive: bool = False, maxdepth: int | None = None) -> None:
+        """A symbolic link is removed itself, never what it leads to."""
+        for one in reversed(self.expand_path(path)):
+            place = self._locate(one, follow=False)
+            if not recursive or not place.is_directory:
+                place.remove()
+            elif maxdepth is None:
+                place.remove_tree()
+            else:
+                for inner in reversed(self.find(one, maxdepth, withdirs=True)):
+                    self.rm_file(inner)
+
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> None:
+        """One file or tree is renamed atomically. Patterns, lists and `tree/` are copied and then removed."""
+        source, target = (None if isinstance(path, list) else os.fspath(path) for path in (path1, path2))
+        if source is None or target is None or maxdepth is not None or has_magic(source) or source.endswith("/"):
+            super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **kwargs)
+        elif self._path(source) != self._path(target):
+            place = self._locate(source, follow=False)
+            if place.file is None:
+                raise place.error(errno.ENOENT)
+            if target.endswith("/") or self.isdir(target):
+                target = posixpath.join(target, _text(place.name))
+            self.makedirs(self._parent(target), exist_ok=True)
+            place.move(self._locate(target, follow=False))
+
+    def symlink(self, target: str, path: Path) -> None:
+        """Make a symbolic link at *path*."""
+        self._locate(path, follow=False).make_new_link(_bytes(target))
+
+    def chmod(self, path: Path, mode: int) -> None:
+        self._locate(path).change(SetAttributes(FOUND, mode))
+
+    def touch(self, path: Path, truncate: bool = True, **kwargs: Any) -> None:
+        if truncate:
+            self.pipe_file(path, b"")
+        elif (place := self._find(path)) is None:
+            self.open(path, "ab").close()
+        else:
+            place.change(SetAttributes(FOUND, atime=NOW, mtime=NOW))
+
+    # Contents
+
+    def _open(self, path: str, mode: str = "rb", **options: Any) -> AbstractBufferedFile:
+        if mode == "rb":
+            place = self._locate(path)
+            place.regular  # noqa: B018 (it raises what `open` would)
+            place.need_rights(os.R_OK)
+            return _Reader(self, place, options)
+        if mode not in ("wb", "xb", "ab"):
+            raise NotImplementedError(f"quorate:// has the modes r, w, x and a, not {mode!r}; a mount has all")
+        if mode == "ab" and not options.get("autocommit", True):
+            raise NotImplementedError("an append cannot be part of a transaction")
+        if mode == "xb" and self.islink(path):
+            raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), path)
+        place = self._volume.locate_new(self._path(path))
+        sink = place.append() if mode == "ab" else place.overwrite(is_exclusive=mode == "xb")
+        return _Writer(self, place, mode, sink, options)
+
+    def cat_file(self, path: Path, start: int | None = None, end: int | None = None, **kwargs: Any) -> bytes:
+        """A range, as a slice has it. If the file is replaced meanwhile, the new one is read."""
+        tries = 0
+        while True:
+            try:
+                place = self._locate(path)
+                first, last, _ = slice(start, end).indices(place.regular.size)
+                return b"".join(place.blocks(first, last))
+            except OSError as error:
+                if error.errno != errno.ESTALE or (tries := tries + 1) == _TRIES:
+                    raise
+
+    def pipe_file(self, path: Path, value: bytes, mode: str = "overwrite", **kwargs: Any) -> None:
+        with self.open(path, "xb" if mode == "create" else "wb", **kwargs) as file:
+            file.write(value)
+
+    def put_file(
+        self, lpath: Path, rpath: Path, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **kwargs: Any
+    ) -> None:
+        if os.path.isdir(lpath):
+            self.makedirs(rpath, exist_ok=True)
+            return
+        with open(lpath, "rb") as source, self.open(rpath, "xb" if mode == "create" else "wb", **kwargs) as target:
+            callback.set_size(os.fstat(source.fileno()).st_size)
+            while block := source.read(self.blocksize):
+                callback.relative_update(target.write(block))
+
+    def cp_file(self, path1: Path, path2: Path, **kwargs: Any) -> None:
+        """A link that leads to no regular file is copied as a link."""
+        if self.islink(path1) and not self.isfile(path1):
+            link = self._locate(path1, follow=False)
+            self.makedirs(self._parent(path2), exist_ok=True)
+            self._locate(path2, follow=False).make_link(link.link_target(), link.existing)
+            return
+        source, target = self._locate(path1), self._find(path2)
+        if target is not None and target.existing.inode == source.existing.inode:  # `mv` would then remove it
+            raise shutil.SameFileError(f"{path1!r} and {path2!r} are the same file")
+        if source.is_directory:
+            self.makedirs(path2, exist_ok=True)
+            return
+        source.regular  # noqa: B018 (before any directory is made)
+        with self.open(path2, "wb") as file:
+            for block in source.blocks():
+                file.write(block)
+
+
+class _Reader(AbstractBufferedFile):  # type: ignore[misc]
+    """It stays with the file that it opened. Once that is replaced it raises ESTALE, and never mixes the two."""
+
+    def __init__(self, fs: QuorateFileSystem, place: Remote, options: dict[str, Any]) -> None:
+        self._place = place
+        self.details = _describe(place)
+        super().__init__(fs, _text(place.path), "rb", **options)
+
+    def _fetch_range(self, start: int, end: int) -> bytes:
+        return b"".join(self._place.blocks(start, min(end, self.size)))
+
+    def readline(self, size: int | None = -1) -> bytes:
+        """fsspec's own copies a whole block for each line, and takes no size."""
+        start = self.tell()
+        line: bytes = self.readuntil(b"\n", _LINE_BYTES)
+        if size is not None and 0 <= size < len(line):
+            self.seek(start + size)
+            return line[:size]
+        return line
+
+
+class _Writer(AbstractBufferedFile):  # type: ignore[misc]
+    """After a failure it is closed, so that what was written until then cannot pass for the whole."""
+
+    def __init__(
+        self, fs: QuorateFileSystem, place: Remote, mode: str, sink: Draft | Appender, options: dict[str, Any]
+    ) -> None:
+        self._path = place.path
+        self._sink = sink
+        self._pid = os.getpid()
+        self._failure: BaseException | None = None
+        super().__init__(fs, _text(place.path), mode, **options)
+        self.loc = place.file.size if mode == "ab" and place.file else 0
+
+    def __hash__(self) -> int:
+        return id(self)
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not None and isinstance(self._sink, Draft):
+            self.discard()
+        self.close()
+
+    def write(self, data: Any) -> int:
+        view = memoryview(data)
+        view = view.cast("B") if view.c_contiguous and view.nbytes else memoryview(view.tobytes())
+        self._need_open()
+        with self._sending():
+            self._sink.write(view)
+        self.loc += len(view)
+        return len(view)
+
+    def flush(self, force: bool = False) -> None:
+        """Commits appends. New contents appear only when the file is closed."""
+        self._need_open()
+        if isinstance(self._sink, Appender):
+            with self._sending():
+                self._sink.flush()
+
+    def close(self) -> None:
+        """In a forked process it does nothing: the file is the parent's to finish."""
+        was_open, self.closed = not self.closed, True
+        if was_open and self._pid == os.getpid():
+            if self.autocommit:
+                self.commit()
+            elif isinstance(self._sink, Draft):
+                with self._sending():
+                    self._sink.settle()
+
+    def commit(self) -> None:
+        self.closed = True
+        with self._sending():
+            self._sink.commit()
+
+    def discard(self) -> None:
+        self.closed = True
+        self._failure = self._failure or ValueError(f"{self.path} was discarded")
+        if self._pid == os.getpid():
+            self._sink.discard()
+
+    def _need_open(self) -> None:
+        if self._pid != os.getpid():
+            raise ValueError(f"{self.path} was opened for writing before a fork: open it in this process")
+        if self.closed:
+            raise self._failure or ValueError("I/O operation on closed file.")
+
+    @contextmanager
+    def _sending(self) -> Iterator[None]:
+        if self._failure is not None:
+            raise self._failure
+        try:
+            with about(self._path):
+                yield
+        except BaseException as error:
+            self._failure = error
+            self.discard()
+            raise
+
+
+def _describe(place: Remote) -> Info:
+    file = place.existing
+    return {
+        "name": _text(place.path),
+        "size": 0 if place.is_directory else file.size,
+        "type": _TYPES.get(S_IFMT(file.mode), "other"),
+        "islink": False,
+        "mode": file.mode,
+        "uid": file.uid,
+        "gid": file.gid,
+        "ino": file.inode,
+        "nlink": file.links,
+        "mtime": file.mtime / 1e9,
+        "ctime_ns": file.ctime,  # it grows with every change, so `ukey` and `checksum` do too
+    }
+
+
+def _bytes(text: str) -> bytes:
+    """A name means the same on every machine, whatever its locale."""
+    return text.encode("utf-8", "surrogateescape")
+
+
+def _text(name: bytes) -> str:
+    return name.decode("utf-8", "surrogateescape")

@@ -1,0 +1,88 @@
+"""Calls of the file service for threads, several of which may be under way at once."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final, TypeVar
+
+from quorate.client.aio import AsyncClient
+from quorate.client.client_thread import Job
+from quorate.client.request_sizes import largest_operation
+from quorate.client.sync import Client
+from quorate.client.waiting import ClientLimits
+from quorate.errors import PermissionDenied, RequestFailed
+from quorate.files.client import AsyncFiles, this_process
+from quorate.files.fuse.cluster import CALLS_MAX, Cluster, Steps
+from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
+from quorate.files.protocol.operations import Operation
+from quorate.files.protocol.results import Result
+from quorate.services.registry import FILES, need_service
+
+R = TypeVar("R", bound=Result)
+
+CALL_SECONDS: Final = 60.0
+"""The default time limit of a call. It leaves room for several changes of the primary."""
+_READ_BYTES: Final = 128 << 10
+"""Replicas answer a read of this size without ordering it."""
+
+
+class Connection(Client):
+    """A blocking client of the file service. As any, it may be shared by threads and outlasts a fork."""
+
+    def __init__(self, folder: str | os.PathLike[str], wait_seconds: float, timeout: float | None) -> None:
+        super().__init__(folder, ClientLimits().sessions, wait_seconds=0)
+        self._timeout = timeout
+        self._clusters: dict[AsyncClient, Cluster] = {}
+        """A forked process has a client of its own."""
+        configuration = self._thread.connected.result().configuration
+        room = largest_operation(configuration) * 3 // 4  # the rest is for names and the caller's groups
+        self.write_bytes: Final = min(1 << room.bit_length() - 1, TRANSFER_BYTES_MAX)
+        self.read_bytes: Final = min(configuration.settings.reply_bytes_max // (2 * CALLS_MAX), _READ_BYTES)
+        try:
+            need_service(folder, configuration.service, FILES, "access to files")
+            self._call(lambda client: client.wait_connected(wait_seconds))
+        except BaseException:
+            self.close()
+            raise
+
+    def start(self, operation: Operation[R], after: Steps = ()) -> Job[R]:
+        """Begin a call for the user of this process. The result raises OSError for a refusal.
+
+        A failure of the cluster stays a `RequestFailed`. As an OSError it would be taken for one file's fault by
+        whoever walks a tree, and the rest would be left out in silence."""
+        caller = this_process()
+
+        async def call(client: AsyncClient) -> R:
+            if client not in self._clusters:
+                self._clusters[client] = Cluster(AsyncFiles(client, timeout=self._timeout))
+            try:
+                return await self._clusters[client].run(operation, caller, after)
+            except OSError as error:
+                if isinstance(error.__cause__, PermissionDenied):
+                    raise OSError(error.errno, str(error.__cause__)) from None
+                if isinstance(error.__cause__, RequestFailed):
+                    raise error.__cause__ from None
+                raise
+
+        return self._begin(call)
+
+    def run(self, operation: Operation[R], after: Steps = ()) -> R:
+        """The result of a call."""
+        job = self.start(operation, after)
+        try:
+            return job.result()
+        finally:
+            job.cancel()  # after Ctrl-C
+
+
+@contextmanager
+def about(path: bytes) -> Iterator[None]:
+    """Let an OSError name its path. The service knows only inodes."""
+    try:
+        yield
+    except OSError as error:
+        if error.errno is not None:
+            error.filename = os.fsdecode(path)
+        raise

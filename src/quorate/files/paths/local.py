@@ -1,0 +1,143 @@
+"""This machine's side of a copy.
+
+Every name is used relative to an open directory, and no symbolic link is followed. So nothing outside the first
+directory is touched, whatever links a tree has or gets meanwhile, and a path may be longer than the kernel takes.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import weakref
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from functools import cached_property
+from stat import S_IMODE, S_IRWXU
+from typing import Final, NamedTuple, Self
+
+from quorate.files.paths.connection import about
+from quorate.files.paths.places import Status, copied_mode
+from quorate.files.paths.streams import draft_name, is_hole
+
+_BLOCK_BYTES: Final = 1 << 20
+_TO_SEARCH: Final = getattr(os, "O_PATH", os.O_RDONLY)
+
+
+class _Status(NamedTuple):
+    mode: int
+    size: int
+    atime: int
+    mtime: int
+
+
+class _Directory:
+    """Open for as long as a place needs it. A thread that outlasts a failed copy must not find its number reused."""
+
+    def __init__(self, name: bytes, flags: int, parent: _Directory | None = None) -> None:
+        self.number: Final = os.open(name, flags | os.O_DIRECTORY, dir_fd=parent.number if parent else None)
+        weakref.finalize(self, os.close, self.number)
+
+
+class Local:
+    """A `Place` on this machine."""
+
+    def __init__(self, path: bytes, parent: _Directory, name: bytes) -> None:
+        self.path: Final = path
+        self.name: Final = name
+        self._parent = parent
+        self._at = parent.number
+        self.file: Status | None = None
+        with about(path), suppress(FileNotFoundError):
+            found = os.lstat(name, dir_fd=self._at)
+            self.file = _Status(found.st_mode, found.st_size, found.st_atime_ns, found.st_mtime_ns)
+
+    @classmethod
+    def locate(cls, path: bytes) -> Self:
+        """Where a path leads that the user has named. Only here are symbolic links followed."""
+        parent, name = os.path.split(os.path.realpath(path))
+        with about(path):
+            return cls(path, _Directory(parent, _TO_SEARCH), name or b".")
+
+    def child(self, name: bytes) -> Self:
+        path = os.path.join(self.path, name)
+        if name in (b"", b".", b"..") or b"/" in name or b"\0" in name:
+            raise OSError(errno.EINVAL, "Not the name of a file", os.fsdecode(path))
+        return type(self)(path, self._inside, name)
+
+    def children(self) -> Iterator[Self]:
+        with about(self.path):
+            names = os.listdir(self._inside.number)
+        return map(self.child, sorted(map(os.fsencode, names)))
+
+    def blocks(self) -> Iterator[bytes]:
+        flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK  # it may have become a FIFO
+        with about(self.path), open(os.open(self.name, flags, dir_fd=self._at), "rb", buffering=0) as file:
+            while block := file.read(_BLOCK_BYTES):
+                yield block
+
+    def link_target(self) -> bytes:
+        with about(self.path):
+            return os.readlink(self.name, dir_fd=self._at)
+
+    def make_directory(self) -> Self:
+        with about(self.path):
+            if self.file is None:
+                os.mkdir(self.name, S_IRWXU, dir_fd=self._at)
+            elif self.file.mode & S_IRWXU != S_IRWXU:
+                os.fchmod(self._inside.number, S_IMODE(self.file.mode) | S_IRWXU)
+        return self
+
+    def make_file(self, blocks: Iterable[bytes], like: Status) -> None:
+        with self._draft() as name:
+            with about(self.path):
+                number = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=self._at)
+            try:
+                size = 0
+                for block in blocks:
+                    if not is_hole(block):
+                        self._write(number, block, size)
+                    size += len(block)
+                with about(self.path):
+                    os.ftruncate(number, size)
+                    _stamp(number, like)
+            finally:
+                with about(self.path):
+                    os.close(number)
+
+    def make_link(self, target: bytes, like: Status) -> None:
+        with self._draft() as name, about(self.path):
+            os.symlink(target, name, dir_fd=self._at)
+            os.utime(name, ns=(like.atime, like.mtime), dir_fd=self._at, follow_symlinks=False)
+
+    def stamp(self, like: Status) -> None:
+        with about(self.path):
+            _stamp(self._inside.number, like)
+
+    @cached_property
+    def _inside(self) -> _Directory:
+        with about(self.path):
+            return _Directory(self.name, os.O_RDONLY | os.O_NOFOLLOW, self._parent)
+
+    def _write(self, number: int, block: bytes, offset: int) -> None:
+        done = 0
+        with about(self.path):
+            while done < len(block):
+                done += os.pwrite(number, block[done:], offset + done)
+
+    @contextmanager
+    def _draft(self) -> Iterator[bytes]:
+        """A name for a new file, which then takes this place."""
+        name = draft_name()
+        try:
+            yield name
+            with about(self.path):
+                os.rename(name, self.name, src_dir_fd=self._at, dst_dir_fd=self._at)
+        except BaseException:
+            with suppress(OSError):
+                os.unlink(name, dir_fd=self._at)
+            raise
+
+
+def _stamp(number: int, like: Status) -> None:
+    os.fchmod(number, copied_mode(like))
+    os.utime(number, ns=(like.atime, like.mtime))

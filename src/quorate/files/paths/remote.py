@@ -1,0 +1,290 @@
+"""A volume of the cluster by paths: from names to inodes, and what can be done at a name."""
+
+from __future__ import annotations
+
+import errno
+import os
+import posixpath
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from stat import S_IMODE, S_IRWXU, S_ISDIR, S_ISLNK, S_ISREG
+from typing import Final, Self
+
+from quorate.errors import ConfigurationError
+from quorate.files.client import this_process
+from quorate.files.fuse.cluster import refusal
+from quorate.files.paths import streams
+from quorate.files.paths.connection import Connection, about
+from quorate.files.paths.places import Status, Visit, copied_mode, descend
+from quorate.files.protocol import operations as op
+from quorate.files.protocol.limits import STEPS_MAX
+from quorate.files.protocol.operations import FOUND
+from quorate.files.protocol.results import Attributes, Space
+
+DOTS: Final = (b".", b"..")
+_LINKS_MAX: Final = 40
+"""So many symbolic links are followed in one path, as in Linux."""
+_ENTRIES_A_CALL: Final = 512
+"""With the longest names, replicas still answer without ordering the call."""
+_LATEST: Final = 2**63 - 1
+
+
+class Volume:
+    """Paths begin at the volume's root, and so do absolute symbolic links. Nothing is cached."""
+
+    def __init__(self, connection: Connection, name: bytes) -> None:
+        self.connection: Final = connection
+        try:
+            self._root = connection.run(op.GetRoot(name)).inode
+        except OSError:
+            others = b", ".join(connection.run(op.ListVolumes()).names).decode() or "none"
+            raise ConfigurationError(f"this client has no volume {os.fsdecode(name)!r}; it can use: {others}") from None
+
+    def space(self, uid: int | None = None) -> Space:
+        """What the volume, or a user in it, has and may have."""
+        return self.connection.run(op.GetSpace(self._root, uid))
+
+    def locate(self, path: bytes, *, follow: bool = True) -> Remote:
+        """Where a path leads. Only its last name may be free. *follow* is about a link in that place."""
+        directory, left, links = self._root, _names_of(path), 0
+        with about(path):
+            while True:
+                directory, (name, *left) = self._skip_directories(directory, left or [b"."])
+                place = Remote(self.connection, path, directory, name, _find(self.connection, directory, name))
+                if place.is_link and (left or follow):
+                    if (links := links + 1) > _LINKS_MAX:
+                        raise refusal(errno.ELOOP)
+                    target = place.link_target()
+                    directory, left = self._root if target.startswith(b"/") else directory, _names_of(target) + left
+                elif left:
+                    directory = place.existing.inode
+                else:
+                    return place
+
+    def locate_new(self, path: bytes) -> Remote:
+        """The same for a file that is about to be written. Missing directories above it are made."""
+        with suppress(FileNotFoundError):
+            return self.locate(path)
+        self.make_directories(b"/".join(_names_of(path)[:-1]))
+        return self.locate(path)
+
+    def make_directories(self, path: bytes) -> Remote:
+        """`mkdir -p`. Others may make the same ones meanwhile."""
+        with suppress(FileNotFoundError):
+            if (place := self.locate(path)).is_directory:
+                return place
+        names = _names_of(path)
+        for count in range(1, len(names) + 1):
+            place = self.locate(b"/" + b"/".join(names[:count]), follow=False)
+            if place.file is None:
+                with suppress(FileExistsError):
+                    place.make_new_directory(0o777 & ~umask())
+        if not (place := self.locate(path)).is_directory:
+            raise OSError(errno.EEXIST, os.strerror(errno.EEXIST), os.fsdecode(path))
+        return place
+
+    def _skip_directories(self, directory: int, names: list[bytes]) -> tuple[int, list[bytes]]:
+        """Pass the names before the last in one call, unless a symbolic link is among them."""
+        count = min(len(names) - 1, STEPS_MAX)
+        if count > 1:
+            *steps, last = (op.Lookup(FOUND if index else directory, name) for index, name in enumerate(names[:count]))
+            with suppress(NotADirectoryError):
+                if S_ISDIR((file := self.connection.run(last, steps).file).mode):
+                    return file.inode, names[count:]
+        return directory, names
+
+
+@dataclass(frozen=True)
+class Remote:
+    """A `Place` in a volume."""
+
+    connection: Connection
+    path: bytes
+    directory: int
+    name: bytes
+    file: Attributes | None
+
+    @property
+    def existing(self) -> Attributes:
+        """The file. Raises FileNotFoundError."""
+        if self.file is None:
+            raise self.error(errno.ENOENT)
+        return self.file
+
+    @property
+    def regular(self) -> Attributes:
+        """The file, which has to be one with contents."""
+        if not S_ISREG(self.existing.mode):
+            raise self.error(errno.EISDIR if self.is_directory else errno.EINVAL)
+        return self.existing
+
+    @property
+    def is_directory(self) -> bool:
+        return self.file is not None and S_ISDIR(self.file.mode)
+
+    @property
+    def is_link(self) -> bool:
+        return self.file is not None and S_ISLNK(self.file.mode)
+
+    def error(self, number: int) -> OSError:
+        """An error about this place."""
+        return OSError(number, os.strerror(number), os.fsdecode(self.path))
+
+    def need_rights(self, rights: int) -> None:
+        """Raise PermissionError now, and not after much work. For a free name they are those of its directory."""
+        with about(self.path):
+            granted = self.connection.run(op.Access(self.file.inode if self.file else self.directory)).granted
+        if granted & rights != rights:
+            raise self.error(errno.EACCES)
+
+    def child(self, name: bytes) -> Self:
+        with about(posixpath.join(self.path, name)):
+            return self._child(name, _find(self.connection, self.existing.inode, name))
+
+    def children(self) -> Iterator[Self]:
+        """In the order in which they were made. A name that stays meanwhile comes exactly once."""
+        cookie, is_complete = 0, False
+        while not is_complete:
+            with about(self.path):
+                part = op.ReadDirectory(self.existing.inode, cookie, _ENTRIES_A_CALL, with_attributes=True)
+                listing = self.connection.run(part)
+            for entry in listing.entries:
+                cookie = entry.cookie
+                if entry.name not in DOTS:
+                    if entry.file is None:
+                        raise self.error(errno.EACCES)
+                    yield self._child(entry.name, entry.file)
+            is_complete = listing.is_complete
+
+    def blocks(self, start: int = 0, end: int | None = None) -> Iterator[bytes]:
+        """A range of the contents. ESTALE says that the file was removed or replaced since it was found."""
+        file = self.regular
+        with about(self.path):
+            yield from streams.read(self.connection, file.inode, start, file.size if end is None else end)
+
+    def link_target(self) -> bytes:
+        with about(self.path):
+            return self.connection.run(op.ReadLink(self.existing.inode)).data
+
+    def make_new_directory(self, mode: int) -> Self:
+        """`mkdir`."""
+        with about(self.path):
+            return replace(self, file=self.connection.run(op.MakeDirectory(self.directory, self.name, mode)).file)
+
+    def make_directory(self) -> Self:
+        if self.file is None:
+            return self.make_new_directory(S_IRWXU)
+        if self.file.mode & S_IRWXU != S_IRWXU:
+            self.change(op.SetAttributes(FOUND, mode=S_IMODE(self.file.mode) | S_IRWXU))
+        return self
+
+    def make_file(self, blocks: Iterable[bytes], like: Status) -> None:
+        draft = self._draft(_stamp(like, copied_mode(like)), op.RenameFlag.REPLACE)
+        with draft.or_discard():
+            for block in blocks:
+                with about(self.path):
+                    draft.write(block)
+        with about(self.path):
+            draft.commit()
+
+    def make_link(self, target: bytes, like: Status) -> None:
+        name = streams.draft_name()
+        with about(self.path):
+            steps = (op.MakeSymlink(self.directory, name, target), _stamp(like, None))
+            self.connection.run(op.Rename(self.directory, name, self.directory, self.name), steps)
+
+    def make_new_link(self, target: bytes) -> None:
+        """`symlink`."""
+        with about(self.path):
+            self.connection.run(op.MakeSymlink(self.directory, self.name, target))
+
+    def stamp(self, like: Status) -> None:
+        self.change(_stamp(like, copied_mode(like)))
+
+    def change(self, attributes: op.SetAttributes) -> None:
+        """Set attributes, whose inode is `FOUND`."""
+        with about(self.path):
+            self.connection.run(attributes, [op.Lookup(self.directory, self.name)])
+
+    def overwrite(self, *, is_exclusive: bool) -> streams.Draft:
+        """New contents, as with `open`: the old file has to be writable, and passes on its mode and if it can its
+        owner."""
+        if self.file is not None and is_exclusive:
+            raise self.error(errno.EEXIST)
+        wanted = op.SetAttributes(FOUND, 0o666 & ~umask()) if self.file is None else _succeeding(self.regular)
+        self.need_rights(os.W_OK)
+        return self._draft(wanted, op.RenameFlag.NO_REPLACE if is_exclusive else op.RenameFlag.REPLACE)
+
+    def append(self) -> streams.Appender:
+        """The file is made if it is missing."""
+        if self.file is None:
+            with about(self.path):
+                made = self.connection.run(op.Create(self.directory, self.name, 0o666 & ~umask()))
+            if made.directory.before != made.directory.after:  # otherwise somebody else was quicker
+                return streams.Appender(self.connection, made.file.inode)
+            return replace(self, file=made.file).append()
+        self.need_rights(os.W_OK)
+        return streams.Appender(self.connection, self.regular.inode)
+
+    def move(self, to: Remote) -> None:
+        """`rename`."""
+        with about(self.path):
+            self.connection.run(op.Rename(self.directory, self.name, to.directory, to.name))
+
+    def remove(self) -> None:
+        """Remove a file, a link or an empty directory."""
+        with about(self.path):
+            self.connection.run((op.RemoveDirectory if self.is_directory else op.Unlink)(self.directory, self.name))
+
+    def remove_tree(self, removed: Callable[[], None] = lambda: None) -> None:
+        """`rm -r`, which ends at the first refusal. As there, the root and paths that end in dots are refused."""
+        if self.name in DOTS:
+            raise OSError(errno.EINVAL, "The root, `.` and `..` cannot be removed", os.fsdecode(self.path))
+        descend(self._removal(removed))
+
+    def _removal(self, removed: Callable[[], None]) -> Visit:
+        if self.is_directory and self.existing.size:
+            for child in self.children():
+                yield child._removal(removed)
+        self.remove()
+        removed()
+
+    def _child(self, name: bytes, file: Attributes | None) -> Self:
+        return replace(self, path=posixpath.join(self.path, name), directory=self.existing.inode, name=name, file=file)
+
+    def _draft(self, wanted: op.SetAttributes, flag: op.RenameFlag) -> streams.Draft:
+        return streams.Draft(self.connection, self.directory, self.name, wanted, flag)
+
+
+def umask() -> int:
+    """That of this process. `os.umask` tells it only by changing it, which other threads would notice."""
+    with suppress(OSError), open("/proc/self/status", "rb") as status:
+        for line in status:
+            if line.startswith(b"Umask:"):
+                return int(line.split()[1], 8)
+    return 0o022
+
+
+def _names_of(path: bytes) -> list[bytes]:
+    return [name for name in path.split(b"/") if name]
+
+
+def _find(connection: Connection, directory: int, name: bytes) -> Attributes | None:
+    try:
+        return connection.run(op.Lookup(directory, name)).file
+    except FileNotFoundError:
+        return None
+
+
+def _stamp(like: Status, mode: int | None) -> op.SetAttributes:
+    atime, mtime = (max(-_LATEST - 1, min(time, _LATEST)) for time in (like.atime, like.mtime))
+    return op.SetAttributes(FOUND, mode, atime=atime, mtime=mtime)
+
+
+def _succeeding(old: Attributes) -> op.SetAttributes:
+    """The attributes of a file that takes the place of another."""
+    caller = this_process()
+    uid = old.uid if caller.uid == 0 else None
+    gid = old.gid if caller.uid == 0 or old.gid in (caller.gid, *caller.groups) else None
+    return op.SetAttributes(FOUND, copied_mode(old), uid, gid)

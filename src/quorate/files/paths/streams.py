@@ -1,0 +1,178 @@
+"""The contents of files of any size, in bounded memory and with several blocks under way."""
+
+from __future__ import annotations
+
+import secrets
+from collections import deque
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from itertools import islice
+from typing import Final
+
+from msgspec.structs import replace
+
+from quorate.client.client_thread import Job
+from quorate.errors import RequestFailed
+from quorate.files.paths.connection import Connection
+from quorate.files.protocol.operations import (
+    FOUND,
+    Create,
+    Opened,
+    Operation,
+    Read,
+    Rename,
+    RenameFlag,
+    SetAttributes,
+    Unlink,
+    Write,
+)
+from quorate.files.protocol.results import Data, Result, Written
+
+_READS_MAX: Final = 16
+_WRITES_MAX: Final = 4
+TIDYING_SECONDS: Final = 5
+"""How long to wait for the removal of what a failure has left."""
+
+
+def draft_name() -> bytes:
+    """A name for a file until it is complete."""
+    return b".quorate-%s.part" % secrets.token_hex(8).encode()
+
+
+def is_hole(block: bytes) -> bool:
+    """Whether a block has only zeros, so that a new file needs no room for it."""
+    return block == bytes(len(block))
+
+
+def read(connection: Connection, inode: int, start: int, end: int) -> Iterator[bytes]:
+    """The blocks of a range, in order. They end early if the file does."""
+    step = connection.read_bytes
+    reads = (Read(inode, offset, min(step, end - offset)) for offset in range(start, end, step))
+    jobs: deque[Job[Data]] = deque()
+    try:
+        while True:
+            jobs.extend(map(connection.start, islice(reads, _READS_MAX - len(jobs))))
+            if not jobs:
+                return
+            block = jobs[0].result().data
+            yield block
+            if len(block) < step:
+                return
+            jobs.popleft()
+    finally:
+        for job in jobs:
+            job.cancel()
+
+
+class Appender:
+    """Adds to the end of a file. A write of up to a block stays in one piece, whoever else appends."""
+
+    def __init__(self, connection: Connection, inode: int) -> None:
+        self._connection = connection
+        self._inode = inode
+        self._gathered = bytearray()
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Blocks go one at a time, because calls that are under way together may be executed in any order."""
+        step = self._connection.write_bytes
+        for offset in range(0, len(data), step):
+            piece = data[offset : offset + step]
+            if len(self._gathered) + len(piece) > step:
+                self.flush()
+            self._gathered += piece
+
+    def flush(self) -> None:
+        """Have the cluster commit what was written."""
+        block, self._gathered = bytes(self._gathered), bytearray()
+        if block:
+            self._connection.run(Write(self._inode, None, block, Opened.YES))
+
+    def commit(self) -> None:
+        """Nothing more comes."""
+        self.flush()
+
+    def discard(self) -> None:
+        """Forget what was not sent."""
+        self._gathered.clear()
+
+
+class Draft:
+    """A new file, which takes its name in one step once it is complete. Until then the name keeps its old contents.
+
+    A file of less than a block is a single call. A larger one grows under a name of its own. After any failure that is
+    removed, and the draft must not be used again."""
+
+    def __init__(
+        self, connection: Connection, directory: int, name: bytes, wanted: SetAttributes, flag: RenameFlag
+    ) -> None:
+        self._connection = connection
+        self._wanted = wanted
+        self._rename = Rename(directory, draft_name(), directory, name, flag)
+        self._create = Create(directory, self._rename.name, 0o600, is_exclusive=True)
+        self._inode = FOUND
+        """FOUND until the file is made."""
+        self._may_exist = False
+        self._sent = 0
+        self._gathered = bytearray()
+        self._jobs: deque[Job[Written]] = deque()
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Add to the end. It may raise the error of an earlier write."""
+        step, left = self._connection.write_bytes, memoryview(data)
+        with self.or_discard():
+            while left:
+                room = step - len(self._gathered)
+                self._gathered += left[:room]
+                left = left[room:]
+                if len(self._gathered) == step:
+                    self._send()
+
+    def settle(self) -> None:
+        """Have the cluster commit all that was written, still under the draft's name."""
+        with self.or_discard():
+            self._send()
+            self._wait(until=0)
+
+    def commit(self) -> None:
+        """Give the file its attributes and its name."""
+        with self.or_discard():
+            self._wait(until=0)
+            steps: list[Operation[Result]] = [self._create] if self._inode == FOUND else []
+            size = self._sent + len(self._gathered)
+            steps.append(Write(self._inode, self._sent, bytes(self._gathered), Opened.YES))
+            steps.append(replace(self._wanted, inode=self._inode, size=size, opened=Opened.YES))
+            self._connection.run(self._rename, steps)
+            self._may_exist = False
+
+    def discard(self) -> None:
+        """Leave nothing behind, as far as the cluster answers."""
+        while self._jobs:
+            self._jobs.pop().cancel()
+        if self._may_exist:
+            self._may_exist = False
+            with suppress(RequestFailed):
+                self._connection.start(Unlink(self._create.directory, self._create.name)).wait(TIDYING_SECONDS)
+
+    @contextmanager
+    def or_discard(self) -> Iterator[None]:
+        """Discard the draft if the block raises."""
+        try:
+            yield
+        except BaseException:
+            self.discard()
+            raise
+
+    def _send(self) -> None:
+        if self._inode == FOUND:
+            self._may_exist = True
+            self._inode = self._connection.run(self._create).file.inode
+        block, self._gathered = bytes(self._gathered), bytearray()
+        if not is_hole(block):
+            self._wait(until=_WRITES_MAX - 1)
+            self._jobs.append(self._connection.start(Write(self._inode, self._sent, block, Opened.YES)))
+        self._sent += len(block)
+
+    def _wait(self, until: int) -> None:
+        while len(self._jobs) > until:
+            self._jobs[0].result()
+            self._jobs.popleft()
