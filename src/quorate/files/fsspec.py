@@ -311,6 +311,8 @@ class _Reader(AbstractBufferedFile):  # type: ignore[misc]
 class _Writer(AbstractBufferedFile):  # type: ignore[misc]
     """After a failure it is closed, so that what was written until then cannot pass for the whole."""
 
+    closed: bool
+
     def __init__(
         self, fs: QuorateFileSystem, place: Remote, mode: str, sink: Draft | Appender, options: dict[str, Any]
     ) -> None:

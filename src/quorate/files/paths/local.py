@@ -34,7 +34,7 @@ class _Directory:
     """Open for as long as a place needs it. A thread that outlasts a failed copy must not find its number reused."""
 
     def __init__(self, name: bytes, flags: int, parent: _Directory | None = None) -> None:
-        self.number: Final = os.open(name, flags | os.O_DIRECTORY, dir_fd=parent.number if parent else None)
+        self.number: Final[int] = os.open(name, flags | os.O_DIRECTORY, dir_fd=parent.number if parent else None)
         weakref.finalize(self, os.close, self.number)
 
 
