@@ -99,9 +99,10 @@ MAY_IMPORT: dict[str, set[str]] = {
     "redis.lab": {"client", "errors", "lab.attack", "lab.chaos", "lab.sim", "redis.engine"},
     "redis.migration": {"errors", "gateways", "redis.engine", "redis.gateway", "redis.rdb"},
     "files.client": {"client", "errors", "files.protocol"},
-    "files.fuse": {"client", "errors", "files.client", "files.protocol"},
+    "files.calling": {"errors", "files.client", "files.protocol"},
+    "files.fuse": {"client", "errors", "files.calling", "files.client", "files.protocol"},
     "files.nfs": {"errors", "files.client", "files.protocol"},
-    "files.paths": {"client", "errors", "files.client", "files.fuse", "files.protocol", "services"},
+    "files.paths": {"client", "errors", "files.calling", "files.client", "files.protocol", "services"},
     "files.fsspec": {"client", "errors", "files.paths", "files.protocol"},
     "files.text": {"errors", "files.protocol"},
     "files.tools": {"files.protocol"},
@@ -111,7 +112,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("folder_sync", "services", "storage", "store"),
     },
     "cli": {
-        *("files.fuse", "files.protocol", "own_command"),
+        *("files.fuse", "files.paths", "files.protocol", "own_command"),
         *("auth", "backup", "client", "config", "core", "errors", "folder", "gateways", "generals", "local"),
         *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
         *(

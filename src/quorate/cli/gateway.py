@@ -17,10 +17,10 @@ import uvloop
 import quorate
 from quorate.cli.gateway_tls import GatewayCertificate, certificate_of
 from quorate.cli.native_notice import log_if_native_is_missing
-from quorate.cli.options import Seconds
+from quorate.cli.options import Seconds, log_level_option, wait_option
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
-from quorate.client.aio import CONNECT_SECONDS, AsyncClient
+from quorate.client.aio import AsyncClient
 from quorate.client.request_sizes import largest_operation
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
@@ -35,7 +35,7 @@ from quorate.redis.gateway.limits import SHORT_COMMAND_BYTES
 from quorate.redis.gateway.scanner import split_arguments
 from quorate.redis.gateway.users import DEFAULT, Users
 from quorate.runtime.telemetry import configure_logging
-from quorate.services.registry import Gateway, descriptions, gateway_name, resolve
+from quorate.services.registry import Gateway, descriptions, gateway_name, need_service, resolve
 
 REDIS: Final = "redis"
 PASSWORD_FILE: Final = "redis.password"
@@ -89,14 +89,7 @@ def gateway() -> None:
     type=Seconds(),
     help="Seconds that a command may wait for the cluster before its client gets an error.",
 )
-@click.option(
-    "--wait",
-    "patience",
-    default=CONNECT_SECONDS,
-    show_default=True,
-    type=Seconds(),
-    help="Seconds that it waits for the cluster when it starts. One that may start before the replicas needs more.",
-)
+@wait_option()
 @click.option(
     "--tls-cert",
     type=click.Path(path_type=Path),
@@ -109,13 +102,7 @@ def gateway() -> None:
     help="Mutual TLS: accept only clients with a certificate from one of these authorities.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Say where it listens as JSON.")
-@click.option(
-    "--log-level",
-    type=click.Choice(["debug", "info", "warning", "error"]),
-    default="warning",
-    show_default=True,
-    help="What is logged on standard error.",
-)
+@log_level_option()
 @passphrase_option
 def redis(
     client_dir: Path,
@@ -158,11 +145,7 @@ def redis(
     certificate = certificate_of(tls_cert, tls_key, tls_ca)
     _, configuration = load_client(client_dir, ask_passphrase)
     others = other_users(clients, configuration)
-    if configuration.service != REDIS:
-        raise ConfigurationError(
-            f"{client_dir} is of a cluster that replicates {configuration.service}; a Redis gateway needs one that "
-            f"replicates {REDIS}: quorate init DIR --service {REDIS}"
-        )
+    need_service(client_dir, configuration.service, REDIS, "a Redis gateway")
     if others and read_password(client_dir) is None:
         warn_of_open_default(client_dir, listen)
     listener = _Listener(

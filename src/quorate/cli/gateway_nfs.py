@@ -18,7 +18,7 @@ import uvloop
 import quorate
 from quorate.cli.gateway import connects
 from quorate.cli.native_notice import log_if_native_is_missing
-from quorate.cli.options import Seconds
+from quorate.cli.options import log_level_option, wait_option
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import CONNECT_SECONDS, AsyncClient
@@ -36,7 +36,7 @@ from quorate.files.protocol.operations import DEFAULT_VOLUME, GetRoot
 from quorate.folder import load_client
 from quorate.local.addresses import LOOPBACK, parse_address
 from quorate.runtime.telemetry import configure_logging
-from quorate.services.registry import FILES
+from quorate.services.registry import FILES, need_service
 
 _OPERATION_BYTES_MIN: Final = 2 * UNIT_BYTES
 """Room for the smallest write that is offered, and for the longest symbolic link."""
@@ -76,22 +76,9 @@ class _Listener(NamedTuple):
     is_flag=True,
     help="Admit clients that are not root. Then only the export's name and the file handles keep other users out.",
 )
-@click.option(
-    "--wait",
-    "patience",
-    default=CONNECT_SECONDS,
-    show_default=True,
-    type=Seconds(),
-    help="Seconds that it waits for the cluster when it starts. One that may start before the replicas needs more.",
-)
+@wait_option()
 @click.option("--json", "as_json", is_flag=True, help="Say how to mount as JSON: one document for each name.")
-@click.option(
-    "--log-level",
-    type=click.Choice(["debug", "info", "warning", "error"]),
-    default="warning",
-    show_default=True,
-    help="What is logged on standard error.",
-)
+@log_level_option()
 @passphrase_option
 def nfs(
     client_dir: Path, listen: str, volume: str, any_port: bool, patience: float, as_json: bool, log_level: str
@@ -123,11 +110,7 @@ def nfs(
 
 
 def _check_cluster(client_dir: Path, configuration: ClusterConfiguration) -> None:
-    if configuration.service != FILES:
-        raise ConfigurationError(
-            f"{client_dir} is of a cluster that replicates {configuration.service}; an NFS gateway needs one that "
-            "replicates files: quorate init DIR --service files"
-        )
+    need_service(client_dir, configuration.service, FILES, "an NFS gateway")
     if largest_operation(configuration) < _OPERATION_BYTES_MIN:
         raise ConfigurationError(
             f"{client_dir} is of a cluster whose request_bytes_max is too small for NFS; "

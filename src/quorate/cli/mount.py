@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import signal
+from collections.abc import Coroutine
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -14,18 +16,17 @@ import uvloop
 
 import quorate
 from quorate.cli.native_notice import log_if_native_is_missing
-from quorate.cli.options import Seconds
-from quorate.cli.output import say
+from quorate.cli.options import log_level_option, wait_option
+from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
-from quorate.client.aio import CONNECT_SECONDS
-from quorate.errors import ConfigurationError, RequestTimeout
+from quorate.errors import RequestTimeout
 from quorate.files.fuse import device
 from quorate.files.fuse.mount import Wanted, open_volume, serve
 from quorate.files.protocol.limits import LEASE_SECONDS_MAX
 from quorate.files.protocol.operations import DEFAULT_VOLUME
 from quorate.folder import load_client
 from quorate.runtime.telemetry import configure_logging
-from quorate.services.registry import FILES
+from quorate.services.registry import FILES, need_service
 
 _ANSWER_SECONDS: Final = 30
 
@@ -47,16 +48,20 @@ _ANSWER_SECONDS: Final = 30
     type=click.IntRange(1, LEASE_SECONDS_MAX),
     help="Seconds after which a mount that is dead or cut off loses its locks.",
 )
-@click.option(
-    "--wait",
-    "patience",
-    default=CONNECT_SECONDS,
-    show_default=True,
-    type=Seconds(),
-    help="Seconds that it waits for the replicas when it starts. Once mounted, it waits for ever.",
-)
+@wait_option("Once mounted, it waits for ever.")
+@click.option("--json", "as_json", is_flag=True, help="Say what is mounted as JSON, once the folder can be used.")
+@log_level_option()
 @passphrase_option
-def mount(client_dir: Path, folder: Path, volume: str, allow_other: bool, lease: int, patience: float) -> None:
+def mount(
+    client_dir: Path,
+    folder: Path,
+    volume: str,
+    allow_other: bool,
+    lease: int,
+    patience: float,
+    as_json: bool,
+    log_level: str,
+) -> None:
     """Mount the cluster's files on FOLDER, with FUSE, until Ctrl-C, SIGTERM or `umount`.
 
     CLIENT_DIR is the folder of a client of a cluster with the service `files`. FOLDER has to be empty, and is made if
@@ -72,21 +77,17 @@ def mount(client_dir: Path, folder: Path, volume: str, allow_other: bool, lease:
     Exit codes: 0 unmounted; 1 the cluster could not be reached in time, or has not confirmed the last writes; 2 an
     option or a folder is wrong, or this user cannot mount.
     """
-    configure_logging("text", "warning")
+    configure_logging("text", log_level)
     log_if_native_is_missing()
     _, configuration = load_client(client_dir, ask_passphrase)
-    if configuration.service != FILES:
-        raise ConfigurationError(
-            f"{client_dir} is of a cluster that replicates {configuration.service}; a mount needs one that replicates "
-            "files: quorate up --service files"
-        )
+    need_service(client_dir, configuration.service, FILES, "a mount")
     wanted = Wanted(device.prepare(folder), volume, allow_other, lease)
-    uvloop.run(_until_signal(client_dir, wanted, patience))
+    uvloop.run(_until_signal(_mount(client_dir, wanted, patience, as_json)))
 
 
-async def _until_signal(client_dir: Path, wanted: Wanted, patience: float) -> None:
+async def _until_signal(work: Coroutine[None, None, None]) -> None:
     """The first signal unmounts. A second one ends the wait for the cluster."""
-    mounting = asyncio.create_task(_mount(client_dir, wanted, patience))
+    mounting = asyncio.create_task(work)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
             asyncio.get_running_loop().add_signal_handler(number, mounting.cancel)
@@ -94,16 +95,20 @@ async def _until_signal(client_dir: Path, wanted: Wanted, patience: float) -> No
         await mounting
 
 
-async def _mount(client_dir: Path, wanted: Wanted, patience: float) -> None:
+async def _mount(client_dir: Path, wanted: Wanted, patience: float, as_json: bool) -> None:
     async with quorate.connect(client_dir, wait_seconds=patience) as client:
         seconds = max(patience, _ANSWER_SECONDS)
         try:
             volume = await asyncio.wait_for(open_volume(client, wanted), seconds)
         except TimeoutError:
             raise RequestTimeout(f"no answer within {seconds:g} seconds; `quorate status` says why") from None
-        await serve(volume, wanted, partial(_announce, wanted))
+        await serve(volume, wanted, partial(_announce, wanted, as_json))
 
 
-def _announce(wanted: Wanted, options: device.Options) -> None:
+def _announce(wanted: Wanted, as_json: bool, options: device.Options) -> None:
+    if as_json:
+        place = {"folder": str(wanted.folder), "volume": wanted.volume}
+        print_json({**place, "read_only": options.is_read_only, "pid": os.getpid()})
+        return
     how = ", read-only as this client is" if options.is_read_only else ""
     say(f"the volume {wanted.volume} is mounted on {wanted.folder}{how}; Ctrl-C unmounts it")

@@ -1,11 +1,14 @@
-"""Types of options that several commands share."""
+"""Options and types of options that several commands share."""
 
 from __future__ import annotations
 
 import math
-from typing import Any
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 import click
+
+_Command = TypeVar("_Command", bound=Callable[..., Any])
 
 
 class Seconds(click.FloatRange):
@@ -20,3 +23,19 @@ class Seconds(click.FloatRange):
         if not math.isfinite(seconds):
             self.fail(f"{value!r} is not a number of seconds.", param, ctx)
         return seconds
+
+
+def log_level_option(
+    text: str = "What is logged on standard error.", default: str = "warning"
+) -> Callable[[_Command], _Command]:
+    """--log-level, with *text* as its help."""
+    levels = click.Choice(["debug", "info", "warning", "error"])
+    return click.option("--log-level", type=levels, default=default, show_default=True, help=text)
+
+
+def wait_option(remark: str = "One that may start before the replicas needs more.") -> Callable[[_Command], _Command]:
+    """--wait, as the argument `patience`."""
+    from quorate.client.aio import CONNECT_SECONDS  # commands without a client shall not wait for its imports
+
+    text = f"Seconds that it waits for the cluster when it starts. {remark}".rstrip()
+    return click.option("--wait", "patience", default=CONNECT_SECONDS, show_default=True, type=Seconds(), help=text)

@@ -14,6 +14,7 @@ import uvloop
 
 from quorate import native
 from quorate.cli.native_notice import log_if_native_is_missing
+from quorate.cli.options import log_level_option
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError, UnknownStateFormat
 from quorate.folder import load_replica
@@ -43,13 +44,7 @@ DEFECT = 3
     show_default=True,
     help="Lines of key=value, or of JSON, on standard error.",
 )
-@click.option(
-    "--log-level",
-    type=click.Choice(["debug", "info", "warning", "error"]),
-    default="info",
-    show_default=True,
-    help="What is logged; debug logs every step of the protocol.",
-)
+@log_level_option("What is logged; debug logs every step of the protocol.", default="info")
 @passphrase_option
 def replica(folder: Path, log_format: LogFormat, log_level: str) -> None:
     """Run the replica of FOLDER until SIGTERM or Ctrl-C.

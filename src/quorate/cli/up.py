@@ -16,6 +16,7 @@ from quorate.backup.restore import UNFINISHED_FILE
 from quorate.cli.check import warnings_of
 from quorate.cli.init import describe_group
 from quorate.cli.native_notice import tell_if_native_is_missing
+from quorate.cli.options import log_level_option
 from quorate.cli.output import printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.renewal import start_new_history
@@ -99,13 +100,7 @@ class Wanted(NamedTuple):
     is_flag=True,
     help="A laboratory: its replicas can be turned into traitors, on the lab page and by `quorate attack`.",
 )
-@click.option(
-    "--log-level",
-    type=click.Choice(["debug", "info", "warning", "error"]),
-    default="warning",
-    show_default=True,
-    help="What the replicas and the gateway log on standard error.",
-)
+@log_level_option("What the replicas and the gateway log on standard error.")
 def up(
     replicas: int | None,
     directory: Path,

@@ -75,12 +75,16 @@ def this_process() -> Caller:
     return Caller(os.geteuid(), os.getegid(), tuple(os.getgroups()))
 
 
+def refusal(number: int, path: bytes | None = None, reason: str | None = None) -> OSError:
+    """The error that a program shall get, of the subclass for its number."""
+    return OSError(number, reason or os.strerror(number), None if path is None else os.fsdecode(path))
+
+
 def result_of(answer: bytes) -> Result:
     """The result in an answer. Raises OSError with this system's number for a refusal."""
     try:
         return decode_answer(answer)
-    except Refused as refusal:
-        number = getattr(errno, refusal.errno.name)
-        raise OSError(number, os.strerror(number)) from None
+    except Refused as refused:
+        raise refusal(getattr(errno, refused.errno.name)) from None
     except ValueError:
         raise OperationFailed(f'the answer {answer[:40]!r} is not from the service "files"') from None

@@ -7,8 +7,8 @@ from enum import IntFlag
 from struct import Struct
 from typing import Final, Literal
 
+from quorate.files.client import refusal
 from quorate.files.fuse import wire
-from quorate.files.fuse.cluster import refusal
 from quorate.files.fuse.job import Job
 from quorate.files.protocol import operations as op
 

@@ -12,8 +12,8 @@ from stat import S_IMODE
 from struct import Struct
 from typing import Final
 
+from quorate.files.client import refusal
 from quorate.files.fuse import wire
-from quorate.files.fuse.cluster import refusal
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
 from quorate.files.fuse.open_files import Handle

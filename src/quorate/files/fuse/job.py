@@ -8,8 +8,9 @@ from collections.abc import Callable
 from functools import cached_property
 from typing import Final, NamedTuple
 
+from quorate.files.client import R, refusal
 from quorate.files.fuse import programs, wire
-from quorate.files.fuse.cluster import Cluster, R, refusal
+from quorate.files.fuse.cluster import Cluster
 from quorate.files.fuse.gathering import Author
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.open_files import OpenFiles

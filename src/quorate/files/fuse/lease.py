@@ -12,7 +12,9 @@ import errno
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from quorate.files.fuse.cluster import MOUNT, Cluster, R, Steps, log, refusal
+from quorate.files.calling import Steps
+from quorate.files.client import R, refusal
+from quorate.files.fuse.cluster import MOUNT, Cluster, log
 from quorate.files.fuse.gathering import Author
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.limits import FILE_BYTES_MAX

@@ -11,7 +11,7 @@ import errno
 from struct import Struct
 from typing import Final
 
-from quorate.files.fuse.cluster import refusal
+from quorate.files.client import refusal
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
 from quorate.files.protocol.operations import GetLock, LockKind, LockRange

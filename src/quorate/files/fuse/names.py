@@ -7,8 +7,8 @@ from stat import S_IFMT, S_IMODE, S_ISREG
 from struct import Struct
 from typing import Final
 
+from quorate.files.client import refusal
 from quorate.files.fuse import wire
-from quorate.files.fuse.cluster import refusal
 from quorate.files.fuse.job import Job
 from quorate.files.protocol import operations as op
 

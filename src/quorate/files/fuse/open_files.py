@@ -10,7 +10,8 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import Final
 
-from quorate.files.fuse.cluster import log, refusal
+from quorate.files.client import refusal
+from quorate.files.fuse.cluster import log
 from quorate.files.fuse.gathering import Author, Batch, Gathered
 from quorate.files.fuse.lease import Lease
 from quorate.files.protocol.operations import Opened, Write

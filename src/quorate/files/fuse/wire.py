@@ -172,9 +172,9 @@ def size(count: int) -> bytes:
 
 
 def space(volume: Space) -> bytes:
-    """The result of STATFS. A volume that was made smaller may hold more than its size."""
-    free = max(volume.bytes_max - volume.bytes_used, 0) // UNIT_BYTES
-    files = (volume.files_max, max(volume.files_max - volume.files_used, 0))
+    """The result of STATFS."""
+    free = volume.bytes_free // UNIT_BYTES
+    files = (volume.files_max, volume.files_free)
     return _STATFS_OUT.pack(volume.bytes_max // UNIT_BYTES, free, free, *files, UNIT_BYTES, NAME_BYTES_MAX, UNIT_BYTES)
 
 

@@ -81,10 +81,9 @@ async def commit(request: Request) -> bytes:
 
 
 async def space(request: Request) -> bytes:
-    """FSSTAT. A volume may have been made smaller than its contents."""
+    """FSSTAT."""
     volume = await request.run(operations.GetSpace(request.inode))
-    free_bytes = max(volume.bytes_max - volume.bytes_used, 0)
-    free_files = max(volume.files_max - volume.files_used, 0)
+    free_bytes, free_files = volume.bytes_free, volume.files_free
     figures = hypers(volume.bytes_max, free_bytes, free_bytes, volume.files_max, free_files, free_files)
     return FALSE + figures + words(0)  # the seconds for which they will not change
 

@@ -2,25 +2,23 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Final, TypeVar
+from typing import Final
 
 from quorate.client.aio import AsyncClient
 from quorate.client.client_thread import Job
 from quorate.client.request_sizes import largest_operation
 from quorate.client.sync import Client
 from quorate.client.waiting import ClientLimits
-from quorate.errors import PermissionDenied, RequestFailed
-from quorate.files.client import AsyncFiles, this_process
-from quorate.files.fuse.cluster import CALLS_MAX, Cluster, Steps
+from quorate.errors import PermissionDenied
+from quorate.files.calling import CALLS_MAX, Calls, Steps
+from quorate.files.client import AsyncFiles, R, refusal, this_process
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
 from quorate.files.protocol.operations import Operation
-from quorate.files.protocol.results import Result
 from quorate.services.registry import FILES, need_service
-
-R = TypeVar("R", bound=Result)
 
 CALL_SECONDS: Final = 60.0
 """The default time limit of a call. It leaves room for several changes of the primary."""
@@ -34,7 +32,7 @@ class Connection(Client):
     def __init__(self, folder: str | os.PathLike[str], wait_seconds: float, timeout: float | None) -> None:
         super().__init__(folder, ClientLimits().sessions, wait_seconds=0)
         self._timeout = timeout
-        self._clusters: dict[AsyncClient, Cluster] = {}
+        self._calls: dict[AsyncClient, Calls] = {}
         """A forked process has a client of its own."""
         configuration = self._thread.connected.result().configuration
         room = largest_operation(configuration) * 3 // 4  # the rest is for names and the caller's groups
@@ -55,16 +53,12 @@ class Connection(Client):
         caller = this_process()
 
         async def call(client: AsyncClient) -> R:
-            if client not in self._clusters:
-                self._clusters[client] = Cluster(AsyncFiles(client, timeout=self._timeout))
+            if client not in self._calls:
+                self._calls[client] = Calls(AsyncFiles(client, timeout=self._timeout))
             try:
-                return await self._clusters[client].run(operation, caller, after)
-            except OSError as error:
-                if isinstance(error.__cause__, PermissionDenied):
-                    raise OSError(error.errno, str(error.__cause__)) from None
-                if isinstance(error.__cause__, RequestFailed):
-                    raise error.__cause__ from None
-                raise
+                return await self._calls[client].run(operation, caller, after)
+            except PermissionDenied as error:
+                raise refusal(errno.EACCES, reason=str(error)) from None
 
         return self._begin(call)
 

@@ -15,6 +15,7 @@ from functools import cached_property
 from stat import S_IMODE, S_IRWXU
 from typing import Final, NamedTuple, Self
 
+from quorate.files.client import refusal
 from quorate.files.paths.connection import about
 from quorate.files.paths.places import Status, copied_mode
 from quorate.files.paths.streams import draft_name, is_hole
@@ -61,7 +62,7 @@ class Local:
     def child(self, name: bytes) -> Self:
         path = os.path.join(self.path, name)
         if name in (b"", b".", b"..") or b"/" in name or b"\0" in name:
-            raise OSError(errno.EINVAL, "Not the name of a file", os.fsdecode(path))
+            raise refusal(errno.EINVAL, path, "Not the name of a file")
         return type(self)(path, self._inside, name)
 
     def children(self) -> Iterator[Self]:

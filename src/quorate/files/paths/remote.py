@@ -12,8 +12,7 @@ from stat import S_IMODE, S_IRWXU, S_ISDIR, S_ISLNK, S_ISREG
 from typing import Final, Self
 
 from quorate.errors import ConfigurationError
-from quorate.files.client import this_process
-from quorate.files.fuse.cluster import refusal
+from quorate.files.client import refusal, this_process
 from quorate.files.paths import streams
 from quorate.files.paths.connection import Connection, about
 from quorate.files.paths.places import Status, Visit, copied_mode, descend
@@ -81,7 +80,7 @@ class Volume:
                 with suppress(FileExistsError):
                     place.make_new_directory(0o777 & ~umask())
         if not (place := self.locate(path)).is_directory:
-            raise OSError(errno.EEXIST, os.strerror(errno.EEXIST), os.fsdecode(path))
+            raise refusal(errno.EEXIST, path)
         return place
 
     def _skip_directories(self, directory: int, names: list[bytes]) -> tuple[int, list[bytes]]:
@@ -129,7 +128,7 @@ class Remote:
 
     def error(self, number: int) -> OSError:
         """An error about this place."""
-        return OSError(number, os.strerror(number), os.fsdecode(self.path))
+        return refusal(number, self.path)
 
     def need_rights(self, rights: int) -> None:
         """Raise PermissionError now, and not after much work. For a free name they are those of its directory."""
@@ -240,7 +239,7 @@ class Remote:
     def remove_tree(self, removed: Callable[[], None] = lambda: None) -> None:
         """`rm -r`, which ends at the first refusal. As there, the root and paths that end in dots are refused."""
         if self.name in DOTS:
-            raise OSError(errno.EINVAL, "The root, `.` and `..` cannot be removed", os.fsdecode(self.path))
+            raise refusal(errno.EINVAL, self.path, "The root, `.` and `..` cannot be removed")
         descend(self._removal(removed))
 
     def _removal(self, removed: Callable[[], None]) -> Visit:

@@ -123,6 +123,15 @@ class Space(Result, frozen=True):
     files_used: int
     files_max: int
 
+    @property
+    def bytes_free(self) -> int:
+        """Never below zero, though a limit may have been lowered below what is used."""
+        return max(self.bytes_max - self.bytes_used, 0)
+
+    @property
+    def files_free(self) -> int:
+        return max(self.files_max - self.files_used, 0)
+
 
 class Lease(Result, frozen=True):
     """A lease, and the agreed time at which it ends unless it is renewed."""

@@ -1,0 +1,50 @@
+"""Calls as a file system makes them: a bounded number at once, and each change exactly once."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from collections.abc import Sequence
+from typing import Final
+
+from quorate.errors import PermissionDenied, RequestRefused
+from quorate.files.client import AsyncFiles, R
+from quorate.files.protocol.calls import Caller
+from quorate.files.protocol.operations import Operation, Query
+from quorate.files.protocol.results import Result
+
+Steps = Sequence[Operation[Result]]
+
+CALLS_MAX: Final = 48
+"""A call has up to 1 MiB, and the client refuses more once 64 MiB wait in it."""
+_TRIES: Final = 8
+_PAUSE_SECONDS: Final = 0.05
+_ROOT: Final = Caller()
+
+
+class Calls:
+    """Runs the calls of one client. They raise what `AsyncFiles.run` does."""
+
+    def __init__(self, files: AsyncFiles) -> None:
+        self._files = files
+        self._room = asyncio.Semaphore(CALLS_MAX)
+
+    async def run(self, operation: Operation[R], caller: Caller = _ROOT, after: Steps = (), lease: int = 0) -> R:
+        """The result of a call, which may have to wait for others."""
+        async with self._room:
+            return await self.run_at_once(operation, caller, after, lease)
+
+    async def run_at_once(self, operation: Operation[R], caller: Caller, after: Steps = (), lease: int = 0) -> R:
+        """The same for the few small calls that must not wait behind those of programs.
+
+        If replicas close a session, the outcome of its request is unknown. The token makes it safe to ask again."""
+        token = b"" if isinstance(operation, Query) else secrets.token_bytes(16)
+        tries = 0
+        while True:
+            try:
+                return await self._files.run(operation, caller, after=after, lease=lease, token=token)
+            except RequestRefused as error:
+                tries += 1
+                if isinstance(error, PermissionDenied) or tries == _TRIES:
+                    raise
+            await asyncio.sleep(_PAUSE_SECONDS * tries)
