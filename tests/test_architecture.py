@@ -103,7 +103,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.fuse": {"client", "errors", "files.calling", "files.client", "files.protocol"},
     "files.nfs": {"errors", "files.client", "files.protocol"},
     "files.paths": {"client", "errors", "files.calling", "files.client", "files.protocol", "services"},
-    "files.fsspec": {"client", "errors", "files.paths", "files.protocol"},
+    "files.fsspec": {"client", "errors", "files.client", "files.paths", "files.protocol"},
     "files.text": {"errors", "files.protocol"},
     "files.tools": {"files.protocol"},
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},

@@ -51,6 +51,7 @@ GROUPS: Final = {
     "Use it": {
         "invoke": _Command("quorate.cli.invoke:invoke", "Execute one operation."),
         "mount": _Command("quorate.cli.mount:mount", "Mount the cluster's files on a folder."),
+        "files": _Command("quorate.cli.files:files", "List, copy and remove the cluster's files, without a mount."),
         "bench": _Command("quorate.cli.bench:bench", "Measure throughput and latency."),
         "redis": _Command("quorate.cli.redis:redis", "Import data from Redis, or export it."),
         "check": _Command("quorate.cli.check:check", "Find non-determinism in replicated classes."),

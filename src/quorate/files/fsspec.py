@@ -6,17 +6,22 @@ import errno
 import os
 import posixpath
 import shutil
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from glob import has_magic
+from itertools import takewhile
+from pathlib import PurePosixPath
 from stat import S_IFDIR, S_IFMT, S_IFREG
 from typing import Any, Final
 
 from quorate.client.aio import CONNECT_SECONDS
 from quorate.client.timeouts import checked
 from quorate.errors import ConfigurationError
+from quorate.files.client import refusal
 from quorate.files.paths.connection import CALL_SECONDS, Connection, about
+from quorate.files.paths.local import Local, Stat
 from quorate.files.paths.remote import Remote, Volume, umask
 from quorate.files.paths.streams import Appender, Draft
 from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, NOW, SetAttributes
@@ -163,9 +168,8 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
     # Names
 
     def mkdir(self, path: Path, create_parents: bool = True, **kwargs: Any) -> None:
-        if create_parents:
-            self.makedirs(self._parent(path), exist_ok=True)
-        self._locate(path, follow=False).make_new_directory(0o777 & ~umask())
+        locate = self._volume.locate_new if create_parents else self._volume.locate
+        locate(self._path(path), follow=False).make_new_directory(0o777 & ~umask())
 
     def makedirs(self, path: Path, exist_ok: bool = False) -> None:
         if exist_ok:
@@ -195,18 +199,41 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
                     self.rm_file(inner)
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> None:
-        """One file or tree is renamed atomically. Patterns, lists and `tree/` are copied and then removed."""
-        source, target = (None if isinstance(path, list) else os.fspath(path) for path in (path1, path2))
-        if source is None or target is None or maxdepth is not None or has_magic(source) or source.endswith("/"):
-            super().mv(path1, path2, recursive=recursive, maxdepth=maxdepth, **kwargs)
-        elif self._path(source) != self._path(target):
+        """Each file or tree is renamed atomically. fsspec's own would copy, and then remove more than it has copied."""
+        if maxdepth is not None:
+            raise NotImplementedError("quorate:// moves whole trees, so mv takes no maxdepth")
+        moves = self._moves(path1, path2, recursive)
+        if len({self._path(target) for _, target in moves}) < len(moves):
+            raise refusal(errno.EEXIST, reason="Two sources would get the same name, and one would be lost")
+        for source, target in moves:
             place = self._locate(source, follow=False)
             if place.file is None:
                 raise place.error(errno.ENOENT)
-            if target.endswith("/") or self.isdir(target):
-                target = posixpath.join(target, _text(place.name))
-            self.makedirs(self._parent(target), exist_ok=True)
-            place.move(self._locate(target, follow=False))
+            place.move(self._volume.locate_new(self._path(target), follow=False))
+
+    def _moves(self, sources: Any, target: Any, recursive: bool) -> list[tuple[Path, Path]]:
+        """What a pattern matches keeps its path below the pattern's last plain directory. `tree/` is `tree/*`."""
+        if isinstance(target, list):
+            return list(zip(sources, target, strict=True))
+        if isinstance(sources, list):
+            return [move for source in sources for move in self._moves(source, f"{target}/", recursive)]
+        source = self._strip_protocol(sources)
+        if has_magic(source):
+            base = "/".join(takewhile(lambda name: not has_magic(name), source.split("/"))) or "/"
+            found = self.glob(source, detail=True)
+            names = {
+                name for name, info in found.items() if name != base and (recursive or info["type"] != "directory")
+            }
+            if not found:
+                raise refusal(errno.ENOENT, _bytes(source))
+        elif os.fspath(sources).endswith("/") and self.isdir(source):
+            base, names = source, set(self.ls(source, detail=False))
+        elif self._path(source) != self._path(target) and (os.fspath(target).endswith("/") or self.isdir(target)):
+            return [(source, posixpath.join(target, posixpath.basename(source)))]
+        else:
+            return [(source, target)]
+        tops = sorted(name for name in names if names.isdisjoint(map(str, PurePosixPath(name).parents)))
+        return [(name, posixpath.join(target, posixpath.relpath(name, base))) for name in tops]
 
     def symlink(self, target: str, path: Path) -> None:
         """Make a symbolic link at *path*."""
@@ -236,7 +263,7 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if mode == "ab" and not options.get("autocommit", True):
             raise NotImplementedError("an append cannot be part of a transaction")
         if mode == "xb" and self.islink(path):
-            raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), path)
+            raise refusal(errno.EEXIST, self._path(path))
         place = self._volume.locate_new(self._path(path))
         sink = place.append() if mode == "ab" else place.overwrite(is_exclusive=mode == "xb")
         return _Writer(self, place, mode, sink, options)
@@ -268,21 +295,36 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
             while block := source.read(self.blocksize):
                 callback.relative_update(target.write(block))
 
+    def get_file(self, rpath: Path, lpath: Any = None, callback: Any = DEFAULT_CALLBACK, **kwargs: Any) -> None:
+        """The local file is replaced only by a complete one. fsspec's own would empty it first."""
+        if not isinstance(lpath, str | os.PathLike) or (os.path.exists(lpath) and not os.path.isfile(lpath)):
+            super().get_file(rpath, lpath, callback, **kwargs)
+        elif (source := self._locate(rpath)).is_directory:
+            os.makedirs(lpath, exist_ok=True)
+        else:
+            callback.set_size(source.regular.size)
+            os.makedirs(os.path.dirname(os.path.abspath(lpath)), exist_ok=True)
+            target, now = Local.locate(os.fsencode(lpath)), time.time_ns()
+            mode = target.file.mode if target.file else 0o666 & ~umask()
+            target.make_file(_told(source.blocks(), callback), Stat(mode, 0, now, now))
+
     def cp_file(self, path1: Path, path2: Path, **kwargs: Any) -> None:
         """A link that leads to no regular file is copied as a link."""
-        if self.islink(path1) and not self.isfile(path1):
-            link = self._locate(path1, follow=False)
-            self.makedirs(self._parent(path2), exist_ok=True)
-            self._locate(path2, follow=False).make_link(link.link_target(), link.existing)
-            return
-        source, target = self._locate(path1), self._find(path2)
-        if target is not None and target.existing.inode == source.existing.inode:  # `mv` would then remove it
-            raise shutil.SameFileError(f"{path1!r} and {path2!r} are the same file")
+        source = self._locate(path1, follow=False)
+        if source.is_link:
+            if not self.isfile(path1):
+                link = self._volume.locate_new(self._path(path2), follow=False)
+                link.make_link(source.link_target(), source.existing)
+                return
+            source = self._locate(path1)
         if source.is_directory:
             self.makedirs(path2, exist_ok=True)
             return
-        source.regular  # noqa: B018 (before any directory is made)
-        with self.open(path2, "wb") as file:
+        inode = source.regular.inode
+        target = self._volume.locate_new(self._path(path2))
+        if target.file is not None and target.file.inode == inode:
+            raise shutil.SameFileError(f"{path1!r} and {path2!r} are the same file")
+        with _Writer(self, target, "wb", target.overwrite(is_exclusive=False), {}) as file:
             for block in source.blocks():
                 file.write(block)
 
@@ -385,6 +427,12 @@ class _Writer(AbstractBufferedFile):  # type: ignore[misc]
             self._failure = error
             self.discard()
             raise
+
+
+def _told(blocks: Iterator[bytes], callback: Any) -> Iterator[bytes]:
+    for block in blocks:
+        yield block
+        callback.relative_update(len(block))
 
 
 def _describe(place: Remote) -> Info:

@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 import errno
-import os
+import posixpath
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, CancelledError, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from stat import S_ISDIR, S_ISLNK, S_ISREG
-from typing import Final
+from typing import Final, NamedTuple
 
+from quorate.files.client import refusal
 from quorate.files.paths.places import Place, Status, Visit, descend
 from quorate.files.paths.streams import TIDYING_SECONDS
 
 _FILES_AT_ONCE: Final = 8
 """A small file is one call, and calls that wait together are ordered together."""
-_NO_ROOM: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
+NO_ROOM: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 
 
 @dataclass
@@ -31,55 +33,96 @@ class Tally:
     failures: int = 0
 
 
+class Task(NamedTuple):
+    """One of the copies that a user has asked for."""
+
+    source: Place
+    target: Place
+    is_merged: bool
+    """Whether only the children of the source are copied, so that the target keeps its mode."""
+
+
+def plan(sources: list[Place], target: Place) -> list[Task]:
+    """Where `cp -r` would put each source. Raises OSError for what is wrong from the start."""
+    for source in sources:
+        if source.file is None:
+            raise refusal(errno.ENOENT, source.path)
+    if not _is_directory(target):
+        if len(sources) > 1 or (target.path.endswith((b"/", b"/.")) and not _is_directory(sources[0])):
+            raise refusal(errno.ENOENT if target.file is None else errno.ENOTDIR, target.path)
+        return [Task(sources[0], target, is_merged=False)]
+    tasks: dict[bytes, Task] = {}
+    for source in sources:
+        name = posixpath.basename(source.path.rstrip(b"/"))  # as the user wrote it, also if that is a link's
+        if name in (b"", b".", b".."):
+            if len(sources) > 1:  # its children could replace the other copies
+                raise refusal(errno.EINVAL, source.path, "This has no name of its own, so copy it alone")
+            return [Task(source, target, is_merged=True)]
+        if name in tasks:
+            raise refusal(errno.EEXIST, source.path, "Another source has the same name, and one would be lost")
+        tasks[name] = Task(source, target.child(name), is_merged=False)
+    return list(tasks.values())
+
+
 class Copy:
     """One copy. What cannot be copied is reported and left out. Only a lack of room or of the cluster ends it."""
 
-    def __init__(self, report: Callable[[OSError], None]) -> None:
+    def __init__(self) -> None:
         self.tally: Final = Tally()
-        self._report = report
+        self.bytes_moved = 0
+        """Also those of files that are not complete."""
+        self._report: Callable[[OSError], None]
         self._lock = threading.Lock()
         self._is_over = False
         self._pool = ThreadPoolExecutor(_FILES_AT_ONCE)
         self._running: set[Future[None]] = set()
 
-    def run(self, source: Place, directory: Place, name: bytes | None) -> None:
-        """Copy *source* to a name in a directory; None: copy its children there."""
+    def run(self, tasks: list[Task], report: Callable[[OSError], None]) -> None:
+        """Raises RequestFailed, or OSError with one of `NO_ROOM`."""
+        self._report = report
         try:
-            descend(self._children(source, directory) if name is None else self._visit(source, directory, name))
-        except OSError as error:
-            self._fail(error)
+            descend(self._all(tasks))
+        except OSError:
+            with self._lock:
+                self.tally.failures += 1
+            raise
         finally:
             self._is_over = True
             self._pool.shutdown(wait=False)
             wait(self._running, TIDYING_SECONDS)
 
-    def _visit(self, source: Place, directory: Place, name: bytes) -> Visit:
+    def _all(self, tasks: list[Task]) -> Visit:
+        for source, target, is_merged in tasks:
+            yield self._children(source, target) if is_merged else self._visit(source, partial(_same, target))
+        self._wait(until=0)
+
+    def _visit(self, source: Place, find_target: Callable[[], Place]) -> Visit:
         with self._or_report():
             like = source.file
             if like is None:
-                raise _error(errno.ENOENT, source)
+                raise refusal(errno.ENOENT, source.path)
             if S_ISDIR(like.mode):
-                target = _replaceable(directory.child(name), like).make_directory()
+                target = _replaceable(find_target(), like).make_directory()
                 yield self._children(source, target)
                 target.stamp(like)  # last, as each child changes the times, and the mode may forbid children
                 self.tally.directories += 1
             else:
                 self._wait(until=2 * _FILES_AT_ONCE)
-                self._running.add(self._pool.submit(self._copy_leaf, source, like, directory, name))
+                self._running.add(self._pool.submit(self._copy_leaf, source, like, find_target))
 
     def _children(self, source: Place, target: Place) -> Visit:
         with self._or_report():
             for child in source.children():
-                yield self._visit(child, target, child.name)
+                yield self._visit(child, partial(target.child, child.name))
         self._wait(until=0)
 
-    def _copy_leaf(self, source: Place, like: Status, directory: Place, name: bytes) -> None:
+    def _copy_leaf(self, source: Place, like: Status, find_target: Callable[[], Place]) -> None:
         if self._is_over:
             return
         with self._or_report():
             if not S_ISREG(like.mode) and not S_ISLNK(like.mode):
-                raise _error(errno.EINVAL, source, "FIFOs, sockets and devices are not copied")
-            target = _replaceable(directory.child(name), like)
+                raise refusal(errno.EINVAL, source.path, "FIFOs, sockets and devices are not copied")
+            target = _replaceable(find_target(), like)
             if S_ISLNK(like.mode):
                 target.make_link(source.link_target(), like)
             else:
@@ -87,6 +130,7 @@ class Copy:
             with self._lock:
                 self.tally.links += S_ISLNK(like.mode)
                 self.tally.files += S_ISREG(like.mode)
+                self.tally.bytes += like.size if S_ISREG(like.mode) else 0
 
     def _counted(self, blocks: Iterator[bytes]) -> Iterator[bytes]:
         for block in blocks:
@@ -94,7 +138,7 @@ class Copy:
                 raise CancelledError
             yield block
             with self._lock:
-                self.tally.bytes += len(block)
+                self.bytes_moved += len(block)
 
     def _wait(self, until: int) -> None:
         while len(self._running) > until:
@@ -107,14 +151,11 @@ class Copy:
         try:
             yield
         except OSError as error:
-            if error.errno in _NO_ROOM:
+            if error.errno in NO_ROOM:
                 raise
-            self._fail(error)
-
-    def _fail(self, error: OSError) -> None:
-        with self._lock:
-            self.tally.failures += 1
-            self._report(error)
+            with self._lock:
+                self.tally.failures += 1
+                self._report(error)
 
 
 def _replaceable(target: Place, like: Status) -> Place:
@@ -123,11 +164,15 @@ def _replaceable(target: Place, like: Status) -> Place:
         return target
     mode = target.file.mode
     if S_ISDIR(mode) != S_ISDIR(like.mode):
-        raise _error(errno.EISDIR if S_ISDIR(mode) else errno.ENOTDIR, target)
+        raise refusal(errno.EISDIR if S_ISDIR(mode) else errno.ENOTDIR, target.path)
     if not (S_ISDIR(mode) or S_ISREG(mode) or S_ISLNK(mode)):
-        raise _error(errno.EEXIST, target, "FIFOs, sockets and devices are not replaced")
+        raise refusal(errno.EEXIST, target.path, "FIFOs, sockets and devices are not replaced")
     return target
 
 
-def _error(number: int, place: Place, reason: str | None = None) -> OSError:
-    return OSError(number, reason or os.strerror(number), os.fsdecode(place.path))
+def _is_directory(place: Place) -> bool:
+    return place.file is not None and S_ISDIR(place.file.mode)
+
+
+def _same(place: Place) -> Place:
+    return place

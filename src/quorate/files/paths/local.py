@@ -24,7 +24,9 @@ _BLOCK_BYTES: Final = 1 << 20
 _TO_SEARCH: Final = getattr(os, "O_PATH", os.O_RDONLY)
 
 
-class _Status(NamedTuple):
+class Stat(NamedTuple):
+    """A `Status`."""
+
     mode: int
     size: int
     atime: int
@@ -39,6 +41,9 @@ class _Directory:
         weakref.finalize(self, os.close, self.number)
 
 
+_named: Final[weakref.WeakValueDictionary[tuple[int, int], _Directory]] = weakref.WeakValueDictionary()
+
+
 class Local:
     """A `Place` on this machine."""
 
@@ -50,14 +55,14 @@ class Local:
         self.file: Status | None = None
         with about(path), suppress(FileNotFoundError):
             found = os.lstat(name, dir_fd=self._at)
-            self.file = _Status(found.st_mode, found.st_size, found.st_atime_ns, found.st_mtime_ns)
+            self.file = Stat(found.st_mode, found.st_size, found.st_atime_ns, found.st_mtime_ns)
 
     @classmethod
     def locate(cls, path: bytes) -> Self:
         """Where a path leads that the user has named. Only here are symbolic links followed."""
-        parent, name = os.path.split(os.path.realpath(path))
         with about(path):
-            return cls(path, _Directory(parent, _TO_SEARCH), name or b".")
+            parent, name = os.path.split(os.path.realpath(path))
+            return cls(path, _opened(parent), name or b".")
 
     def child(self, name: bytes) -> Self:
         path = os.path.join(self.path, name)
@@ -101,6 +106,8 @@ class Local:
                 with about(self.path):
                     os.ftruncate(number, size)
                     _stamp(number, like)
+                    if self.file is not None:  # or a power loss could leave neither the old contents nor the new
+                        os.fsync(number)
             finally:
                 with about(self.path):
                     os.close(number)
@@ -137,6 +144,14 @@ class Local:
             with suppress(OSError):
                 os.unlink(name, dir_fd=self._at)
             raise
+
+
+def _opened(path: bytes) -> _Directory:
+    """A shell's pattern may name more files of one directory than a process may have open."""
+    found = os.stat(path)
+    if (directory := _named.get((found.st_dev, found.st_ino))) is None:
+        directory = _named[found.st_dev, found.st_ino] = _Directory(path, _TO_SEARCH)
+    return directory
 
 
 def _stamp(number: int, like: Status) -> None:

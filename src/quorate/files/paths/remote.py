@@ -49,49 +49,66 @@ class Volume:
         directory, left, links = self._root, _names_of(path), 0
         with about(path):
             while True:
-                directory, (name, *left) = self._skip_directories(directory, left or [b"."])
-                place = Remote(self.connection, path, directory, name, _find(self.connection, directory, name))
+                place, left = self._advance(path, directory, left or [b"."])
                 if place.is_link and (left or follow):
                     if (links := links + 1) > _LINKS_MAX:
                         raise refusal(errno.ELOOP)
                     target = place.link_target()
-                    directory, left = self._root if target.startswith(b"/") else directory, _names_of(target) + left
+                    directory = self._root if target.startswith(b"/") else place.directory
+                    left = _names_of(target) + left
                 elif left:
                     directory = place.existing.inode
                 else:
                     return place
 
-    def locate_new(self, path: bytes) -> Remote:
+    def locate_new(self, path: bytes, *, follow: bool = True) -> Remote:
         """The same for a file that is about to be written. Missing directories above it are made."""
         with suppress(FileNotFoundError):
-            return self.locate(path)
+            return self.locate(path, follow=follow)
         self.make_directories(b"/".join(_names_of(path)[:-1]))
-        return self.locate(path)
+        return self.locate(path, follow=follow)
 
     def make_directories(self, path: bytes) -> Remote:
         """`mkdir -p`. Others may make the same ones meanwhile."""
-        with suppress(FileNotFoundError):
-            if (place := self.locate(path)).is_directory:
-                return place
-        names = _names_of(path)
-        for count in range(1, len(names) + 1):
-            place = self.locate(b"/" + b"/".join(names[:count]), follow=False)
-            if place.file is None:
-                with suppress(FileExistsError):
-                    place.make_new_directory(0o777 & ~umask())
-        if not (place := self.locate(path)).is_directory:
-            raise refusal(errno.EEXIST, path)
+        names, missing = _names_of(path), []
+        while (place := self._locate_if_parent(names)) is None:
+            missing.append(names.pop())
+        while not (place := self._made(place)).is_directory or missing:
+            if not missing:
+                raise refusal(errno.EEXIST, path)
+            place = place.child(missing.pop())
         return place
 
-    def _skip_directories(self, directory: int, names: list[bytes]) -> tuple[int, list[bytes]]:
-        """Pass the names before the last in one call, unless a symbolic link is among them."""
-        count = min(len(names) - 1, STEPS_MAX)
-        if count > 1:
-            *steps, last = (op.Lookup(FOUND if index else directory, name) for index, name in enumerate(names[:count]))
-            with suppress(NotADirectoryError):
-                if S_ISDIR((file := self.connection.run(last, steps).file).mode):
-                    return file.inode, names[count:]
-        return directory, names
+    def _locate_if_parent(self, names: list[bytes]) -> Remote | None:
+        with suppress(FileNotFoundError):
+            return self.locate(b"/" + b"/".join(names), follow=False)
+        return None
+
+    def _made(self, place: Remote) -> Remote:
+        """What a place leads to, which is a new directory if it was free."""
+        if place.file is None:
+            with suppress(FileExistsError):
+                return place.make_new_directory(0o777 & ~umask())
+        return place if place.is_directory else self.locate(place.path)
+
+    def _advance(self, path: bytes, directory: int, names: list[bytes]) -> tuple[Remote, list[bytes]]:
+        """The place of one of the names, and those after it. Most paths take one call, and a free name two."""
+        count = min(len(names), STEPS_MAX + 1)
+        steps = [op.Lookup(FOUND if index else directory, name) for index, name in enumerate(names[:count])]
+        try:
+            found = self.connection.run(steps[-1], steps[:-1])
+        except FileNotFoundError:
+            if count == 1:
+                return Remote(self.connection, path, directory, names[0], None), names[1:]
+            parent, between = self._advance(path, directory, names[: count - 1])
+            if between or not parent.is_directory:  # it is missing too, or has changed meanwhile
+                return parent, between + names[count - 1 :]
+            return Remote(self.connection, path, parent.existing.inode, names[count - 1], None), names[count:]
+        except NotADirectoryError:  # a symbolic link may be among them
+            if count == 1:
+                raise
+            return self._advance(path, directory, names[:1])[0], names[1:]
+        return Remote(self.connection, path, found.directory.inode, names[count - 1], found.file), names[count:]
 
 
 @dataclass(frozen=True)
@@ -132,6 +149,9 @@ class Remote:
 
     def need_rights(self, rights: int) -> None:
         """Raise PermissionError now, and not after much work. For a free name they are those of its directory."""
+        uid = os.geteuid()
+        if uid == 0 or (self.file is not None and self.file.uid == uid and self.file.mode >> 6 & rights == rights):
+            return
         with about(self.path):
             granted = self.connection.run(op.Access(self.file.inode if self.file else self.directory)).granted
         if granted & rights != rights:
@@ -234,20 +254,45 @@ class Remote:
     def remove(self) -> None:
         """Remove a file, a link or an empty directory."""
         with about(self.path):
-            self.connection.run((op.RemoveDirectory if self.is_directory else op.Unlink)(self.directory, self.name))
+            self.connection.run(self._removal)
 
-    def remove_tree(self, removed: Callable[[], None] = lambda: None) -> None:
-        """`rm -r`, which ends at the first refusal. As there, the root and paths that end in dots are refused."""
+    def need_removable(self) -> None:
+        """As `rm` does, refuse a free name, the root, and a path that ends in dots."""
+        if self.file is None:
+            raise self.error(errno.ENOENT)
         if self.name in DOTS:
             raise refusal(errno.EINVAL, self.path, "The root, `.` and `..` cannot be removed")
-        descend(self._removal(removed))
 
-    def _removal(self, removed: Callable[[], None]) -> Visit:
-        if self.is_directory and self.existing.size:
-            for child in self.children():
-                yield child._removal(removed)
-        self.remove()
-        removed()
+    def remove_tree(self, removed: Callable[[int], None] = lambda count: None) -> None:
+        """`rm -r`, which ends at the first refusal."""
+        self.need_removable()
+        doomed: list[Remote] = []
+
+        def visit(place: Remote) -> Visit:
+            if place.is_directory and place.existing.size:
+                yield from map(visit, place.children())
+            doomed.append(place)
+            if len(doomed) > STEPS_MAX or place is self:
+                self._remove_all(doomed, removed)
+                doomed.clear()
+
+        descend(visit(self))
+
+    def _remove_all(self, places: list[Remote], removed: Callable[[int], None]) -> None:
+        """In one call. If that is refused they go one by one, so that the error has the right path."""
+        *steps, last = (place._removal for place in places)
+        try:
+            self.connection.run(last, steps)
+        except OSError:
+            for place in places:
+                place.remove()
+                removed(1)
+        else:
+            removed(len(places))
+
+    @property
+    def _removal(self) -> op.RemoveDirectory | op.Unlink:
+        return (op.RemoveDirectory if self.is_directory else op.Unlink)(self.directory, self.name)
 
     def _child(self, name: bytes, file: Attributes | None) -> Self:
         return replace(self, path=posixpath.join(self.path, name), directory=self.existing.inode, name=name, file=file)

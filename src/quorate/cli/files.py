@@ -1,0 +1,286 @@
+"""`quorate files`: the cluster's files without a mount."""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import asdict
+from datetime import UTC, datetime
+from functools import wraps
+from pathlib import Path
+from stat import S_IFDIR, S_IFLNK, S_IFMT, S_IFREG, S_IMODE, filemode
+from time import monotonic
+from typing import Any, Final
+
+import click
+from rich.console import Console
+from rich.filesize import decimal
+from rich.live import Live
+from rich.text import Text
+
+from quorate.cli.options import Seconds, wait_option
+from quorate.cli.output import print_json, print_table, printable, say
+from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.errors import ConfigurationError, RequestFailed
+from quorate.files.paths.connection import CALL_SECONDS, Connection
+from quorate.files.paths.copying import NO_ROOM, Copy, plan
+from quorate.files.paths.local import Local
+from quorate.files.paths.places import Place
+from quorate.files.paths.remote import Remote, Volume
+from quorate.files.protocol.operations import DEFAULT_VOLUME
+from quorate.folder import load_client
+from quorate.wording import counted
+
+_TYPES: Final = {S_IFREG: "file", S_IFDIR: "directory", S_IFLNK: "link"}
+_ID_MAX: Final = 2**32 - 1
+
+
+class _Name(click.ParamType):  # type: ignore[type-arg]
+    """A path as bytes. An empty one, as from a variable that is not set, must not pass for the root or for `.`."""
+
+    name = "path"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> bytes:
+        if not value:
+            self.fail("a path cannot be empty.", param, ctx)
+        return os.fsencode(value)
+
+
+@click.group()
+def files() -> None:
+    """List, copy and remove the cluster's files, without a mount.
+
+    Each command takes CLIENT_DIR first, the folder of a client of a cluster with the service `files`. Paths in the
+    cluster begin at the root of the volume.
+
+    \b
+    Example:  quorate files put quorate-data/client photos /
+              quorate files ls quorate-data/client /photos
+    """
+
+
+def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command the arguments that all have. It is called with the volume first."""
+
+    @click.argument("client_dir", type=click.Path(path_type=Path))
+    @click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to use.")
+    @click.option(
+        "--timeout",
+        default=CALL_SECONDS,
+        show_default=True,
+        type=Seconds(),
+        help="Seconds that each call to the cluster may take.",
+    )
+    @wait_option("")
+    @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
+    @passphrase_option
+    @wraps(command)
+    def connected(client_dir: Path, volume: str, timeout: float, patience: float, **arguments: Any) -> None:
+        load_client(client_dir, ask_passphrase)
+        before = signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that unfinished files are removed
+        try:
+            with Connection(client_dir, patience, timeout) as connection:
+                command(Volume(connection, os.fsencode(volume)), **arguments)
+        except OSError as error:
+            if error.filename is None:  # it is about the output
+                raise
+            raise ConfigurationError(_explained(error)) from None
+        finally:
+            signal.signal(signal.SIGTERM, before)
+
+    return connected
+
+
+@files.command()
+@_on_volume
+@click.argument("path", default="/", type=_Name())
+@click.option("--long", "-l", "is_long", is_flag=True, help="Also show mode, owner, group, size and time in UTC.")
+def ls(volume: Volume, path: bytes, is_long: bool, as_json: bool) -> None:
+    """List a directory, or show one file.
+
+    PATH is `/` unless it is given. What is not printable in a name is escaped.
+
+    \b
+    Example:  quorate files ls quorate-data/client /photos -l
+
+    Exit codes: 0 listed; 1 the cluster did not answer; 2 an option, the folder or the path is wrong.
+    """
+    place = volume.locate(path, follow=path.endswith(b"/"))
+    places = sorted(place.children(), key=lambda child: child.name) if place.is_directory else [place]
+    if as_json:
+        print_json([_described(one) for one in places])
+        return
+    for one in places:
+        say(_long_line(one) if is_long else _shown(one.name) + "/" * one.is_directory)
+
+
+@files.command()
+@_on_volume
+@click.argument("remote", nargs=-1, required=True, type=_Name())
+@click.argument("local", type=_Name())
+def get(volume: Volume, remote: tuple[bytes, ...], local: bytes, as_json: bool) -> None:
+    """Copy files and trees from the cluster, with modes, times and symbolic links.
+
+    If LOCAL is a directory, the copies go into it; otherwise the copy gets this name. `tree/.` copies what is in
+    `tree`. A file takes its name only once it is complete, and then replaces one that had it.
+
+    \b
+    Example:  quorate files get quorate-data/client /photos copy-of-photos
+
+    Exit codes: 0 all was copied; 1 something was not; 2 an option, the folder or a path is wrong.
+    """
+    _copy([volume.locate(path) for path in remote], Local.locate(local), as_json)
+
+
+@files.command()
+@_on_volume
+@click.argument("local", nargs=-1, required=True, type=_Name())
+@click.argument("remote", type=_Name())
+def put(volume: Volume, local: tuple[bytes, ...], remote: bytes, as_json: bool) -> None:
+    """Copy files and trees to the cluster, with modes, times and symbolic links.
+
+    If REMOTE is a directory, the copies go into it; otherwise the copy gets this name. `tree/.` copies what is in
+    `tree`. A file takes its name only once it is complete, and then replaces one that had it.
+
+    \b
+    Example:  quorate files put quorate-data/client photos notes.txt /
+
+    Exit codes: 0 all was copied; 1 something was not; 2 an option, the folder or a path is wrong.
+    """
+    _copy([Local.locate(path) for path in local], volume.locate(remote), as_json)
+
+
+@files.command()
+@_on_volume
+@click.argument("paths", nargs=-1, required=True, type=_Name())
+@click.option("--recursive", "-r", is_flag=True, help="Also remove directories, with all that is in them.")
+def rm(volume: Volume, paths: tuple[bytes, ...], recursive: bool, as_json: bool) -> None:
+    """Remove files, or trees.
+
+    A symbolic link is removed itself, never what it leads to. If one of the paths is wrong, nothing is removed.
+
+    \b
+    Example:  quorate files rm quorate-data/client -r /photos/2019
+
+    Exit codes: 0 all was removed; 1 something was not; 2 an option, the folder or a path is wrong.
+    """
+    places = [volume.locate(path, follow=False) for path in paths]
+    for place in places:
+        place.need_removable()
+        if place.is_directory and not recursive:
+            raise ConfigurationError(f"{_shown(place.path)} is a directory; -r removes it with all that is in it")
+    tally = {"removed": 0, "failures": 0}
+
+    def count(names: int) -> None:
+        tally["removed"] += names
+
+    with _working(lambda: f"removed {counted(tally['removed'], 'name')}", as_json) as report:
+        for place in places:
+            try:
+                place.remove_tree(count)
+            except OSError as error:
+                tally["failures"] += 1
+                report(error)
+    if as_json:
+        print_json(tally)
+    else:
+        say(f"removed {counted(tally['removed'], 'name')}")
+    if tally["failures"]:
+        raise RequestFailed(f"{counted(tally['failures'], 'path')} could not be removed")
+
+
+@files.command()
+@_on_volume
+@click.option("--uid", type=click.IntRange(0, _ID_MAX), metavar="NUMBER", help="Show this user's files and quota.")
+def df(volume: Volume, uid: int | None, as_json: bool) -> None:
+    """Show how full a volume is, or a user's quota in it.
+
+    \b
+    Example:  quorate files df quorate-data/client --volume photos
+
+    Exit codes: 0 shown; 1 the cluster did not answer; 2 an option or the folder is wrong.
+    """
+    whole = volume.space()
+    space = whole if uid is None else volume.space(uid)
+    rows = {  # a quota may promise more than the volume has left
+        "bytes": {"used": space.bytes_used, "free": min(space.bytes_free, whole.bytes_free), "max": space.bytes_max},
+        "files": {"used": space.files_used, "free": min(space.files_free, whole.files_free), "max": space.files_max},
+    }
+    if as_json:
+        print_json({f"{what}_{name}": count for what, row in rows.items() for name, count in row.items()})
+        return
+    cells = [
+        ["contents", *map(decimal, rows["bytes"].values())],
+        ["files", *map("{:,}".format, rows["files"].values())],
+    ]
+    print_table(["", "used", "free", "limit"], cells, frozenset({"used", "free", "limit"}))
+
+
+def _copy(sources: list[Place], target: Place, as_json: bool) -> None:
+    tasks, copy, start = plan(sources, target), Copy(), monotonic()
+    tally, stop = copy.tally, None
+
+    def progress() -> str:
+        rate = int(copy.bytes_moved / max(monotonic() - start, 0.1))
+        return f"copying: {counted(tally.files, 'file')} done, {decimal(copy.bytes_moved)}, {decimal(rate)}/s"
+
+    with _working(progress, as_json) as report:
+        try:
+            copy.run(tasks, report)
+        except OSError as error:
+            if error.errno not in NO_ROOM:
+                raise
+            stop = f"{_explained(error)}, so the copy has stopped; make room, and run it again"
+    if as_json:
+        print_json(asdict(tally))
+    else:
+        directories = "1 directory" if tally.directories == 1 else f"{tally.directories:,} directories"
+        others = f"{directories} and {counted(tally.links, 'link')}"
+        say(f"copied {counted(tally.files, 'file')} ({decimal(tally.bytes)}), {others}")
+    if tally.failures:
+        raise RequestFailed(stop or f"{counted(tally.failures, 'path')} could not be copied")
+
+
+@contextmanager
+def _working(progress: Callable[[], str], as_json: bool) -> Iterator[Callable[[OSError], None]]:
+    """Show the progress on standard error, if a person reads it. Yields what reports a failure there."""
+    if as_json or sys.stderr is None or not sys.stderr.isatty():
+        yield lambda error: click.echo(_explained(error), err=True)
+        return
+    console = Console(stderr=True)
+    with Live(console=console, get_renderable=lambda: Text(progress()), transient=True, redirect_stdout=False):
+        yield lambda error: console.print(Text(_explained(error)), soft_wrap=True)
+
+
+def _explained(error: OSError) -> str:
+    return f"{_shown(os.fsencode(error.filename or '?'))}: {printable(error.strerror or str(error))}"
+
+
+def _shown(name: bytes) -> str:
+    """A name on one line, with nothing that could control the terminal."""
+    return printable(name.replace(b"\\", b"\\\\").decode(errors="backslashreplace"))
+
+
+def _long_line(place: Remote) -> str:
+    file = place.existing
+    time = datetime.fromtimestamp(file.mtime // 10**9, UTC)
+    target = f" -> {_shown(place.link_target())}" if place.is_link else ""
+    figures = f"{file.uid:>5} {file.gid:>5} {file.size:>12} {time:%Y-%m-%d %H:%M}"
+    return f"{filemode(file.mode)} {figures} {_shown(place.name)}{target}"
+
+
+def _described(place: Remote) -> dict[str, object]:
+    file = place.existing
+    return {
+        "name": place.name.decode(errors="surrogateescape"),
+        "type": _TYPES.get(S_IFMT(file.mode), "other"),
+        "size": file.size,
+        "mode": S_IMODE(file.mode),
+        "uid": file.uid,
+        "gid": file.gid,
+        "mtime_ns": file.mtime,
+        "target": place.link_target().decode(errors="surrogateescape") if place.is_link else None,
+    }
