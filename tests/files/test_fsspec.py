@@ -1,24 +1,142 @@
-"""fsspec's own tests of a file system, on four real replicas."""
+"""Files without a mount, through fsspec and through `quorate files`. The tests share one cluster of four replicas."""
 
+import errno
+import json
+import os
+import pickle
+import pty
+import signal
+import stat
+import subprocess
+import sys
+import tracemalloc
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from hashlib import sha256
+from itertools import count
+from random import Random
+
+import fsspec
 import pytest
+from click.testing import CliRunner
 from fsspec.tests import abstract
 
+from end_to_end.conftest import eventually
 from files.fuse.rig import SECONDS, Rig
-from quorate.files.fsspec import QuorateFileSystem
+from quorate import ConfigurationError, RequestFailed, connect_sync
+from quorate.cli.main import cli
+from quorate.files.client import Files
+from quorate.files.paths.local import Local
+from quorate.files.paths.remote import Remote
+from quorate.files.protocol.operations import GetRoot, SetQuota, SetVolume
 
 pytestmark = pytest.mark.processes
 
+MIB = 1 << 20
+ODD = [b"\xff\xfe", b"new\nline", b"\x1b[31m", b"back\\slash", b"-r", b"*", "é".encode(), b"n" * 255]
+_numbers = count()
+
+PROGRAM = """
+import io, os, pickle, sys, warnings
+import pandas
+
+options = {"client": sys.argv[1], "volume": sys.argv[2]}
+table = pandas.DataFrame({"city": ["Köln", "Oslo"] * 500, "sold": range(1000)})
+for url in ("quorate://sales/2026.csv", "quorate:///sales/2026.csv.gz"):
+    table.to_csv(url, index=False, storage_options=options)
+    pandas.testing.assert_frame_equal(pandas.read_csv(url, storage_options=options), table)
+table[:1].to_csv("quorate://sales/2026.csv", index=False, header=False, mode="a", storage_options=options)
+
+fs = pickle.load(sys.stdin.buffer)
+warnings.simplefilter("ignore", DeprecationWarning)
+with fs.open("parent", "wb") as file:
+    file.write(b"before")
+    if (child := os.fork()) == 0:
+        fs.pipe("child", fs.cat_file("sales/2026.csv", 0, 4))
+        file.close()
+        os._exit(0)
+    assert os.waitpid(child, 0)[1] == 0 and not fs.exists("parent")
+    file.write(b" and after")
+"""
+
 
 @pytest.fixture(scope="module")
-def system(tmp_path_factory):
-    rig = Rig(tmp_path_factory.mktemp("fsspec"))
-    system = QuorateFileSystem(rig.client, wait_seconds=SECONDS)
-    try:
+def rig(tmp_path_factory):
+    with closing(Rig(tmp_path_factory.mktemp("fsspec"))) as rig:
         rig.start_replicas()
-        yield system
-    finally:
-        system.close()
-        rig.close()
+        yield rig
+
+
+@pytest.fixture(scope="module")
+def admin(rig):
+    with connect_sync(rig.client, wait_seconds=SECONDS) as client:
+        yield Files(client, timeout=SECONDS)
+
+
+@pytest.fixture
+def volume(rig, admin):
+    """A new one for each test."""
+    rig.start_replicas()
+    name = f"volume-{next(_numbers)}"
+    admin.run(SetVolume(name.encode(), 1 << 30, 1000))
+    return name
+
+
+@pytest.fixture
+def fs(rig, volume):
+    with closing(fsspec.filesystem("quorate", client=rig.client, volume=volume)) as fs:
+        yield fs
+
+
+@pytest.fixture
+def files(rig, volume, tmp_path, monkeypatch):
+    """Runs `quorate files` in an empty folder, and checks its exit code."""
+    monkeypatch.chdir(tmp_path)
+
+    def run(command, *arguments, code=0):
+        done = CliRunner().invoke(cli, ["files", command, str(rig.client), "--volume", volume, *arguments])
+        assert done.exit_code == code, (done.output, done.exception)
+        assert done.exception is None or isinstance(done.exception, SystemExit), done.exception
+        return done
+
+    return run
+
+
+def command_line(rig, volume, command, *arguments):
+    return [sys.executable, "-m", "quorate", "files", command, rig.client, "--volume", volume, *arguments]
+
+
+def names(fs, path="/"):
+    return [name.rpartition("/")[2] for name in fs.ls(path, detail=False)]
+
+
+def noise(size):
+    return Random(size).randbytes(size)
+
+
+def snapshot(folder):
+    """All that a copy has to keep."""
+    found = {}
+    for path in (folder, *folder.rglob("*")):
+        status = path.lstat()
+        contents = os.readlink(path) if path.is_symlink() else path.is_file() and sha256(path.read_bytes()).digest()
+        found[path.relative_to(folder)] = (status.st_mode, status.st_mtime_ns, contents)
+    return found
+
+
+# fsspec's own tests
+
+
+class Abstract(abstract.AbstractFixtures):
+    @pytest.fixture(scope="class")
+    @classmethod
+    def fs(cls, rig):
+        with closing(fsspec.filesystem("quorate", client=rig.client, wait_seconds=SECONDS)) as fs:
+            yield fs
+
+    @pytest.fixture
+    def fs_path(self):
+        return "/abstract"
 
 
 class TestAbstract(
@@ -27,12 +145,306 @@ class TestAbstract(
     abstract.AbstractCopyTests,
     abstract.AbstractGetTests,
     abstract.AbstractPutTests,
-    abstract.AbstractFixtures,
+    Abstract,
 ):
-    @pytest.fixture
-    def fs(self, system):
-        return system
+    test_copy_glob_edge_cases = test_get_glob_edge_cases = test_put_glob_edge_cases = None
 
-    @pytest.fixture
-    def fs_path(self):
-        return "/abstract"
+
+@pytest.mark.long
+class TestAbstractPatterns(Abstract):
+    """Many more patterns, which fsspec expands itself."""
+
+    test_copy_glob_edge_cases = abstract.AbstractCopyTests.test_copy_glob_edge_cases
+    test_get_glob_edge_cases = abstract.AbstractGetTests.test_get_glob_edge_cases
+    test_put_glob_edge_cases = abstract.AbstractPutTests.test_put_glob_edge_cases
+
+
+# quorate://
+
+
+def test_another_process_uses_pandas_a_pickle_and_a_fork(rig, volume, fs):
+    command = [sys.executable, "-c", PROGRAM, rig.client, volume]
+    subprocess.run(command, input=pickle.dumps(fs), check=True, timeout=4 * SECONDS)
+    lines = fs.read_text("sales/2026.csv", encoding="utf-8").splitlines()
+    assert (len(lines), lines[0], lines[-1]) == (1002, "city,sold", "Köln,0")
+    assert fs.cat(["/child", "/parent"]) == {"/child": b"city", "/parent": b"before and after"}
+
+
+def test_wrong_options_name_the_remedy(rig):
+    with pytest.raises(ConfigurationError, match="storage_options"):
+        fsspec.filesystem("quorate")
+    with pytest.raises(ConfigurationError, match="no volume 'none'; it can use: default"):
+        fsspec.filesystem("quorate", client=rig.client, volume="none").ls("/")
+
+
+def test_threads_append_and_make_the_same_directories(fs):
+    def work(number):
+        for line in range(3):
+            with fs.open("logs/of/today", "ab") as file:
+                file.write(b"%d %d\n" % (number, line))
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(work, range(4)))
+    lines = fs.cat("logs/of/today").splitlines()
+    assert sorted(lines) == [b"%d %d" % (number, line) for number in range(4) for line in range(3)]
+
+
+def test_a_large_file_needs_bounded_memory(fs, tmp_path):
+    size, block = 40 * MIB, noise(MIB)
+    fs.ls("/")
+    tracemalloc.start()
+    try:
+        with fs.open("large", "wb") as file:
+            for _ in range(size // MIB):
+                file.write(block)
+        fs.get_file("large", tmp_path / "large")
+        peak = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert peak < size * 2 // 3
+    assert (tmp_path / "large").read_bytes() == block * (size // MIB)
+    assert fs.cat_file("large", MIB - 2, MIB + 2) == block[-2:] + block[:2]
+
+
+def test_symbolic_links_are_followed_but_never_walked_or_removed_through(fs):
+    fs.pipe({"/kept/deep/file": b"kept", "/tree/file": b""})
+    for target, name in (("../kept", "out"), ("/kept/deep/file", "absolute"), ("loop", "loop"), (".", "self")):
+        fs.symlink(target, f"/tree/{name}")
+    assert fs.cat_file("/tree/self/out/deep/file") == fs.cat_file("/tree/absolute") == b"kept"
+    assert fs.info("/tree/out").items() >= {"type": "directory", "islink": True, "destination": "../kept"}.items()
+    assert fs.find("/tree") == [f"/tree/{name}" for name in ("absolute", "file", "loop", "out", "self")]
+    with pytest.raises(OSError, match=os.strerror(errno.ELOOP)):
+        fs.cat_file("/tree/loop")
+    fs.pipe_file("/tree/absolute", b"through the link")
+    fs.pipe_file("/tree/out/new/file", b"new")
+    fs.rm("/tree", recursive=True)
+    assert fs.cat("/", recursive=True, on_error="omit") == {
+        "/kept/deep/file": b"through the link",
+        "/kept/new/file": b"new",
+    }
+
+
+def test_odd_names_and_deep_paths(fs):
+    deep = "/d" * 20
+    odd = sorted(f"{deep}/{name.decode(errors='surrogateescape')}" for name in ODD)
+    for path in odd:
+        fs.pipe_file(path, b"odd")
+    assert fs.find("/") == odd
+    assert fs.cat_file(f"{deep}/\udcff\udcfe") == b"odd"
+    with pytest.raises(NotADirectoryError):
+        fs.makedirs(f"{deep}/-r/below", exist_ok=True)
+    fs.rm("/d", recursive=True)
+    assert names(fs) == []
+
+
+def test_a_move_loses_nothing(fs):
+    fs.pipe({"/a/x": b"1", "/a/sub/y": b"2", "/b/x": b"3"})
+    with pytest.raises(FileExistsError):
+        fs.mv(["/a/x", "/b/x"], "/c")
+    with pytest.raises(NotImplementedError):
+        fs.mv("/a", "/c", recursive=True, maxdepth=1)
+    fs.mv("/a/*", "/a/sub/")
+    fs.mv("/a/**", "/c", recursive=True)
+    fs.mv("/b", "/c")
+    fs.mv("/c/", "/e")
+    assert fs.cat(fs.find("/")) == {"/e/b/x": b"3", "/e/sub/x": b"1", "/e/sub/y": b"2"}
+
+
+def test_a_reader_never_mixes_two_files_and_a_failed_writer_leaves_the_old_one(fs):
+    fs.pipe_file("file", b"old")
+    with suppress(KeyError), fs.open("file", "wb") as file:
+        file.write(noise(MIB))
+        raise KeyError
+    assert (names(fs), fs.cat_file("file")) == (["file"], b"old")
+    with fs.open("file") as reader:
+        fs.pipe_file("file", b"new")
+        with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
+            reader.read()
+
+
+@pytest.mark.parametrize("number", [errno.ENOSPC, errno.EDQUOT], ids=errno.errorcode.get)
+def test_without_room_the_old_file_stays_whole(admin, volume, fs, files, tmp_path, number):
+    fs.pipe_file("file", b"old")
+    root = admin.run(GetRoot(volume.encode())).inode
+    admin.run(SetVolume(volume.encode(), 65536, 9) if number == errno.ENOSPC else SetQuota(root, os.getuid(), 65536, 9))
+    for size in (100_000, MIB + 1):  # in one call, and under a name of its own
+        with pytest.raises(OSError, match=os.strerror(number)):
+            fs.pipe_file("file", noise(size))
+    (tmp_path / "file").write_bytes(noise(MIB + 1))
+    assert f"/file: {os.strerror(number)}, so the copy has stopped" in files("put", "file", "/", code=1).stderr
+    assert (names(fs), fs.cat_file("file")) == (["file"], b"old")
+    assert json.loads(files("df", "--uid", str(os.getuid()), "--json").stdout).items() >= {
+        ("bytes_max", 65536),
+        ("files_max", 9),
+    }
+
+
+def test_another_user_is_refused_when_opening_and_a_tree_is_copied_without_it(fs, files, tmp_path, monkeypatch):
+    fs.pipe({"/tree/open": b"", "/tree/secret": b"secret"})
+    fs.chmod("/tree/secret", 0o600)
+    fs.chmod("/tree/open", 0o644)
+    fs.chmod("/tree", 0o755)
+    monkeypatch.setattr(os, "geteuid", lambda: os.getuid() + 1)  # which is what the client claims
+    for path, mode in (("/tree/secret", "rb"), ("/tree/open", "wb"), ("/tree/open", "ab"), ("/tree/new", "wb")):
+        with pytest.raises(PermissionError, match=path):
+            fs.open(path, mode)
+    assert "/tree/secret: Permission denied" in files("get", "/tree", ".", code=1).stderr
+    assert os.listdir(tmp_path / "tree") == ["open"]
+    assert "/tree/open: Permission denied" in files("rm", "-r", "/tree", code=1).stderr
+
+
+# quorate files
+
+
+def test_a_tree_comes_back_as_it_was(fs, files, tmp_path):
+    tree = tmp_path / "tree"
+    (tree / "closed/empty").mkdir(parents=True)
+    for name in ODD:
+        (tree / os.fsdecode(name)).write_bytes(name)
+    (tree / "closed/holes").write_bytes(bytes(MIB) + b"middle" + bytes(2 * MIB))
+    (tree / "closed/holes").chmod(0o440)
+    (tree / "dangling").symlink_to("/no/such\nfile")
+    (tree / "up").symlink_to("..")
+    os.utime(tree / "closed/empty", ns=(0, 123_456_789_123_456_789))
+    (tree / "closed").chmod(0o550)
+    size = 3 * MIB + 6 + sum(map(len, ODD))
+    tally = {"files": len(ODD) + 1, "directories": 3, "links": 2, "bytes": size, "failures": 0}
+
+    assert json.loads(files("put", "tree", "/", "--json").stdout) == tally
+    assert files("get", "/tree", "copy").stdout == "copied 9 files (3.1 MB), 3 directories and 2 links\n"
+    assert snapshot(tmp_path / "copy") == snapshot(tree)
+
+    listed = json.loads(files("ls", "/tree", "--json").stdout)
+    assert [one["name"].encode(errors="surrogateescape") for one in listed] == sorted(os.listdir(bytes(tree)))
+    lines = files("ls", "/tree").stdout.splitlines()
+    assert {r"\xff\xfe", r"new\nline", r"\x1b[31m", r"back\\slash", "é", "closed/"} < set(lines)
+    assert len(lines) == len(listed)
+    assert r" dangling -> /no/such\nfile" in files("ls", "-l", "/tree/dangling").stdout
+    assert files("df").stdout.splitlines()[-1].split() == ["files", "15", "985", "1,000"]
+    assert json.loads(files("rm", "-r", "/tree", "--json").stdout) == {"removed": 14, "failures": 0}
+    assert names(fs) == []
+
+
+def test_targets_are_chosen_as_cp_does(fs, files, tmp_path):
+    (tmp_path / "tree").mkdir(0o700)
+    (tmp_path / "tree/a").write_text("a")
+    (tmp_path / "link").symlink_to("tree/a")
+    files("put", "tree/a", "/named")
+    files("put", "tree/.", "/")
+    files("put", "link", "tree/", "/")
+    files("put", "tree", "/new/")
+    assert fs.cat(fs.find("/")) == dict.fromkeys(["/a", "/link", "/named", "/new/a", "/tree/a"], b"a")
+    assert stat.S_IMODE(fs.info("/")["mode"]) == 0o1777
+
+
+def test_wrong_arguments_change_nothing(fs, files, tmp_path):
+    fs.pipe({"/a/x": b"1", "/b/x": b"2"})
+    for arguments, reason in (
+        (("get", "/a/x", "/b/x", "."), "one would be lost"),
+        (("get", "/a/.", "/b/x", "."), "copy it alone"),
+        (("get", "/a/x", "/none", "."), "/none: No such file"),
+        (("get", "/a", "/b", "none"), "none: No such file"),
+        (("get", "/a/x", "none/"), "none/: No such file"),
+        (("get", "/a/x", "none/x"), "none/x: No such file"),
+        (("put", "none\x1b", "/"), r"none\x1b: No such file"),
+        (("ls", "/a/x/y"), "Not a directory"),
+        (("ls", "/none"), "No such file"),
+        (("rm", "/a/x", "/b"), "-r removes it"),
+        (("rm", "/a/x", "/none"), "No such file"),
+        (("rm", "-r", "/a/.."), "cannot be removed"),
+        (("rm", "-r", ""), "cannot be empty"),
+        (("df", "--volume", "none"), "it can use: default"),
+    ):
+        assert reason in files(*arguments, code=2).stderr
+    assert (fs.find("/"), os.listdir(tmp_path)) == (["/a/x", "/b/x"], [])
+
+
+def test_a_copy_stays_in_its_folder_and_keeps_what_is_in_its_way(fs, files, tmp_path):
+    fs.pipe({f"/tree/{name}": b"new" for name in ("directory/file", "link", "fifo", "full", "plain/file")})
+    fs.chmod("/tree/link", 0o4755)
+    outside, tree = tmp_path / "outside", tmp_path / "tree"
+    for folder in (outside, tree, tree / "full"):
+        folder.mkdir()
+    for file in (outside / "file", tree / "full/file", tree / "plain"):
+        file.write_text("old")
+    (tree / "directory").symlink_to(outside)
+    (tree / "link").symlink_to(outside / "file")
+    os.mkfifo(tree / "fifo")
+    before = snapshot(outside)
+
+    assert "4 paths could not be copied" in files("get", "/tree", ".", code=1).stderr
+    assert snapshot(outside) == before
+    assert (tree / "full/file").read_text() == (tree / "plain").read_text() == "old"
+    assert ((tree / "link").lstat().st_mode, (tree / "link").read_text()) == (stat.S_IFREG | 0o755, "new")
+    assert "tree/fifo: FIFOs, sockets and devices are not copied" in files("put", "tree", "/back", code=1).stderr
+    for name in (b"..", b"../outside", b"/etc", b""):  # which only a cluster with more than f traitors would list
+        with pytest.raises(OSError, match="Not the name of a file"):
+            Local.locate(b"tree").child(name)
+
+
+def test_a_file_that_is_removed_while_it_is_fetched_leaves_the_local_one(fs, files, tmp_path, monkeypatch):
+    blocks = Remote.blocks
+
+    def interrupted(place):
+        yield from blocks(place, 0, 2)
+        place.remove()
+        yield from blocks(place, 2)
+
+    monkeypatch.setattr(Remote, "blocks", interrupted)
+    (tmp_path / "file").write_text("old")
+    fs.pipe_file("file", b"new")
+    files("get", "/file", ".", code=1)
+    fs.pipe_file("file", b"new")
+    with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
+        fs.get("file", "file")
+    assert (os.listdir(tmp_path), (tmp_path / "file").read_text()) == (["file"], "old")
+
+
+def test_a_terminal_shows_progress_and_a_signal_leaves_nothing_unfinished(rig, volume, fs, tmp_path):
+    fs.pipe_file("endless", b"old")
+    with (tmp_path / "endless").open("wb") as file:
+        file.truncate(1 << 40)
+    terminal, inside = pty.openpty()
+    command = command_line(rig, volume, "put", tmp_path / "endless", "/")
+    with open(terminal, "rb", 0) as screen, subprocess.Popen(command, stderr=inside, env={"TERM": "xterm"}) as process:
+        try:
+            os.close(inside)
+            shown = b""
+            while b"MB/s" not in shown and b"GB/s" not in shown:
+                shown += screen.read(4096)
+            eventually(lambda: len(names(fs)) == 2, "the unfinished file", SECONDS)
+            process.send_signal(signal.SIGTERM)
+            assert process.wait(SECONDS) == 1
+        finally:
+            process.kill()
+    assert (names(fs), fs.cat_file("endless")) == (["endless"], b"old")
+
+
+# Failures
+
+
+def test_a_killed_primary_is_a_pause(rig, fs):
+    data = noise(3 * MIB)
+    with fs.open("file", "wb") as file, fs.open("log", "ab") as log:
+        file.write(data[: 2 * MIB])
+        with connect_sync(rig.client) as client:
+            rig.kill_replicas(client.inspect(1)["view"] % 4)
+        log.write(b"once")
+        log.flush()
+        file.write(data[2 * MIB :])
+    assert fs.cat(["/file", "/log"]) == {"/file": data, "/log": b"once"}
+
+
+def test_without_a_quorum_no_file_seems_to_be_missing(rig, volume, files):
+    with closing(fsspec.filesystem("quorate", client=rig.client, volume=volume, timeout=2)) as fs:
+        eventually(lambda: _answers(fs), "an answer", SECONDS)
+        rig.kill_replicas()
+        with pytest.raises(RequestFailed):
+            fs.find("/")
+    assert "Error: " in files("ls", "--wait", "0.1", code=1).stderr
+
+
+def _answers(fs):
+    with suppress(RequestFailed):
+        return fs.exists("/")
+    return False

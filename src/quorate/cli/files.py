@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import signal
 import sys
@@ -109,6 +110,8 @@ def ls(volume: Volume, path: bytes, is_long: bool, as_json: bool) -> None:
     Exit codes: 0 listed; 1 the cluster did not answer; 2 an option, the folder or the path is wrong.
     """
     place = volume.locate(path, follow=path.endswith(b"/"))
+    if place.file is None:
+        raise place.error(errno.ENOENT)
     places = sorted(place.children(), key=lambda child: child.name) if place.is_directory else [place]
     if as_json:
         print_json([_described(one) for one in places])

@@ -42,6 +42,7 @@ class Rig:
         self.client = self.directory / "client"
         self.replicas: dict[int, subprocess.Popen[bytes]] = {}
         self.mounts: dict[Path, subprocess.Popen[bytes]] = {}
+        self.said: dict[Path, bytes] = {}
 
     def start_replicas(self) -> None:
         """Those that do not run."""
@@ -58,7 +59,11 @@ class Rig:
         arguments = ("mount", client or self.client, folder, "--wait", str(SECONDS), *options)
         process = self.mounts[folder] = self._start(name, *arguments, output=subprocess.PIPE)
         with process.stdout as output:
-            assert b"is mounted on" in output.readline(), self.log(name)
+            said = output.readline()
+            while "--json" in options and not said.endswith(b"}\n") and (line := output.readline()):
+                said += line
+        assert said.endswith(b"}\n") if "--json" in options else b"is mounted on" in said, self.log(name)
+        self.said[folder] = said
         return folder
 
     def log(self, name: str) -> str:

@@ -2,6 +2,7 @@
 
 import errno
 import fcntl
+import json
 import mmap
 import os
 import shutil
@@ -318,7 +319,9 @@ def test_a_client_that_may_only_read_mounts_read_only(rig, a):
     (a / "published").write_text("news")
     added = Helpers.quorate("client", "add", str(rig.directory), "reader", "--out", f"{rig.home}/key", "--read-only")
     assert added.returncode == 0, added.stderr
-    reader = rig.mount("reader", client=rig.home / "key")
+    reader = rig.mount("reader", "--json", "--log-level", "error", client=rig.home / "key")
+    said = {"folder": str(reader), "volume": "default", "read_only": True, "pid": rig.mounts[reader].pid}
+    assert json.loads(rig.said[reader]) == said
     assert (reader / "published").read_text() == "news"
     with fails_with(errno.EROFS):
         (reader / "published").write_text("fake")
