@@ -22,10 +22,11 @@ from rich.filesize import decimal
 from rich.live import Live
 from rich.text import Text
 
+from quorate.cli.main import Failure
 from quorate.cli.options import Seconds, wait_option
 from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
-from quorate.errors import ConfigurationError, RequestFailed
+from quorate.errors import ConfigurationError
 from quorate.files.paths.connection import CALL_SECONDS, Connection
 from quorate.files.paths.copying import NO_ROOM, Copy, plan
 from quorate.files.paths.local import Local
@@ -192,7 +193,7 @@ def rm(volume: Volume, paths: tuple[bytes, ...], recursive: bool, as_json: bool)
     else:
         say(f"removed {counted(tally['removed'], 'name')}")
     if tally["failures"]:
-        raise RequestFailed(f"{counted(tally['failures'], 'path')} could not be removed")
+        raise Failure(f"{counted(tally['failures'], 'path')} could not be removed")
 
 
 @files.command()
@@ -244,7 +245,7 @@ def _copy(sources: list[Place], target: Place, as_json: bool) -> None:
         others = f"{directories} and {counted(tally.links, 'link')}"
         say(f"copied {counted(tally.files, 'file')} ({decimal(tally.bytes)}), {others}")
     if tally.failures:
-        raise RequestFailed(stop or f"{counted(tally.failures, 'path')} could not be copied")
+        raise Failure(stop or f"{counted(tally.failures, 'path')} could not be copied")
 
 
 @contextmanager
