@@ -321,6 +321,7 @@ def test_a_tree_comes_back_as_it_was(fs, files, tmp_path):
     assert len(lines) == len(listed)
     assert r" dangling -> /no/such\nfile" in files("ls", "-l", "/tree/dangling").stdout
     assert files("df").stdout.splitlines()[-1].split() == ["files", "15", "985", "1,000"]
+    fs.chmod("/tree/closed", 0o750)  # as with `rm`, only root could empty it otherwise
     assert json.loads(files("rm", "-r", "/tree", "--json").stdout) == {"removed": 14, "failures": 0}
     assert names(fs) == []
 
