@@ -22,7 +22,7 @@ from quorate.services.registry import FILES, need_service
 
 CALL_SECONDS: Final = 60.0
 """The default time limit of a call. It leaves room for several changes of the primary."""
-_READ_BYTES: Final = 128 << 10
+_UNORDERED_READ_BYTES: Final = 128 << 10
 """Replicas answer a read of this size without ordering it."""
 
 
@@ -37,7 +37,7 @@ class Connection(Client):
         configuration = self._thread.connected.result().configuration
         room = largest_operation(configuration) * 3 // 4  # the rest is for names and the caller's groups
         self.write_bytes: Final = min(1 << room.bit_length() - 1, TRANSFER_BYTES_MAX)
-        self.read_bytes: Final = min(configuration.settings.reply_bytes_max // (2 * CALLS_MAX), _READ_BYTES)
+        self.read_bytes: Final = min(configuration.settings.reply_bytes_max // (2 * CALLS_MAX), _UNORDERED_READ_BYTES)
         try:
             need_service(folder, configuration.service, FILES, "access to files")
             self._call(lambda client: client.wait_connected(wait_seconds))
