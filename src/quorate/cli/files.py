@@ -61,6 +61,9 @@ def files() -> None:
     \b
     Example:  quorate files put quorate-data/client photos /
               quorate files ls quorate-data/client /photos
+
+    Exit codes: 0 done; 1 something was left out, or the cluster did not answer; 2 an option, the folder or a path is
+    wrong.
     """
 
 
