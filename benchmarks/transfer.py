@@ -97,7 +97,7 @@ async def measure(folder: Path, keys: int, in_flight: int, repetitions: int, sec
     """Measure, and the lines that say what was found."""
     with Processes(folder) as processes:
         cluster, started = (
-            start_replicas(processes, Settings(durability="async")),
+            await asyncio.to_thread(start_replicas, processes, Settings(durability="async")),
             processes.named(f"replica-{_VICTIM}"),
         )
         async with connect(cluster / "client", wait_seconds=_PATIENCE_SECONDS) as client:
