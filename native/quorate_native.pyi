@@ -121,15 +121,15 @@ class VotesWriter:
         cls,
         paths: tuple[str, str],
         header: bytes,
-        sizes: tuple[int, int],
+        room: int,
         records: list[bytes],
         is_synced: bool,
         seconds: tuple[float, float],
     ) -> VotesWriter:
         """*paths* are those of the file and of the new one that takes its place. *header* is its first sector without a
-        number. *sizes* are the steps in which it grows, and the size from which on it is written anew when it has
-        doubled. It begins with *records*. If not *is_synced*, nobody waits for the disk. *seconds* are the time
-        within which a quick disk syncs, and how long after a refusal the disk is asked again."""
+        number. *room* is the size of a segment, and of the steps in which it grows. It begins with *records*. If not
+        *is_synced*, nobody waits for the disk. *seconds* are the time within which a quick disk syncs, and how long
+        after a refusal the disk is asked again."""
 
     def fileno(self) -> int:
         """A descriptor that can be read when there is news."""
@@ -151,8 +151,9 @@ class VotesWriter:
     def rewrite(self) -> None:
         """Write everything into a new file."""
 
-    def extent(self) -> tuple[int, int] | None:
-        """The number of the file, and how many bytes of it are written."""
+    def extent(self) -> tuple[int, int, list[tuple[int, int, int]]] | None:
+        """The number of the file, up to where it was written, and its stretches as `storage.segments` has them. It
+        waits for a write that is in progress."""
 
     def records(self) -> list[bytes]:
         """What is kept, in the order in which it was written last."""

@@ -269,7 +269,7 @@ def test_a_newer_format_is_refused(
     refused = helpers.quorate("replica", str(folder.path))
 
     assert refused.returncode == 2
-    assert f"{votes} has format 9; this version of Quorate reads format 2: use a newer version" in refused.stderr
+    assert f"{votes} has format 9; this version of Quorate reads formats 2 and 3: use a newer" in refused.stderr
 
 
 def test_a_full_disk_stops_a_replica_and_room_lets_it_go_on(

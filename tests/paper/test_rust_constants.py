@@ -34,7 +34,8 @@ PYTHON = {
 SAME_NAME = {
     "framing": {"net.framing": "PREFIX_BYTES"},
     "journal/sectors": {"storage.sectors": "SECTOR"},
-    "journal/votes": {"storage.votes": "_GROUP_BYTES"},
+    "journal/segments": {"storage.segments": "SPARE_SEGMENTS SEGMENTS_KEPT OVERSIZED_CHECKPOINTS"},
+    "journal/votes": {"storage.placed_records": "_GROUP_BYTES _ARRAY_BYTES"},
     "lib": {"native": "INTERFACE"},
     "operations": {"net.alarm": "MICROSECONDS", "client.waiting": "_TIMEOUT_SECONDS_MAX"},
     "redis/commands": {"redis.engine.reply": "OK"},

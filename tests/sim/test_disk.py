@@ -9,13 +9,23 @@ from msgspec.structs import replace
 
 from quorate.core.effects import Trace
 from quorate.core.ports import Context
+from quorate.errors import InvariantViolation
 from quorate.lab.classroom.stage import message_of
 from quorate.lab.sim.disk import BitRotFound, Disk, leaves_of
 from quorate.lab.sim.plan import BitRot, Crash, Fault, FullDisk, SlowDisk
 from quorate.lab.sim.register import RegisterService
 from quorate.lab.sim.world import World
 from quorate.messages.protocol import Commit, Prepare, PrePrepare
-from quorate.messages.records import CheckpointRecord, DecidedRecord, Forget, Record, StableRecord, ViewRecord
+from quorate.messages.records import (
+    BatchRecord,
+    CheckpointRecord,
+    DecidedRecord,
+    Forget,
+    Record,
+    StableRecord,
+    ViewRecord,
+)
+from quorate.storage.segments import Segments
 from sim.test_liveness import PLAN
 
 CONTEXT = Context(client=bytes(32), time=0, seed=bytes(32), sequence_number=1)
@@ -55,6 +65,33 @@ def test_what_survived_a_crash_is_safe_from_then_on() -> None:
     disk.read()
     disk.crash(0.0)
     assert disk.read().records == RECORDS
+
+
+def test_the_real_file_of_votes_is_torn_over_stale_sectors() -> None:
+    """`read` raises if that file does not hold just these records."""
+    disk = disk_of(RECORDS[0])
+    for number in range(1, 400):
+        disk.write(BatchRecord(number, bytes([number % 256]) * 32, bytes(1500)))
+        disk.write(Forget(number - 1))
+        if number % 37:
+            disk.sync()
+            continue
+        assert disk.crash(0.5) == "torn write"
+        assert disk.read().records == [
+            RECORDS[0],
+            BatchRecord(number - 1, bytes([(number - 1) % 256]) * 32, bytes(1500)),
+        ]
+
+
+def test_a_file_of_votes_that_frees_too_much_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+    release = Segments.release
+    monkeypatch.setattr(Segments, "release", lambda segments, oldest: release(segments, oldest + 1))
+    disk = disk_of()
+    for record in RECORDS:
+        disk.write(record)
+        disk.sync()
+    with pytest.raises(InvariantViolation, match="DISK-2"):
+        disk.read()
 
 
 def test_every_bit_that_rots_is_found() -> None:

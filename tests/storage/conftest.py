@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from random import Random
 
 import pytest
 
@@ -12,6 +13,7 @@ from quorate.messages.records import (
     CheckpointRecord,
     DecidedRecord,
     Forget,
+    KeyRecord,
     PreparedRecord,
     PrePreparedRecord,
     Record,
@@ -40,6 +42,29 @@ def turns() -> list[list[Record]]:
         [Forget(1), ViewRecord(2, False, b"new view")],
         [PreparedRecord(2, digests[3], 2, ())],
     ]
+
+
+@pytest.fixture
+def life() -> Callable[..., Iterator[list[Record]]]:
+    """Makes the turns of a replica that orders batches of up to *size* bytes under these sequence numbers. A checkpoint
+    gets stable one batch later. Keys and views come seldom, and outlast checkpoints."""
+
+    def turns(seed: int, numbers: range, size: int, interval: int = 4) -> Iterator[list[Record]]:
+        random = Random(seed)
+        yield [KeyRecord(seed), ViewRecord(seed, False, b"new view")]
+        for number in numbers:
+            digest = random.randbytes(32)
+            batch = random.randbytes(random.randint(size // 2, size))
+            yield [BatchRecord(number, digest, batch), PrePreparedRecord(number, digest, 0, b"frame")]
+            yield [PreparedRecord(number, digest, 0, ()), DecidedRecord(number, digest)]
+            if number % interval == 0:
+                yield [CheckpointRecord(number, digest, digest, b"tables")]
+            if number % interval == 1:
+                yield [StableRecord(number - 1, digest, (b"a", b"b")), Forget(number - 1)]
+            if random.random() < 0.05:
+                yield [ViewRecord(number, True, b"view change")]
+
+    return turns
 
 
 class Damages:

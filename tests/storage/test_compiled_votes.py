@@ -6,7 +6,9 @@ from __future__ import annotations
 import os
 import select
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
+from random import Random
 from typing import Any
 
 import pytest
@@ -30,6 +32,9 @@ from quorate.messages.records import (
 from quorate.storage import log_file, votes
 from quorate.storage.log_file import Owner
 from quorate.storage.memory import MemoryJournal
+from quorate.storage.placed_records import decode_group
+from quorate.storage.sectors import SECTOR, read_sectors
+from quorate.storage.segments import decode_segments
 from quorate.storage.votes import VOTES_FILE, FileJournal
 
 if not native.is_used:
@@ -100,33 +105,72 @@ def spoil(path: Path, device: str) -> None:
     os.close(broken)
 
 
+def compare_files(folder: Path, owner: Owner, turns: list[list[Record]], room: int) -> int:
+    """Both have the same file and the same records after each turn. Returns how many files they began."""
+    (folder / "python").mkdir(exist_ok=True)
+    compiled, python = CompiledJournal(folder, owner, (), room=room), FileJournal(folder / "python", owner, room=room)
+    memory, numbers = MemoryJournal(), set()
+    with pytest.MonkeyPatch.context() as patch, closing(compiled), closing(python):
+        patch.setattr(log_file.secrets, "randbits", lambda bits: compiled.writer.extent()[0])
+        for records in turns:
+            append(compiled, records)
+            python.append(records)
+            memory.append(records)
+            assert compiled.path.read_bytes() == python.path.read_bytes()
+            assert compiled.records() == python.records()
+            assert set(python.records()) == set(memory.records())
+            number, *written = compiled.writer.extent()
+            assert written == [python._segments.reached, python._segments.stretches()]
+            numbers.add(number)
+        assert read(folder, owner) == python.records()
+    return len(numbers)
+
+
 def test_both_write_the_same_file(tmp_path: Path, owner: Owner) -> None:
-    """Also when it is written anew again and again. Both keep the same records in the same order."""
-    path = tmp_path / VOTES_FILE
-    turns_of_any_records = st.lists(st.lists(RECORDS, min_size=1, max_size=20), min_size=1, max_size=6)
-
-    @settings(max_examples=40)
-    @given(turns_of_any_records, st.sampled_from([1, 3000, 1 << 20]))
-    def compare(turns: list[list[Record]], rewrite_bytes: int) -> None:
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(votes, "REWRITE_BYTES", rewrite_bytes)
-            journal = CompiledJournal(tmp_path, owner, (), room=ROOM)
-            for records in turns:
-                append(journal, records)
-            kept = journal.records()
-            journal.close()
-            data = path.read_bytes()
-
-            patch.setattr(log_file.secrets, "randbits", lambda bits: int.from_bytes(data[96:100], "big"))
-            python = FileJournal(tmp_path, owner, room=ROOM)
-            for records in turns:
-                python.append(records)
-            python.close()
-
-        assert path.read_bytes() == data
-        assert python.records() == kept == MemoryJournal([record for records in turns for record in records]).records()
+    @settings(max_examples=30)
+    @given(st.lists(st.lists(RECORDS, min_size=1, max_size=10), min_size=1, max_size=12), st.sampled_from([512, ROOM]))
+    def compare(turns: list[list[Record]], room: int) -> None:
+        assert compare_files(tmp_path, owner, turns, room) == 1
 
     compare()
+
+
+def test_both_use_the_same_segments_again(tmp_path: Path, owner: Owner, life: Any) -> None:
+    """Large batches, then small ones for so long that the file is given up for a smaller one."""
+    turns = [*life(1, range(1, 17), 30_000), *life(2, range(17, 100), 300)]
+
+    assert compare_files(tmp_path, owner, turns, ROOM) == 2
+
+
+def test_both_begin_a_file_with_the_same_groups(tmp_path: Path, owner: Owner) -> None:
+    batches: list[Record] = [BatchRecord(number, bytes([number]) * 32, bytes(600_000)) for number in range(5)]
+
+    assert compare_files(tmp_path, owner, [batches, [Forget(2)], [KeyRecord(1)]], log_file.ROOM_BYTES) == 1
+
+
+@pytest.mark.parametrize("is_synced", [True, False])
+def test_a_power_failure_takes_nothing_that_was_on_disk(
+    journal_in: Any, tmp_path: Path, owner: Owner, life: Any, is_synced: bool
+) -> None:
+    """The file is copied after each commit. Of those that are not known to be on disk, any sectors may be there."""
+    journal, memory, random = journal_in(tmp_path, is_synced=is_synced), MemoryJournal(), Random(1)
+    copies: list[bytes] = []
+    states: list[set[Record]] = []
+    for records in life(3, range(1, 25), 2500):
+        append(journal, records)
+        memory.append(records)
+        copies.append(journal.path.read_bytes()[SECTOR:])
+        states.append(set(memory.records()))
+        number = journal.writer.extent()[0]
+        known = max(sector.known for sector in read_sectors(number, copies[-1])[0] if sector)
+        possible = [copy.ljust(len(copies[-1]), b"\0") for copy in copies[known - 1 :]]
+        left = b"".join(random.choice(possible)[at : at + SECTOR] for at in range(0, len(copies[-1]), SECTOR))
+
+        groups, damage = decode_segments(number, left)
+
+        assert damage is None
+        found = MemoryJournal(record for _, group in groups for record in decode_group(group))
+        assert set(found.records()) in states[known - 1 :]
 
 
 def test_a_journal_goes_on_with_what_was_kept(

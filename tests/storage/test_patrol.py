@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from quorate.messages.records import DecidedRecord
-from quorate.storage.log_file import Owner
+from quorate.storage.log_file import VOTES, Owner
+from quorate.storage.patrol import Patrol
 from quorate.storage.state import Leaves, StateLog
 from quorate.storage.votes import FileJournal
 
@@ -99,9 +100,9 @@ def test_every_byte_of_a_file_of_votes_is_looked_at(tmp_path: Path, owner: Owner
     for record in records:
         journal.append([record])
     place = 0
-    while journal._file is not None and place < journal._file.used:
+    while journal._segments is not None and place < journal._segments.reached:
         spoil(journal.path, place)
-        found = [journal.look(1024) for _ in range(journal._file.used // 1024 + 2)]
+        found = [journal.look(1024) for _ in range(journal._segments.reached // 1024 + 2)]
         assert [damage.path for damage in found if damage] == [journal.path], place
         again = FileJournal(tmp_path, owner)
         again.load()
@@ -121,3 +122,32 @@ def test_a_sector_that_is_blank_again_is_found(tmp_path: Path, owner: Owner) -> 
         file.write(bytes(512))
     found = [str(damage) for _ in range(9) if (damage := journal.look(1024))]
     assert found == [f"{journal.path}: sector 2 is blank"]
+
+
+def test_a_write_that_left_a_stale_sector_is_found(tmp_path: Path, owner: Owner) -> None:
+    journal = FileJournal(tmp_path, owner, room=ROOM)
+    for number in range(100):
+        journal.append([DecidedRecord(1, bytes([number]) * 32)])
+    assert not any(journal.look(PIECE) for _ in range(20))
+    before = journal.path.read_bytes()
+    journal.append([DecidedRecord(2, bytes(32))])
+    assert journal.path.stat().st_size == len(before)
+    journal.path.write_bytes(before)
+
+    (found,) = [damage for _ in range(20) if (damage := journal.look(PIECE))]
+
+    assert found.what.endswith("is stale")
+    again = FileJournal(tmp_path, owner)
+    again.load()
+    assert again.records() == [DecidedRecord(1, bytes([99]) * 32), DecidedRecord(2, bytes(32))]
+
+
+def test_a_sector_that_is_being_overwritten_is_not_rotten(tmp_path: Path, owner: Owner) -> None:
+    journal = FileJournal(tmp_path, owner, room=ROOM)
+    for number in range(1, 9):
+        journal.append([DecidedRecord(number, bytes(32))])
+    files = {journal.path: 4096}
+    spoil(journal.path, 1100)
+
+    assert str(Patrol(VOTES, settle=lambda: None).look(files, PIECE)).endswith("sector 2 is rotten")
+    assert Patrol(VOTES, settle=lambda: spoil(journal.path, 1100)).look(files, PIECE) is None

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.messages.records import BatchRecord, DecidedRecord, Record
-from quorate.storage import log_file, votes
+from quorate.storage import log_file
 from quorate.storage.log_file import Owner
 from quorate.storage.memory import MemoryJournal
 from quorate.storage.sectors import SECTOR
@@ -18,10 +18,11 @@ from quorate.storage.votes import VOTES_FILE, FileJournal
 
 ROOM = 512
 A = b"a" * 32
+FORMAT_2 = Path(__file__).with_name("votes-af37676.bin")
 
 
-def journal_in(folder: Path, owner: Owner) -> FileJournal:
-    journal = FileJournal(folder, owner, room=ROOM)
+def journal_in(folder: Path, owner: Owner, room: int = ROOM) -> FileJournal:
+    journal = FileJournal(folder, owner, room=room)
     journal.rewrite()
     return journal
 
@@ -33,8 +34,8 @@ def read(folder: Path, owner: Owner) -> list[Record]:
 
 
 def written(folder: Path, owner: Owner, turns: list[list[Record]]) -> Path:
-    """The file after these turns."""
-    journal = journal_in(folder, owner)
+    """The file after these turns, which all stand in its first segment. `test_segments` has files with more."""
+    journal = journal_in(folder, owner, 16 * SECTOR)
     for records in turns:
         journal.append(records)
     journal.close()
@@ -108,7 +109,7 @@ def test_a_torn_last_group_is_as_if_it_had_not_been_written(
     path = written(tmp_path, owner, [*turns, [BatchRecord(3, A, b"x" * 1500)]])
     whole = path.read_bytes()
     records = read(tmp_path, owner)[:-1]
-    end = len(whole) - SECTOR
+    end = -(-len(whole.rstrip(b"\0")) // SECTOR) * SECTOR
     places = range(end - 4 * SECTOR, end, SECTOR)
 
     for there in range(2 ** len(places) - 1):
@@ -133,8 +134,10 @@ def test_a_group_that_went_missing_is_found_out_by_the_next(
             read(tmp_path, owner)
 
 
-def test_sectors_that_change_places_are_found_out(tmp_path: Path, owner: Owner, turns: list[list[Record]]) -> None:
+def test_sectors_that_change_places_lose_nothing(tmp_path: Path, owner: Owner, turns: list[list[Record]]) -> None:
+    """Each says where it belongs."""
     path = written(tmp_path, owner, turns)
+    records = read(tmp_path, owner)
     whole = path.read_bytes()
     used = len(whole.rstrip(b"\0"))
     places = range(SECTOR, used - SECTOR, SECTOR)
@@ -143,8 +146,7 @@ def test_sectors_that_change_places_are_found_out(tmp_path: Path, owner: Owner, 
         other = one + SECTOR
         swapped = whole[:one] + whole[other : other + SECTOR] + whole[one:other] + whole[other + SECTOR :]
         path.write_bytes(swapped)
-        with pytest.raises(StorageDamaged):
-            read(tmp_path, owner)
+        assert read(tmp_path, owner) == records
 
 
 def test_another_files_sectors_are_found_out(tmp_path: Path, owner: Owner, turns: list[list[Record]]) -> None:
@@ -176,10 +178,35 @@ def test_a_newer_format_is_refused(
     tmp_path: Path, owner: Owner, turns: list[list[Record]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as newer:
-        newer.setattr(log_file, "FORMAT", 3)
+        newer.setattr(log_file, "FORMAT", 4)
         written(tmp_path, owner, turns)
 
-    with pytest.raises(ConfigurationError, match="has format 3; this version of Quorate reads format 2: use a newer"):
+    with pytest.raises(ConfigurationError, match="has format 4; this version of Quorate reads formats 2 and 3: use a"):
+        read(tmp_path, owner)
+
+
+def test_a_file_of_format_2_opens_whole(tmp_path: Path, owner: Owner, turns: list[list[Record]]) -> None:
+    """af37676 wrote it, in these turns. The first commit puts a file of the present format in its place."""
+    path = tmp_path / VOTES_FILE
+    path.write_bytes(FORMAT_2.read_bytes())
+    memory = MemoryJournal(record for records in turns for record in records)
+    journal = FileJournal(tmp_path, owner)
+
+    journal.load()
+    assert journal.records() == memory.records()
+    assert path.read_bytes() == FORMAT_2.read_bytes()
+
+    journal.append([DecidedRecord(9, A)])
+    journal.close()
+    assert read(tmp_path, owner) == [*memory.records(), DecidedRecord(9, A)]
+    assert (FORMAT_2.read_bytes()[15], path.read_bytes()[15]) == (2, 3)
+
+
+def test_a_group_that_a_file_of_format_2_has_lost_is_found_out(tmp_path: Path, owner: Owner) -> None:
+    whole = FORMAT_2.read_bytes()
+    (tmp_path / VOTES_FILE).write_bytes(whole[: 2 * SECTOR] + bytes(SECTOR) + whole[3 * SECTOR :])
+
+    with pytest.raises(StorageDamaged, match="though it had been written"):
         read(tmp_path, owner)
 
 
@@ -192,7 +219,9 @@ def test_an_older_format_is_refused(
         written(tmp_path, owner, turns)
 
     remedy = "use the version that wrote it, or begin with an empty cluster: quorate up --fresh"
-    with pytest.raises(ConfigurationError, match=f"has format 1; this version of Quorate reads format 2: {remedy}"):
+    with pytest.raises(
+        ConfigurationError, match=f"has format 1; this version of Quorate reads formats 2 and 3: {remedy}"
+    ):
         read(tmp_path, owner)
 
 
@@ -203,9 +232,8 @@ def test_what_is_no_file_of_quorates_is_named(tmp_path: Path, owner: Owner) -> N
         read(tmp_path, owner)
 
 
-def test_the_file_stays_small(tmp_path: Path, owner: Owner, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_file_stays_small(tmp_path: Path, owner: Owner) -> None:
     """However long it is written to, it holds little more than what is kept."""
-    monkeypatch.setattr(votes, "REWRITE_BYTES", 20_000)
     journal = journal_in(tmp_path, owner)
     sizes = []
 
@@ -244,7 +272,6 @@ def test_whatever_call_fails_nothing_that_was_promised_is_lost(
 ) -> None:
     """Any call to the system fails once, or from then on. What had returned is there; and once the disk can be written
     to again, everything is."""
-    monkeypatch.setattr(votes, "REWRITE_BYTES", 3000)
     calls = FailingCalls(monkeypatch)
     failures = 0
     for countdown in range(1, 80):
@@ -252,15 +279,16 @@ def test_whatever_call_fails_nothing_that_was_promised_is_lost(
         folder.mkdir()
         journal, memory = journal_in(folder, owner), MemoryJournal()
         calls.countdown, calls.is_lasting = countdown, is_lasting
-        for records in turns:
+        for records in turns * 2:
             try:
                 journal.append(records)
             except OSError:
                 failures += 1
                 calls.is_lasting = False
-                assert read(folder, owner) in (memory.records(), MemoryJournal([*memory.records(), *records]).records())
+                after = MemoryJournal([*memory.records(), *records])
+                assert set(read(folder, owner)) in (set(memory.records()), set(after.records()))
                 journal.rewrite()
             memory.append(records)
-            assert read(folder, owner) == memory.records()
+            assert set(read(folder, owner)) == set(memory.records())
         calls.countdown, calls.is_lasting = -1, False
     assert failures > 20

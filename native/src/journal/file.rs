@@ -1,4 +1,4 @@
-//! A file of groups that is open for appending: `storage.log_file.LogFile` for votes.
+//! The file of votes, open for writing: `storage.log_file.LogFile`, with the groups of `storage.segments`.
 
 use std::collections::hash_map::RandomState;
 use std::fs::{File, OpenOptions};
@@ -10,6 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::sectors::{encode_group, group_size, Sectors, SECTOR};
+use super::segments::Segments;
 
 /// Where the header has its checksum and the file's number. The rest of it comes from Python.
 const CHECKSUM: Range<usize> = 8..12;
@@ -20,13 +21,14 @@ pub struct LogFile {
     file: Arc<File>,
     /// Stands in every sector, so that those of an older file do not count.
     pub number: u32,
-    groups: u64,
-    /// All groups up to this one are on disk.
+    pub groups: u64,
+    /// All groups up to this one are on disk, or will be before anybody reads the file.
     known: u64,
     size: u64,
     room: u64,
-    /// The bytes that are written, without the room that is kept.
-    pub used: u64,
+    /// Up to here the file was written, once or more often.
+    pub reached: u64,
+    pub segments: Segments,
 }
 
 /// What was written to a file up to now.
@@ -58,21 +60,34 @@ impl LogFile {
         let mut options = OpenOptions::new();
         let file = options.write(true).create(true).truncate(true).mode(0o600).custom_flags(flags).open(path)?;
         let number = RandomState::new().build_hasher().finish() as u32; // the system's random numbers are its seed
-        let mut log = LogFile { file: Arc::new(file), number, groups: 0, known: 0, size: 0, room, used: 0 };
+        let (file, segments) = (Arc::new(file), Segments::new(room));
+        let mut log = LogFile { file, number, groups: 0, known: 0, size: 0, room, reached: 0, segments };
         let mut sector = Sectors::zeros(SECTOR);
         sector[..header.len()].copy_from_slice(header);
         sector[NUMBER].copy_from_slice(&number.to_be_bytes());
         sector[CHECKSUM].fill(0);
         let checksum = crc32fast::hash(&sector);
         sector[CHECKSUM].copy_from_slice(&checksum.to_be_bytes());
-        log.write(&sector)?;
+        log.write_at(0, &sector)?;
         Ok(log)
+    }
+
+    /// So many groups will be on disk before anybody reads the file, and say so.
+    pub fn promise(&mut self, groups: u64) {
+        self.known = groups;
     }
 
     /// Writes a group. It survives a crash of the machine once it is synced.
     pub fn append(&mut self, data: &[u8]) -> io::Result<()> {
-        self.write(&encode_group(self.number, self.groups + 1, self.known, data))?;
-        self.groups += 1;
+        let group = self.groups + 1;
+        let sectors = encode_group(self.number, group, self.known, self.segments.oldest.to_be_bytes(), data);
+        let mut left = &sectors[..];
+        for place in self.segments.place(left.len() as u64, group, self.known) {
+            let (piece, rest) = left.split_at((place.end - place.start) as usize);
+            self.write_at(place.start, piece)?;
+            left = rest;
+        }
+        self.groups = group;
         Ok(())
     }
 
@@ -91,27 +106,35 @@ impl LogFile {
     /// Notes what was synced, if it was this file.
     pub fn note(&mut self, synced: &Unsynced) {
         if Arc::ptr_eq(&self.file, &synced.file) {
-            self.known = synced.groups;
+            self.known = self.known.max(synced.groups);
         }
     }
 
-    /// Whether a group of so many bytes fits into the room that was made. Otherwise writing it means to wait for the disk.
+    /// Whether a group of so many bytes fits into the present segment.
     pub fn has_room_for(&self, data: usize) -> bool {
-        self.used + (group_size(data) + SECTOR) as u64 <= self.size
+        self.segments.place_in_present(group_size(data) as u64).is_some()
     }
 
-    fn write(&mut self, sectors: &Sectors) -> io::Result<()> {
-        let needed = self.used + (sectors.len() + SECTOR) as u64;
+    /// Whether it fits there, and the file need not grow for it. To grow means to wait for the disk.
+    pub fn is_ready_for(&self, data: usize) -> bool {
+        let place = self.segments.place_in_present(group_size(data) as u64);
+        place.is_some_and(|place| place.end + SECTOR as u64 <= self.size)
+    }
+
+    fn write_at(&mut self, offset: u64, sectors: &[u8]) -> io::Result<()> {
+        let end = offset + sectors.len() as u64;
+        let needed = end + SECTOR as u64;
         if needed > self.size {
             // The file grows, for good, before anything is written there: a file without a zero sector was cut off.
-            // The zeros are written. Where room is only reserved, the file system has more to write at many a sync.
-            let more = (needed - self.size).div_ceil(self.room) * self.room;
-            self.file.write_all_at(&Sectors::zeros(more as usize), self.size)?;
+            // What these sectors leave of the new room is written with zeros, once in the life of the file. Where room
+            // is only reserved, the file system has more to write at many a sync.
+            let (begin, size) = (end.max(self.size), needed.div_ceil(self.room) * self.room);
+            self.file.write_all_at(&Sectors::zeros((size - begin) as usize), begin)?;
             self.file.sync_data()?;
-            self.size += more;
+            self.size = size;
         }
-        self.file.write_all_at(sectors, self.used)?;
-        self.used += sectors.len() as u64;
+        self.file.write_all_at(sectors, offset)?;
+        self.reached = self.reached.max(end);
         Ok(())
     }
 }

@@ -7,6 +7,7 @@ mod kept;
 mod python;
 mod record;
 mod sectors;
+mod segments;
 mod votes;
 mod writer;
 

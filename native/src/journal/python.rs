@@ -11,7 +11,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use super::record::Record;
-use super::votes::{Manner, Place};
+use super::votes::{Extent, Manner, Place};
 use super::writer::Journal;
 
 #[pyclass(frozen)]
@@ -27,13 +27,13 @@ impl VotesWriter {
     fn new(
         paths: (PathBuf, PathBuf),
         header: Vec<u8>,
-        sizes: (u64, u64),
+        room: u64,
         records: Vec<Vec<u8>>,
         is_synced: bool,
         seconds: (f64, f64),
     ) -> PyResult<Self> {
-        let ((path, new), (room, rewrite_bytes)) = (paths, sizes);
-        let place = Place { path, new, header, room, rewrite_bytes };
+        let (path, new) = paths;
+        let place = Place { path, new, header, room };
         let (quick_sync, retry) = (Duration::from_secs_f64(seconds.0), Duration::from_secs_f64(seconds.1));
         let manner = Manner { is_synced, quick_sync, retry };
         let (journal, thread) = Journal::new(place, manner, read_all(records)?)?;
@@ -66,7 +66,7 @@ impl VotesWriter {
         self.journal.rewrite();
     }
 
-    fn extent(&self, py: Python<'_>) -> Option<(u32, u64)> {
+    fn extent(&self, py: Python<'_>) -> Option<Extent> {
         py.detach(|| self.journal.extent())
     }
 

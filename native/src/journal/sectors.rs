@@ -6,6 +6,8 @@ pub const SECTOR: usize = 512;
 const CHECKSUM: usize = 4;
 /// Before the data of a group stands its length.
 const LENGTH: usize = 4;
+/// The data begin with a head: `storage.segments._OLDEST_BYTES`.
+const HEAD: usize = 8;
 /// Checksum, file, group, known group, place, and how many sectors of the group follow.
 const HEADER: usize = 32;
 
@@ -40,14 +42,14 @@ impl DerefMut for Sectors {
     }
 }
 
-/// How many bytes the sectors of a group have.
+/// How many bytes the sectors of a group have, with so much data behind its head.
 pub fn group_size(data: usize) -> usize {
-    (LENGTH + data).div_ceil(SECTOR - HEADER) * SECTOR
+    (LENGTH + HEAD + data).div_ceil(SECTOR - HEADER) * SECTOR
 }
 
-/// The sectors of a group. They say that all groups up to `known` are on disk.
-pub fn encode_group(file: u32, group: u64, known: u64, data: &[u8]) -> Sectors {
-    let length = u32::try_from(data.len()).expect("a group is smaller than 4 GiB");
+/// The sectors of a group that has `head` and then `data`. They say that all groups up to `known` are on disk.
+pub fn encode_group(file: u32, group: u64, known: u64, head: [u8; HEAD], data: &[u8]) -> Sectors {
+    let length = u32::try_from(HEAD + data.len()).expect("a group is smaller than 4 GiB");
     let mut sectors = Sectors::zeros(group_size(data.len()));
     let last = sectors.len() / SECTOR - 1;
     let mut left = data;
@@ -60,7 +62,8 @@ pub fn encode_group(file: u32, group: u64, known: u64, data: &[u8]) -> Sectors {
         let mut room = &mut sector[HEADER..];
         if place == 0 {
             room[..LENGTH].copy_from_slice(&length.to_be_bytes());
-            room = &mut room[LENGTH..];
+            room[LENGTH..][..HEAD].copy_from_slice(&head);
+            room = &mut room[LENGTH + HEAD..];
         }
         let (piece, rest) = left.split_at(left.len().min(room.len()));
         room[..piece.len()].copy_from_slice(piece);

@@ -1,4 +1,4 @@
-//! A replica's votes, in memory and in one file: `storage.votes.FileJournal`.
+//! A replica's votes, in memory and in one file: `storage.votes.FileJournal` and `storage.placed_records`.
 
 use std::fs::{self, File};
 use std::io;
@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 
 use super::file::{LogFile, Unsynced};
 use super::kept::Kept;
-use super::record::Record;
+use super::record::{Key, Meaning, Record};
+use super::segments::Stretch;
 use crate::wire::Writer;
 
-/// The records that are written anew stand in groups of about this size.
+/// A new file begins with groups of about this size.
 const GROUP_BYTES: usize = 1 << 20;
 
 /// The head of an array has so many bytes at most.
@@ -19,6 +20,9 @@ const ARRAY_BYTES: usize = 5;
 /// When a sync has taken so long, the next one is left to the thread, however quick the disk was before.
 const STALL: Duration = Duration::from_millis(50);
 
+/// The number of a file, up to where it was written, and what of it is in use.
+pub type Extent = (u32, u64, Vec<Stretch>);
+
 /// Where the file is, and how it looks.
 pub struct Place {
     pub path: PathBuf,
@@ -26,10 +30,8 @@ pub struct Place {
     pub new: PathBuf,
     /// How a file begins, without its own number.
     pub header: Vec<u8>,
-    /// The file grows in steps of so many bytes.
+    /// The size of a segment, and of the steps in which the file grows.
     pub room: u64,
-    /// It is written anew when it is larger than this, and twice as large as when it was new.
-    pub rewrite_bytes: u64,
 }
 
 /// How the journal deals with the disk.
@@ -50,7 +52,6 @@ pub struct Votes {
     manner: Manner,
     kept: Kept,
     file: Option<LogFile>,
-    rewrite_at: u64,
     /// How long the quickest sync of late has taken. Others may have waited for a processor.
     quickest_sync: Duration,
 }
@@ -59,17 +60,17 @@ impl Votes {
     pub fn new(place: Place, manner: Manner, records: Vec<Record>) -> Self {
         let mut kept = Kept::default();
         records.into_iter().for_each(|record| kept.apply(record));
-        Votes { rewrite_at: place.rewrite_bytes, place, manner, kept, file: None, quickest_sync: Duration::ZERO }
+        Votes { place, manner, kept, file: None, quickest_sync: Duration::ZERO }
     }
 
     /// Applies and writes the records, and waits for the disk if that is wanted. After an error they are applied, but only
     /// `rewrite` brings them to the disk.
     pub fn commit(&mut self, records: Vec<Record>) -> io::Result<()> {
-        let data = encode(records.iter().map(|record| &record.data[..]));
-        records.into_iter().for_each(|record| self.kept.apply(record));
-        let Some(file) = self.file.as_mut().filter(|file| file.used <= self.rewrite_at) else {
+        let Some(file) = self.file.as_mut().filter(|file| !file.segments.is_oversized()) else {
+            records.into_iter().for_each(|record| self.kept.apply(record));
             return self.rewrite();
         };
+        let data = next_group(&mut self.kept, file, records, self.place.room);
         let mut result = file.append(&data);
         if self.manner.is_synced {
             let began = Instant::now();
@@ -85,7 +86,7 @@ impl Votes {
     /// Whether `commit` takes so little time that it is not worth while to let a thread do it.
     pub fn is_quick(&self, records: &[Record]) -> bool {
         let bytes = ARRAY_BYTES + records.iter().map(|record| record.data.len()).sum::<usize>();
-        let has_room = self.file.as_ref().is_some_and(|file| file.used <= self.rewrite_at && file.has_room_for(bytes));
+        let has_room = self.file.as_ref().is_some_and(|file| !file.segments.is_oversized() && file.is_ready_for(bytes));
         has_room && (!self.manner.is_synced || self.quickest_sync < self.manner.quick_sync)
     }
 
@@ -105,36 +106,85 @@ impl Votes {
         let file = self.write_new().inspect_err(|_| {
             let _ = fs::remove_file(&self.place.new); // if that fails too, the next attempt writes over it
         })?;
-        self.rewrite_at = self.place.rewrite_bytes.max(2 * file.used);
         self.file = Some(file);
         Ok(())
     }
 
-    /// The number of the file, and how many bytes of it are written.
-    pub fn extent(&self) -> Option<(u32, u64)> {
-        self.file.as_ref().map(|file| (file.number, file.used))
+    pub fn extent(&self) -> Option<Extent> {
+        self.file.as_ref().map(|file| (file.number, file.reached, file.segments.stretches()))
     }
 
     pub fn records(&self) -> Vec<&[u8]> {
         self.kept.in_order()
     }
 
-    fn write_new(&self) -> io::Result<LogFile> {
+    fn write_new(&mut self) -> io::Result<LogFile> {
         let mut file = LogFile::new(&self.place.new, &self.place.header, self.place.room, self.manner.is_synced)?;
-        let records = self.kept.in_order();
-        let mut size = 0;
-        let is_group_full = |record: &&[u8]| {
-            size = if size >= GROUP_BYTES { record.len() } else { size + record.len() };
-            size >= GROUP_BYTES
-        };
-        for group in records.split_inclusive(is_group_full) {
-            file.append(&encode(group.iter().copied()))?;
+        let portions = portions(&self.kept);
+        file.promise(portions.len() as u64);
+        for portion in portions {
+            self.kept.group = file.groups + 1;
+            file.append(&encode(self.kept.move_on(&portion).into_iter()))?;
         }
         file.sync()?;
         fs::rename(&self.place.new, &self.place.path)?;
         File::open(self.place.path.parent().unwrap_or(Path::new(".")))?.sync_all()?;
         Ok(file)
     }
+}
+
+/// Applies the records, and returns the group that has them. If it begins a segment, it takes old records along.
+fn next_group(kept: &mut Kept, file: &mut LogFile, records: Vec<Record>, segment_bytes: u64) -> Vec<u8> {
+    if records.iter().any(|record| matches!(record.meaning, Meaning::Forget(_))) {
+        file.segments.note_checkpoint();
+    }
+    let (count, size) = (records.len(), records.iter().map(|record| record.data.len()).sum::<usize>());
+    let data = encode(records.iter().map(|record| &record.data[..]));
+    kept.group = file.groups + 1;
+    records.into_iter().for_each(|record| kept.apply(record));
+    if file.has_room_for(ARRAY_BYTES + size) {
+        return data;
+    }
+    let moved = take_along(kept, file, segment_bytes as usize + size);
+    if moved.is_empty() {
+        return data;
+    }
+    let mut group = Writer::default();
+    group.array(count + moved.len());
+    group.data.extend_from_slice(&data[data.len() - size..]);
+    moved.into_iter().for_each(|record| group.data.extend_from_slice(record));
+    group.data
+}
+
+/// Moves the records that lie far back into the next group, and releases what is not needed then.
+fn take_along<'a>(kept: &'a mut Kept, file: &mut LogFile, mut room: usize) -> Vec<&'a [u8]> {
+    let horizon = file.segments.horizon(2 * kept.size());
+    let (mut moved, mut oldest) = (Vec::new(), kept.group);
+    for (key, group, size) in kept.homes() {
+        if group >= horizon || room == 0 {
+            oldest = group;
+            break;
+        }
+        moved.push(key);
+        room = room.saturating_sub(size);
+    }
+    file.segments.release(oldest, kept.group);
+    kept.move_on(&moved)
+}
+
+/// The records in one portion or more, so that they are not all encoded at once.
+fn portions(kept: &Kept) -> Vec<Vec<Key>> {
+    let (mut portions, mut portion, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for (key, _, size) in kept.homes() {
+        if bytes >= GROUP_BYTES {
+            portions.push(std::mem::take(&mut portion));
+            bytes = 0;
+        }
+        portion.push(key);
+        bytes += size;
+    }
+    portions.push(portion);
+    portions
 }
 
 /// A group of records: an array of them.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::event::Event;
 use super::record::Record;
-use super::votes::{Manner, Place, Votes};
+use super::votes::{Extent, Manner, Place, Votes};
 
 /// What nobody waits for is on disk after about this time.
 const LEISURE: Duration = Duration::from_millis(5);
@@ -172,8 +172,8 @@ impl Journal {
         self.shared.changed.notify_one();
     }
 
-    /// The number of the file, and how many bytes of it are written. It waits for a write that is in progress.
-    pub fn extent(&self) -> Option<(u32, u64)> {
+    /// What is written of the file. It waits for a write that is in progress.
+    pub fn extent(&self) -> Option<Extent> {
         self.shared.votes().extent()
     }
 

@@ -15,9 +15,9 @@ import msgspec
 
 from quorate import native
 from quorate.messages.records import Record
-from quorate.storage import votes
 from quorate.storage.log_file import ROOM_BYTES, VOTES, Owner, encode_header
 from quorate.storage.patrol import Damage, Patrol
+from quorate.storage.segments import Stretch
 from quorate.storage.votes import NEW_FILE, VOTES_FILE
 
 if TYPE_CHECKING or native.is_used:
@@ -50,13 +50,13 @@ class CompiledJournal:
         self.writer: Final = VotesWriter(
             (str(self.path), str(folder / NEW_FILE)),
             encode_header(VOTES.name, owner, 0, 0),
-            (room, votes.REWRITE_BYTES),
+            room,
             [_encode(record) for record in records],
             is_synced,
             (quick_seconds, retry_seconds),
         )
         """The compiled part. Other compiled code may commit to it, too."""
-        self._patrol = Patrol(VOTES)
+        self._patrol = Patrol(VOTES, self.writer.extent)
 
     def commit(self, records: Sequence[Record]) -> tuple[int, bool]:
         """Apply *records* in order. Returns the number of the commit, and whether it is finished already. If it is not,
@@ -76,8 +76,8 @@ class CompiledJournal:
         before = self.writer.extent()
         if before is None:
             return None
-        number, used = before
-        damage = self._patrol.look({self.path: used}, size)
+        number, reached, stretches = before
+        damage = self._patrol.look({self.path: reached}, size, [Stretch(*one) for one in stretches])
         after = self.writer.extent()
         if damage is None or after is None or after[0] != number:
             return None  # another file has taken its place meanwhile

@@ -1,4 +1,4 @@
-"""A file of groups: a header that says whose it is, then checksummed sectors that are written once, in order."""
+"""A file of groups: a header that says whose it is, then checksummed sectors."""
 
 from __future__ import annotations
 
@@ -13,17 +13,20 @@ from zlib import crc32
 
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folder_sync import sync_folder
-from quorate.storage.sectors import SECTOR, Contents, decode_sectors, encode_group
+from quorate.storage.sectors import SECTOR, decode_sectors, encode_group
+from quorate.storage.segments import decode_segments
 
-FORMAT: Final = 2
-"""The version of the files. Any other is refused. The magic, the version and the checksum stay where they are in all
-versions. Version 1, from before the first release, had no access table in its checkpoints."""
+FORMAT: Final = 3
+"""The version of the files. The magic, the version and the checksum stay where they are in all versions."""
+_OLDEST_FORMAT: Final = 2
+"""Its votes are written once and in order, as all other files are, and not in `storage.segments`. Version 1, from
+before the first release, had no access table in its checkpoints, and is refused."""
 _MAGIC: Final = b"\x89quorate"
 _HEADER: Final = Struct(">8sII8s16s16s32sQI")
 """Magic, checksum, version; then of this version: kind, cluster, incarnation, public key, place, the file's number."""
 _CHECKSUM: Final = slice(8, 12)
 ROOM_BYTES: Final = 1 << 20
-"""The file grows in steps of this size, so that most commits do not change its size."""
+"""The file grows in steps of this size, so that most commits do not change its size. A segment of votes is as large."""
 
 
 class Kind(NamedTuple):
@@ -46,8 +49,8 @@ class Owner(NamedTuple):
 
 
 class LogFile:
-    """A file that is open for appending. After an OSError its contents are not certain, and it must not be used any
-    more."""
+    """A file that is open for writing: by `append`, or as the medium of `storage.segments`. After an OSError its
+    contents are not certain, and it must not be used any more."""
 
     def __init__(self, path: Path, kind: Kind, owner: Owner, place: int = 0, room: int = ROOM_BYTES) -> None:
         """Make the file. Whatever was at *path* is gone. It is on disk when `sync` has returned."""
@@ -55,15 +58,16 @@ class LogFile:
         self._sector = kind.sector
         self._room = room
         self._closing = Lock()
-        self._number = secrets.randbits(32)
+        self.number = secrets.randbits(32)
+        """Stands in every sector, so that those of another file do not count."""
         self._groups = 0
         self._known = 0
         self._size = 0
         self.used = 0
-        """The bytes that are written, without the room that is kept."""
+        """The bytes of the header and of what was appended, without the room that is kept."""
         self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
-            self._write(encode_header(kind.name, owner, place, self._number).ljust(kind.sector, b"\0"))
+            self._write(encode_header(kind.name, owner, place, self.number).ljust(kind.sector, b"\0"))
         except BaseException:
             self.close()
             raise
@@ -71,8 +75,23 @@ class LogFile:
     def append(self, data: bytes) -> None:
         """Write a group. It survives a crash of the process. It survives a crash of the machine once `sync` has
         returned."""
-        self._write(encode_group(self._number, self._groups + 1, self._known, data, self._sector))
+        self._write(encode_group(self.number, self._groups + 1, self._known, data, self._sector))
         self._groups += 1
+
+    def write_at(self, offset: int, sectors: bytes | memoryview) -> None:
+        """Write sectors, and make room for them if there is none."""
+        lacking = offset + len(sectors) + self._sector - self._size
+        if lacking > 0:
+            # The file grows, for good, before anything is written there: a file without a zero sector was cut off.
+            more = -(-lacking // self._room) * self._room
+            os.posix_fallocate(self._descriptor, self._size, more)
+            os.fdatasync(self._descriptor)
+            self._size += more
+        view = memoryview(sectors)
+        while view:
+            written = os.pwrite(self._descriptor, view, offset)
+            offset += written
+            view = view[written:]
 
     def sync(self) -> None:
         """Wait until everything so far is on disk."""
@@ -90,18 +109,8 @@ class LogFile:
                 self._descriptor = -1
 
     def _write(self, sectors: bytes) -> None:
-        lacking = self.used + len(sectors) + self._sector - self._size
-        if lacking > 0:
-            # The file grows, for good, before anything is written there: a file without a zero sector was cut off.
-            more = -(-lacking // self._room) * self._room
-            os.posix_fallocate(self._descriptor, self._size, more)
-            os.fdatasync(self._descriptor)
-            self._size += more
-        view = memoryview(sectors)
-        while view:
-            written = os.pwrite(self._descriptor, view, self.used)
-            self.used += written
-            view = view[written:]
+        self.write_at(self.used, sectors)
+        self.used += len(sectors)
 
 
 def read_log_file(path: Path, kind: Kind, owner: Owner, place: int = 0) -> tuple[list[bytes], str | None]:
@@ -122,15 +131,18 @@ def read_log_file(path: Path, kind: Kind, owner: Owner, place: int = 0) -> tuple
     if damage is not None:
         return [], damage
     _, _, version, *identity, _ = _HEADER.unpack_from(header)
-    if version != FORMAT:
+    if not _OLDEST_FORMAT <= version <= FORMAT:
         remedy = _OLDER_REMEDY if version < FORMAT else "use a newer version"
         raise ConfigurationError(
-            f"{path} has format {version}; this version of Quorate reads format {FORMAT}: {remedy}"
+            f"{path} has format {version}; this version of Quorate reads formats {_OLDEST_FORMAT} and {FORMAT}: "
+            f"{remedy}"
         )
     wanted = [kind.name.encode().ljust(8, b"\0"), *owner, place]
     if identity != wanted:
         raise ConfigurationError(f"{path} is not this replica's: {_difference(identity, wanted)}; {_FOREIGN_REMEDY}")
-    contents: Contents = decode_sectors(number, data[kind.sector :], kind.sector)
+    data = data[kind.sector :]
+    is_in_segments = kind == VOTES and version > _OLDEST_FORMAT
+    contents = decode_segments(number, data) if is_in_segments else decode_sectors(number, data, kind.sector)
     return [group for _, group in contents.groups], contents.damage
 
 

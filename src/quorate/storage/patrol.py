@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from quorate.storage.log_file import Kind, check_header
-from quorate.storage.sectors import SECTOR, is_sector
+from quorate.storage.sectors import SECTOR, decode_sector
+from quorate.storage.segments import Stretch
 
 
 class Damage(NamedTuple):
@@ -22,10 +23,12 @@ class Damage(NamedTuple):
 
 
 class Patrol:
-    """Goes through the files of one kind, again and again. Nobody may write meanwhile."""
+    """Goes through the files of one kind, again and again. Nobody may write meanwhile, unless *settle* waits for a
+    write that is in progress: a sector that is being overwritten may look rotten."""
 
-    def __init__(self, kind: Kind) -> None:
+    def __init__(self, kind: Kind, settle: Callable[[], object] | None = None) -> None:
         self._kind = kind
+        self._settle = settle
         self._present: Path | None = None
         self._offset = 0
         self._blank_at: int | None = None
@@ -33,9 +36,10 @@ class Patrol:
         self.rounds = 0
         """How often all files were read."""
 
-    def look(self, files: Mapping[Path, int], size: int) -> Damage | None:
+    def look(self, files: Mapping[Path, int], size: int, stretches: Sequence[Stretch] = ()) -> Damage | None:
         """Read the next piece of *files*, which are given in order with their lengths. Returns what is wrong with
-        it; None: nothing. The rest of a damaged file is not read in this round."""
+        it; None: nothing. The rest of a damaged file is not read in this round. In a file of segments, *stretches*
+        say where a stale sector means that a write was lost."""
         names = list(files)
         if not names:
             return None
@@ -44,7 +48,10 @@ class Patrol:
         path = self._present
         assert path is not None
         try:
-            what = self._read(path, min(size, files[path] - self._offset))
+            what = self._read(path, min(size, files[path] - self._offset), stretches)
+            if what == self._rot() and self._settle is not None:
+                self._settle()
+                what = self._read(path, self._kind.sector, stretches)
         except FileNotFoundError:
             what = "is missing"
         except OSError as error:
@@ -58,7 +65,7 @@ class Patrol:
     def _begin(self, path: Path) -> None:
         self._present, self._offset, self._blank_at = path, self._kind.sector, None
 
-    def _read(self, path: Path, size: int) -> str | None:
+    def _read(self, path: Path, size: int, stretches: Sequence[Stretch]) -> str | None:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         try:
             # From the disk, not from the memory that the system keeps of it.
@@ -70,19 +77,28 @@ class Patrol:
         number, what = check_header(header[:SECTOR], header[SECTOR:])
         if what is None and len(data) < size:
             what = "its end was cut off"
-        return what or self._check(number, data)
+        end = self._offset + len(data)
+        return what or self._check(
+            number, data, [one for one in stretches if one.begin < end and self._offset < one.end]
+        )
 
-    def _check(self, number: int, data: bytes) -> str | None:
-        sector = self._kind.sector
-        blank = bytes(sector)
-        for start in range(0, len(data), sector):
-            raw = data[start : start + sector]
-            place = (self._offset + start) // sector
+    def _check(self, number: int, data: bytes, stretches: Sequence[Stretch]) -> str | None:
+        """Go on to the end of *data*, or to the sector that is wrong."""
+        size = self._kind.sector
+        blank = bytes(size)
+        for start in range(0, len(data), size):
+            raw = data[start : start + size]
+            place = self._offset // size
             if raw == blank:
                 self._blank_at = place if self._blank_at is None else self._blank_at
-            elif not is_sector(number, raw):
-                return f"sector {place} is rotten"
+            elif (sector := decode_sector(number, raw, size)) is None:
+                return self._rot()
             elif self._blank_at is not None:
                 return f"sector {self._blank_at} is blank"
-        self._offset += len(data)
+            elif any(one.begin <= self._offset < one.end and sector.group < one.group for one in stretches):
+                return f"sector {place} is stale"
+            self._offset += len(raw)
         return None
+
+    def _rot(self) -> str:
+        return f"sector {self._offset // self._kind.sector} is rotten"

@@ -12,11 +12,13 @@ group, and up to which group everything was known to be on disk. So after a cras
 
 A disk writes 512 bytes as a whole or not at all, so a sector of that size is never half written. Larger sectors cost
 less to read and write. They may be half written, and then count as rotten.
+
+`storage.segments` has the same sectors in a file that is written again and again.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from struct import Struct
 from typing import Final, NamedTuple
 from zlib import crc32
@@ -25,6 +27,7 @@ SECTOR: Final = 512
 _HEADER: Final = Struct(">IIQQII")
 _CHECKSUM_BYTES: Final = 4
 _LENGTH_BYTES: Final = 4
+CUT_OFF: Final = "its end was cut off"
 
 
 class Sector(NamedTuple):
@@ -62,42 +65,51 @@ def encode_group(file: int, group: int, known: int, data: bytes, size: int = SEC
     return b"".join(sectors)
 
 
-def decode_sectors(file: int, data: bytes, size: int = SECTOR) -> Contents:
-    """The groups in *data*, which are the sectors of a file from its first group on."""
+def group_size(size: int) -> int:
+    """How many bytes the sectors of a group have, each of `SECTOR` bytes."""
+    return -(-(_LENGTH_BYTES + size) // (SECTOR - _HEADER.size)) * SECTOR
+
+
+def read_sectors(file: int, data: bytes, size: int = SECTOR) -> tuple[list[Sector | None], str | None]:
+    """The sectors in *data*, with None for those that are zero or rotten; and which are rotten."""
     sectors: list[Sector | None] = []
     rotten: list[int] = []
-    view = memoryview(data)
     zeros = bytes(size)
     for start in range(0, len(data), size):
-        raw = bytes(view[start : start + size])
-        sector = None if raw == zeros else _decode_sector(file, raw, size)
-        if isinstance(sector, str):
+        raw = data[start : start + size]
+        sector = None if raw == zeros else decode_sector(file, raw, size)
+        if sector is None and raw != zeros:
             rotten.append(start // size)
-            sector = None
         sectors.append(sector)
-    damage = f"{len(rotten)} rotten sectors, the first is number {rotten[0] + 1}" if rotten else None
+    return sectors, f"{len(rotten)} rotten sectors, the first is number {rotten[0] + 1}" if rotten else None
+
+
+def decode_sectors(file: int, data: bytes, size: int = SECTOR) -> Contents:
+    """The groups in *data*, which are the sectors of a file from its first group on."""
+    sectors, damage = read_sectors(file, data, size)
     groups = list(_whole_groups(sectors))
     damage = damage or _what_is_missing(sectors, [number for number, _ in groups])
     if damage is None and (len(data) % size or not data or sectors[-1] is not None):
-        damage = "its end was cut off"
+        damage = CUT_OFF
     if damage is None:
         # Groups that nobody waited for may be there behind one that is not: they build on it, and do not count.
         groups = [(number, group) for place, (number, group) in enumerate(groups, 1) if number == place]
     return Contents(groups, damage)
 
 
-def is_sector(file: int, raw: bytes) -> bool:
-    """Whether this is a sector of the file as it was written."""
-    is_whole = crc32(memoryview(raw)[_CHECKSUM_BYTES:]) == int.from_bytes(raw[:_CHECKSUM_BYTES], "big")
-    return is_whole and _HEADER.unpack_from(raw)[1] == file
-
-
-def _decode_sector(file: int, raw: bytes, size: int) -> Sector | str:
-    """A sector that was written, or what is wrong."""
+def decode_sector(file: int, raw: bytes, size: int) -> Sector | None:
+    """A sector of the file as it was written. None: it is rotten, or of another file."""
     if len(raw) < size or crc32(raw[_CHECKSUM_BYTES:]) != int.from_bytes(raw[:_CHECKSUM_BYTES], "big"):
-        return "rotten"
+        return None
     _, own, group, known, place, left = _HEADER.unpack_from(raw)
-    return Sector(group, known, place, left, raw[_HEADER.size :]) if own == file else "of another file"
+    return Sector(group, known, place, left, raw[_HEADER.size :]) if own == file else None
+
+
+def body_of(group: Iterable[Sector]) -> bytes:
+    """What was written as a group, from all its sectors in order."""
+    body = b"".join(sector.data for sector in group)
+    length = int.from_bytes(body[:_LENGTH_BYTES], "big")
+    return body[_LENGTH_BYTES : _LENGTH_BYTES + length]
 
 
 def _whole_groups(sectors: list[Sector | None]) -> Iterator[tuple[int, bytes]]:
@@ -108,9 +120,7 @@ def _whole_groups(sectors: list[Sector | None]) -> Iterator[tuple[int, bytes]]:
         row = sectors[start : start + first.left + 1]
         places = [(sector.group, sector.place, sector.left) for sector in row if sector is not None]
         if places == [(first.group, place, first.left - place) for place in range(first.left + 1)]:
-            body = b"".join(sector.data for sector in row if sector is not None)
-            length = int.from_bytes(body[:_LENGTH_BYTES], "big")
-            yield first.group, body[_LENGTH_BYTES : _LENGTH_BYTES + length]
+            yield first.group, body_of(filter(None, row))
 
 
 def _what_is_missing(sectors: list[Sector | None], whole: list[int]) -> str | None:
@@ -119,5 +129,6 @@ def _what_is_missing(sectors: list[Sector | None], whole: list[int]) -> str | No
     known = max((sector.known for sector in found), default=0)
     if whole != sorted(set(whole)):
         return "groups stand where they do not belong"
-    missing = next((number for number in range(1, known + 1) if number not in set(whole)), None)
+    there = set(whole)
+    missing = next((number for number in range(1, known + 1) if number not in there), None)
     return None if missing is None else f"group {missing} is not whole, though it had been written"

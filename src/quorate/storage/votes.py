@@ -1,8 +1,8 @@
-"""A journal on disk. Each commit adds a group of records to one file, which is written anew when it has grown."""
+"""A journal on disk. Each commit adds a group of records to one file, whose segments are used again."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -11,35 +11,31 @@ import msgspec
 
 from quorate.messages.records import Record
 from quorate.storage.log_file import ROOM_BYTES, VOTES, LogFile, Owner, damaged, read_log_file, rename_durably
-from quorate.storage.memory import MemoryJournal
 from quorate.storage.patrol import Damage, Patrol
+from quorate.storage.placed_records import PlacedRecords, decode_group
+from quorate.storage.segments import Segments
 
 VOTES_FILE: Final = "votes.log"
 NEW_FILE: Final = "votes.new"
-REWRITE_BYTES: Final = 8 << 20
-"""The file is written anew when it is larger than this, and twice as large as when it was new."""
-_GROUP_BYTES: Final = 1 << 20
-
-_encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(list[Record]).decode
 
 
 class FileJournal:
     """Keeps the latest record of each key, in memory and on disk.
 
     After an OSError nobody knows what of the file is on disk, and asking the system again may give a wrong answer.
-    So `rewrite` writes everything into a new file, with what failed, and that takes the place of the old one."""
+    So `rewrite` writes everything into a new file, with what failed, and that takes the place of the old one. So
+    does the first commit after a start: behind a torn group, numbers of groups would come twice."""
 
     def __init__(self, folder: Path, owner: Owner, is_synced: bool = True, room: int = ROOM_BYTES) -> None:
         self.path = folder / VOTES_FILE
         self._owner = owner
         self._is_synced = is_synced
         self._room = room
-        self._kept = MemoryJournal()
+        self._kept = PlacedRecords()
         self._patrol = Patrol(VOTES)
         self._file: LogFile | None = None
+        self._segments: Segments | None = None
         self._is_in_doubt = False
-        self._rewrite_at = REWRITE_BYTES
 
     def load(self) -> None:
         """Read what is there. Raises FileNotFoundError; StorageDamaged if votes are lost; OSError; and
@@ -49,26 +45,26 @@ class FileJournal:
             raise damaged(self.path, damage)
         for group in groups:
             try:
-                self._kept.append(_decode(group))
+                self._kept.append(decode_group(group))
             except msgspec.DecodeError as error:
                 raise damaged(self.path, f"holds something else than records: {error}") from None
 
     @property
     def is_ready(self) -> bool:
         """Whether the next `append` adds to the file. Otherwise it writes a new one, which takes longer."""
-        return self._file is not None and not self._is_in_doubt and self._file.used <= self._rewrite_at
+        return self._segments is not None and not self._is_in_doubt and not self._segments.is_oversized
 
     def append(self, records: Sequence[Record]) -> None:
         """Apply *records* in order. They are on disk when this returns, or on their way if nobody waits for the
         disk. After an OSError they are applied, but only `rewrite` brings them to the disk."""
-        self._kept.append(records)
-        if self._file is None or not self.is_ready:
+        if self._segments is None or not self.is_ready:
+            self._kept.append(records)
             self.rewrite()
             return
         try:
-            self._file.append(_encode(records))
+            self._kept.commit(records, self._segments)
             if self._is_synced:
-                self._file.sync()
+                self._segments.sync()
         except OSError:
             self.close()
             raise
@@ -76,10 +72,10 @@ class FileJournal:
     def sync(self) -> None:
         """Wait until everything so far is on disk. Any thread may call it. After an OSError the next `append` writes
         a new file."""
-        file = self._file
+        segments = self._segments
         try:
-            if file is not None:
-                file.sync()
+            if segments is not None:
+                segments.sync()
         except OSError:
             self._is_in_doubt = True
             raise
@@ -94,9 +90,7 @@ class FileJournal:
         file = None
         try:
             file = LogFile(new, VOTES, self._owner, room=self._room)
-            for group in _groups(self._kept.records()):
-                file.append(_encode(group))
-            file.sync()
+            segments = self._kept.begin_file(file, self._room)
             rename_durably(new, self.path)
         except OSError:
             if file is not None:
@@ -106,15 +100,14 @@ class FileJournal:
                 new.unlink(missing_ok=True)
             raise
         self.close()
-        self._file = file
+        self._file, self._segments = file, segments
         self._is_in_doubt = False
-        self._rewrite_at = max(REWRITE_BYTES, 2 * file.used)
 
     def look(self, size: int) -> Damage | None:
         """Check the next piece of the file. A damaged file is written anew, as everything is in memory too."""
-        if self._file is None:
+        if self._segments is None:
             return None
-        damage = self._patrol.look({self.path: self._file.used}, size)
+        damage = self._patrol.look({self.path: self._segments.reached}, size, self._segments.stretches())
         if damage is not None:
             self.rewrite()
         return damage
@@ -123,18 +116,4 @@ class FileJournal:
         """Use the file no more."""
         if self._file is not None:
             self._file.close()
-            self._file = None
-
-
-def _groups(records: Sequence[Record]) -> Iterator[list[Record]]:
-    """The records in portions, so that they are not all encoded at once."""
-    group: list[Record] = []
-    size = 0
-    for record in records:
-        group.append(record)
-        size += len(_encode(record))
-        if size >= _GROUP_BYTES:
-            yield group
-            group, size = [], 0
-    if group:
-        yield group
+            self._file = self._segments = None

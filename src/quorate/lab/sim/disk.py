@@ -7,6 +7,9 @@ another matter: what was promised is gone, and the votes of this disk are lost.
 
 Beside the records it keeps the service's part of each checkpoint, as a durable service would: written in one frame with
 the checkpoint's record, and kept in one of its own. When that one rots, no vote is lost: the state is not there.
+
+The records also go through `lab.sim.vote_file`, which has the real segments, with torn groups and stale sectors. At
+each start it has to hold just what the table holds.
 """
 
 from __future__ import annotations
@@ -20,7 +23,9 @@ import msgspec
 from msgspec import Struct
 
 from quorate.core.ports import Service
+from quorate.errors import require
 from quorate.lab.sim.stored import SimulatedEngine
+from quorate.lab.sim.vote_file import VoteFile
 from quorate.messages.records import (
     CheckpointRecord,
     Forget,
@@ -86,6 +91,9 @@ class Disk:
         self._log: list[tuple[Record, bytes]] = []
         self._left = b""
         """What a crash has left of the log."""
+        self._lost: list[Record] = []
+        """The rest of that log."""
+        self._file = VoteFile()
 
     @property
     def is_full(self) -> bool:
@@ -126,6 +134,7 @@ class Disk:
             self._apply(record, data)
         records = [record for record, _ in self._log]
         self._log.clear()
+        self._file.commit(tuple(records))
         return records
 
     # What befalls it
@@ -135,7 +144,9 @@ class Disk:
         happened to the rest."""
         log = b"".join(data for _, data in self._log)
         self._left = log[: int(len(log) * kept)]
-        is_torn = sum(len(data) for _, data in _intact(self._left)) < len(self._left)
+        intact = _intact(self._left)
+        is_torn = sum(len(data) for _, data in intact) < len(self._left)
+        self._lost = [record for record, _ in self._log[len(intact) :]]
         self._log.clear()
         self._staged.clear()
         self.store.has_refused = False
@@ -157,10 +168,13 @@ class Disk:
 
     def read(self) -> Contents:
         """What is on the disk. Raises BitRotFound if something that was safe is damaged."""
-        for stored, data in _intact(self._left):
+        intact = _intact(self._left)
+        for stored, data in intact:
             self._apply(stored.record, data)
-        self._left = b""
+        found = self._file.restart([stored.record for stored, _ in intact], self._lost)
+        self._left, self._lost = b"", []
         records = [self._read(key, frame).record for key, frame in self._table.items() if key[0] != _STATE]
+        require(set(found) == set(records), "DISK-2: the file of votes holds what was kept, and nothing else")
         stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
         frame = self._table.get((_STATE, stable))
         if frame is None:

@@ -1,0 +1,78 @@
+"""A replica's file of votes in memory, written and read by the code that does so for a real one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from random import Random
+from typing import Final
+
+from quorate.errors import require
+from quorate.messages.records import Record
+from quorate.storage.placed_records import PlacedRecords, decode_group
+from quorate.storage.sectors import SECTOR
+from quorate.storage.segments import decode_segments
+
+SEGMENT_BYTES: Final = 4 * SECTOR
+"""Small, so that a short run uses segments again."""
+_PENDING_MAX: Final = 1024
+
+
+class Platter:
+    """Sectors of which a power failure leaves any that were not synced. It satisfies `storage.segments.Medium`."""
+
+    number = 1
+
+    def __init__(self) -> None:
+        self.data = bytearray(2 * SECTOR)
+        """What is on disk. The header is left zero."""
+        self.unsynced: list[tuple[int, bytes]] = []
+        """Sectors with their offsets, in the order in which they were written."""
+
+    def write_at(self, offset: int, sectors: bytes | memoryview) -> None:
+        """Write sectors, after the file has grown for them."""
+        self.data += bytes(max(0, offset + len(sectors) + SECTOR - len(self.data)))
+        self.unsynced += [(offset + at, bytes(sectors[at : at + SECTOR])) for at in range(0, len(sectors), SECTOR)]
+
+    def sync(self) -> None:
+        """Everything so far is on disk."""
+        for offset, sector in self.unsynced:
+            self.data[offset : offset + SECTOR] = sector
+        self.unsynced.clear()
+
+
+class VoteFile:
+    """The file over all lives of a replica. Commits are put off until somebody reads, as in many runs nobody does."""
+
+    def __init__(self) -> None:
+        self._pending: list[Sequence[Record]] = []
+        self._begin(PlacedRecords())
+
+    def commit(self, records: Sequence[Record]) -> None:
+        """These records were written and synced."""
+        self._pending.append(records)
+        if len(self._pending) >= _PENDING_MAX:
+            self._catch_up()
+
+    def restart(self, whole: Sequence[Record], torn: Sequence[Record]) -> list[Record]:
+        """What a process finds after two commits that were not synced: one got to the disk, and one only in part."""
+        self._catch_up()
+        self._kept.commit(whole, self._segments)
+        self._platter.sync()
+        self._kept.commit(torn, self._segments)
+        random, sectors = Random(self._segments.groups), self._platter.unsynced
+        sectors[:] = random.sample(sectors, random.randrange(len(sectors)))
+        self._platter.sync()
+        groups, damage = decode_segments(self._platter.number, bytes(self._platter.data[SECTOR:]))
+        require(damage is None, f"DISK-2: a power failure does not damage the file of votes, but {damage}")
+        self._begin(PlacedRecords(record for _, group in groups for record in decode_group(group)))
+        return self._kept.records()
+
+    def _begin(self, kept: PlacedRecords) -> None:
+        self._kept, self._platter = kept, Platter()
+        self._segments = kept.begin_file(self._platter, SEGMENT_BYTES)
+
+    def _catch_up(self) -> None:
+        for records in self._pending:
+            self._kept.commit(records, self._segments)
+            self._segments.sync()
+        self._pending.clear()
