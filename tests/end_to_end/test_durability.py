@@ -192,6 +192,31 @@ def test_replicas_killed_in_turn_and_all_at_once_lose_nothing(
     await_equal_states(helpers, directory)
 
 
+def test_votes_in_segments_that_were_used_again_outlive_a_kill(
+    helpers: Any, directory: Path, replicas: dict[int, Any]
+) -> None:
+    """Each file takes several times its size, and is never written anew. The last writes are in no checkpoint."""
+    await_recovery(helpers, directory)
+    files = [storage_of(load_replica(directory / f"replica-{number}")) / "votes.log" for number in range(4)]
+    values = [b"%08d" % number * 32_768 for number in range(100)]
+    fill(directory)
+    headers = [file.read_bytes()[:512] for file in files]
+    with connect_sync(directory / "client") as client:
+        for number, value in enumerate(values):
+            assert client.invoke(redis_operation([b"SET", b"large-%d" % (number % 4), value])) == b"+OK\r\n"
+
+    kill(*replicas.values())
+
+    assert [file.read_bytes()[:512] for file in files] == headers
+    assert max(file.stat().st_size for file in files) < sum(map(len, values)) / 2
+    replicas.update({number: start(helpers, directory, number) for number in range(4)})
+    await_recovery(helpers, directory)
+    with connect_sync(directory / "client") as client:
+        for number, value in enumerate(values[-4:]):
+            assert value in client.invoke(redis_operation([b"GET", b"large-%d" % number]))
+    assert not any(file.with_name("votes.damaged").exists() for file in files)
+
+
 def test_votes_that_rotted_are_not_believed(helpers: Any, directory: Path, replicas: dict[int, Any]) -> None:
     await_recovery(helpers, directory)
     fill(directory)
