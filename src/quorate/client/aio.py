@@ -25,6 +25,7 @@ from quorate.client.reads import NONCE_BITS, Reads
 from quorate.client.replicas import Replicas
 from quorate.client.session import Session
 from quorate.client.silence import START_THEM, Reach
+from quorate.client.single_reads import SingleReads
 from quorate.client.timeouts import INVOKE_SECONDS as INVOKE_SECONDS
 from quorate.client.timeouts import WithDefault, attempts, seconds_to_send, timeout_of
 from quorate.client.waiting import ClientLimits, Operation, Receiver, Waiting, bytes_of, deadline_after
@@ -100,6 +101,7 @@ class AsyncClient:
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS))
         self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self._inspections.ask)
+        self._single_reads = SingleReads(self._authenticator, send)
         self._queries = Queries(reads, send, self._coalescer, configuration, limits, reach, self._mailbox)
         self._let_mailbox_send()
 
@@ -139,6 +141,11 @@ class AsyncClient:
         """The result of *operation*, which only reads. The read is linearizable, and is ordered only if that is needed
         (see `submit`)."""
         return await self.submit(operation, seconds_to_send(timeout), only_reads=True)
+
+    def ask_one(self, replica_id: int, operation: bytes) -> asyncio.Future[bytes | None]:
+        """Ask one replica for the result of *operation*, which only reads. **It may lie**, so check its answer, as
+        against a digest from `query`. None: it declines. It may never answer: cancel the future in time."""
+        return self._single_reads.ask(replica_id, operation)
 
     def open(self, cls: type[_Class], name: str, *, timeout: float | None = INVOKE_SECONDS) -> _Class:
         """The replicated object of this class and name (`quorate.replicated`). It begins with its defaults.
@@ -375,12 +382,12 @@ class AsyncClient:
                 verified = self._authenticator.open(frame)
                 assert isinstance(verified, Reply)
                 self.access.receive(verified)
-        elif isinstance(message, ReadReply) and self._queries.awaits(message):
-            self._authenticator.open(frame)
-            self._queries.receive(message)
-        elif isinstance(message, ReadReply) and self._awaits.awaits(message):
-            self._authenticator.open(frame)
-            self._awaits.receive(message)
+        elif isinstance(message, ReadReply):
+            for asker in (self._queries, self._awaits, self._single_reads):
+                if asker.awaits(message):
+                    self._authenticator.open(frame)
+                    asker.receive(message)
+                    break
         elif isinstance(message, Inspection) and self._inspections.awaits(message):
             verified = self._authenticator.open(frame)
             assert isinstance(verified, Inspection)

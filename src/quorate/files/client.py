@@ -10,6 +10,7 @@ from typing import TypeVar, cast
 from quorate.client.aio import AsyncClient
 from quorate.client.sync import Client
 from quorate.errors import OperationFailed
+from quorate.files.large_reads import LargeReads, is_large
 from quorate.files.protocol.calls import Call, Caller, decode_answer, encode_call
 from quorate.files.protocol.errors import Refused
 from quorate.files.protocol.operations import Operation
@@ -28,6 +29,7 @@ class AsyncFiles:
         self._client = client
         self._caller = caller or this_process()
         self._timeout = timeout
+        self._large_reads = LargeReads(client, self._send)
 
     async def run(
         self,
@@ -43,8 +45,11 @@ class AsyncFiles:
         Raises OSError with the service's errno, and then nothing has changed. A `RequestFailed` is about the cluster,
         and its class says whether a retry is safe."""
         call = Call(operation, caller or self._caller, tuple(after), lease, token)
+        return cast(R, await (self._large_reads.read(call) if is_large(call) else self._send(call)))
+
+    async def _send(self, call: Call) -> Result:
         send = self._client.query if call.only_reads else self._client.invoke
-        return cast(R, result_of(await send(encode_call(call), self._timeout)))
+        return result_of(await send(encode_call(call), self._timeout))
 
 
 class Files:

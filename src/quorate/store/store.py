@@ -6,6 +6,7 @@ from array import array
 from typing import Final
 from zlib import crc32
 
+from quorate.messages.tree import leaf_digest
 from quorate.store import layout
 from quorate.store.tree import Tree
 
@@ -54,6 +55,16 @@ class Store:
         """A block as it was written. One that was never written is empty."""
         _check_number(number)
         return self.tree.read(layout.path_of_block(number))
+
+    def block_digest(self, number: int) -> bytes:
+        """The same as `digest_of(number, read_block(number))`, but the block is not read."""
+        _check_number(number)
+        return self.tree.digest_of_leaf(layout.path_of_block(number))
+
+    @staticmethod
+    def digest_of(number: int, data: bytes) -> bytes:
+        """The digest of a block. With it a client can check the bytes that a single replica gives."""
+        return leaf_digest(layout.path_of_block(number), data)
 
     def write_block(self, number: int, data: bytes) -> None:
         """Replace a block. An empty one takes no room."""

@@ -104,6 +104,15 @@ class Tree:
                 return self.nodes.read(path, changes.digests[path])
         return self.nodes.read(path, self.nodes.digest_at(self._root, path))
 
+    def digest_of_leaf(self, path: Path) -> bytes:
+        """The digest that a leaf has as it is now. It need not be read for that. Raises StoreDamaged."""
+        for changes in (self._changed, self._frozen):
+            if changes is not None and path in changes.contents:
+                return leaf_digest(path, changes.contents[path])
+            if changes is not None and path in changes.digests:
+                return changes.digests[path]
+        return self.nodes.digest_at(self._root, path)
+
     def write(self, path: Path, data: bytes) -> None:
         """Change the contents of a leaf."""
         changed = self._changed

@@ -15,21 +15,43 @@ from quorate.files.engine.permissions import READ, WRITE
 from quorate.files.engine.transaction import Transaction
 from quorate.files.protocol import limits, operations
 from quorate.files.protocol.errors import Errno, need
-from quorate.files.protocol.results import Change, Data, Written
+from quorate.files.protocol.results import Blocks, Change, Data, Digests, Written
 from quorate.store import Store
 
 _BLOCK: Final = Store.BLOCK_BYTES
+_HOLE: Final = 0, Store.digest_of(0, b"")
+_Piece = tuple[int, int, int]
 
 
 def read(run: Execution, operation: operations.Read) -> Data:
+    inode, pieces = _to_read(run, operation)
+    parts = [
+        trees.read(run.tx, inode.contents, index)[start:stop].ljust(stop - start, b"\0")
+        for index, start, stop in pieces
+    ]
+    return Data(inode.attributes, b"".join(parts))
+
+
+def get_digests(run: Execution, operation: operations.GetDigests) -> Digests:
+    inode, pieces = _to_read(run, operation)
+    numbers = (trees.find(run.tx, inode.contents, index) for index, _, _ in pieces)
+    return Digests(
+        inode.attributes, tuple(_HOLE if one is None else (one, run.tx.block_digest(one)) for one in numbers)
+    )
+
+
+def read_blocks(run: Execution, operation: operations.ReadBlocks) -> Blocks:
+    inode = run.inode(operation.inode)
+    _need_file(run, inode, READ, operation.opened)
+    indexes = range(operation.first, operation.first + operation.count)
+    return Blocks(tuple(trees.read(run.tx, inode.contents, index) for index in indexes))
+
+
+def _to_read(run: Execution, operation: operations.Read | operations.GetDigests) -> tuple[Inode, Iterator[_Piece]]:
     inode = run.inode(operation.inode)
     _need_file(run, inode, READ, operation.opened)
     end = min(operation.offset + min(operation.count, limits.TRANSFER_BYTES_MAX), inode.size)
-    parts = [
-        trees.read(run.tx, inode.contents, index)[start:stop].ljust(stop - start, b"\0")
-        for index, start, stop in _pieces(operation.offset, end)
-    ]
-    return Data(inode.attributes, b"".join(parts))
+    return inode, _pieces(operation.offset, end)
 
 
 def write(run: Execution, operation: operations.Write) -> Written:
@@ -75,7 +97,7 @@ def _rewritten(run: Execution, inode: Inode, tree: trees.Tree, size: int) -> Ino
     return inodes.modified(replace(inode, contents=tree, size=size, mode=mode), run.now)
 
 
-def _pieces(offset: int, end: int) -> Iterator[tuple[int, int, int]]:
+def _pieces(offset: int, end: int) -> Iterator[_Piece]:
     """The index of each block of a range, and where the range starts and stops in it."""
     while offset < end:
         index, start = divmod(offset, _BLOCK)

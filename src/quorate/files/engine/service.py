@@ -41,6 +41,8 @@ HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.RemoveDirectory: names.remove_directory,
     operations.Rename: renaming.rename,
     operations.Read: contents.read,
+    operations.GetDigests: contents.get_digests,
+    operations.ReadBlocks: contents.read_blocks,
     operations.Write: contents.write,
     operations.PunchHole: contents.punch_hole,
     operations.BeginLease: leases.begin_lease,

@@ -27,6 +27,11 @@ class Transaction:
         """A block as this call has left it."""
         return self._blocks[number] if number in self._blocks else self.store.read_block(number)
 
+    def block_digest(self, number: int) -> bytes:
+        """The digest of a block as this call has left it."""
+        written = self._blocks.get(number)
+        return self.store.block_digest(number) if written is None else Store.digest_of(number, written)
+
     def write_block(self, number: int, data: bytes) -> None:
         """Replace a block."""
         self._blocks[number] = data

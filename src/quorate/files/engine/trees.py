@@ -23,12 +23,18 @@ END: Final = 1 << 48
 
 def read(tx: Transaction, tree: Tree, index: int) -> bytes:
     """A block; empty in a hole."""
-    if tree is None or index >= _span(tree.height):
-        return b""
-    if tree.height == 0:
-        return tx.read_block(tree.number)
-    slot, rest = divmod(index, _span(tree.height - 1))
-    return read(tx, NODES.get(tx, tree.number).get(slot), rest)
+    number = find(tx, tree, index)
+    return b"" if number is None else tx.read_block(number)
+
+
+def find(tx: Transaction, tree: Tree, index: int) -> int | None:
+    """The number of a block in the store; None in a hole."""
+    while tree is not None and index < _span(tree.height):
+        if tree.height == 0:
+            return tree.number
+        slot, index = divmod(index, _span(tree.height - 1))
+        tree = NODES.get(tx, tree.number).get(slot)
+    return None
 
 
 def blocks_from(tx: Transaction, tree: Tree, first: int) -> Iterator[bytes]:

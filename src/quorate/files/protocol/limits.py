@@ -12,6 +12,8 @@ DEPTH_MAX: Final = 2048
 """A rename looks at so many ancestors of a directory at most."""
 TRANSFER_BYTES_MAX: Final = 1 << 20
 """The most bytes of one read or write."""
+BLOCKS_MAX: Final = 3
+"""The most blocks of one `ReadBlocks`. Four would not fit into the answer to a READ (RO-8)."""
 ENTRIES_MAX: Final = 1024
 """The most entries of one listing."""
 XATTR_BYTES_MAX: Final = 60 << 10

@@ -262,6 +262,24 @@ class Read(Query[results.Data], frozen=True):
     opened: Opened = Opened.NO
 
 
+class GetDigests(Query[results.Digests], frozen=True):
+    """The digests of the blocks that `Read` would look at."""
+
+    inode: Number
+    offset: Number = 0
+    count: Number = limits.TRANSFER_BYTES_MAX
+    opened: Opened = Opened.NO
+
+
+class ReadBlocks(Query[results.Blocks], frozen=True):
+    """Blocks of a file as they are stored, from the one with the index *first*."""
+
+    inode: Number
+    first: Number = 0
+    count: Annotated[int, Meta(ge=0, le=limits.BLOCKS_MAX)] = 1
+    opened: Opened = Opened.NO
+
+
 class Write(Operation[results.Written], frozen=True):
     """`pwrite`, of all bytes or none."""
 

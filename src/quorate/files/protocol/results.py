@@ -82,6 +82,19 @@ class Data(Result, frozen=True):
     data: bytes
 
 
+class Digests(Result, frozen=True):
+    """Each block has its number in the store, and its digest (`Store.digest_of`). A hole is an empty block 0."""
+
+    file: Attributes
+    blocks: tuple[tuple[int, bytes], ...]
+
+
+class Blocks(Result, frozen=True):
+    """What a block lacks of its full size are zeros."""
+
+    blocks: tuple[bytes, ...]
+
+
 class Written(Result, frozen=True):
     """All bytes were written."""
 

@@ -1,0 +1,42 @@
+"""READs that go to one replica. Its answer proves nothing: the caller checks it against what a quorum has said."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from collections.abc import Callable
+
+from quorate.auth.authenticator import ClientAuthenticator
+from quorate.client.reads import NONCE_BITS
+from quorate.messages.reads import Read, ReadReply
+
+
+class SingleReads:
+    """By nonce, who was asked and who waits."""
+
+    def __init__(self, authenticator: ClientAuthenticator, send: Callable[[int, bytes], bool]) -> None:
+        self._authenticator = authenticator
+        self._send = send
+        self._asked: dict[int, tuple[int, asyncio.Future[bytes | None]]] = {}
+
+    def ask(self, replica: int, operation: bytes) -> asyncio.Future[bytes | None]:
+        """The future gets the replica's answer, or None if it declines or has no link. It is not asked again, so the
+        caller cancels the future when it has waited long enough."""
+        nonce = secrets.randbits(NONCE_BITS)
+        future: asyncio.Future[bytes | None] = asyncio.get_running_loop().create_future()
+        self._asked[nonce] = replica, future
+        future.add_done_callback(lambda _: self._asked.pop(nonce))
+        frame = self._authenticator.seal_read(Read(self._authenticator.client_id, nonce, (operation,)))
+        if not self._send(replica, frame):
+            future.set_result(None)
+        return future
+
+    def awaits(self, reply: ReadReply) -> bool:
+        """Whether an answer, not verified yet, may be of use."""
+        asked = self._asked.get(reply.nonce)
+        return asked is not None and asked[0] == reply.replica and not asked[1].done()
+
+    def receive(self, reply: ReadReply) -> None:
+        """Take in a verified answer."""
+        answer = reply.answers[0] if reply.answers else None
+        self._asked[reply.nonce][1].set_result(None if answer is None else answer.result)

@@ -1,0 +1,101 @@
+"""Large reads: a quorum gives the digests of the blocks, and one replica gives their bytes.
+
+The read takes effect when the digests are read, so it is linearizable. A replica that lies, lags or is slow only costs
+time: the read is then made in the usual way, and that replica is not asked for a while.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from itertools import count
+from typing import Final
+
+from msgspec.structs import replace
+
+from quorate.client.aio import AsyncClient
+from quorate.files.protocol import limits
+from quorate.files.protocol.calls import Call, decode_answer, encode_call
+from quorate.files.protocol.errors import Refused
+from quorate.files.protocol.operations import GetDigests, Read, ReadBlocks
+from quorate.files.protocol.results import Blocks, Data, Digests, Result
+from quorate.store import Store
+
+_BLOCK: Final = Store.BLOCK_BYTES
+_PATIENCE: Final = 8
+_PATIENCE_SECONDS_MIN: Final = 0.1
+_PATIENCE_SECONDS_MAX: Final = 2.0
+"""A replica gets so many times as long for the bytes as the quorum took for their digests, within these bounds."""
+_SHUNNED_SECONDS: Final = 2.0
+
+
+def is_large(call: Call) -> bool:
+    """Whether it is a read for which a second round trip costs less than the bytes of all other replicas."""
+    return isinstance(call.operation, Read) and call.operation.count > _BLOCK and call.only_reads
+
+
+class LargeReads:
+    """Asks the replicas in turn for bytes. *run* gives the result of a call in the usual way."""
+
+    def __init__(self, client: AsyncClient, run: Callable[[Call], Awaitable[Result]]) -> None:
+        self._client = client
+        self._run = run
+        self._turns = count()
+        self._shunned_until: dict[int, float] = {}
+
+    async def read(self, call: Call) -> Result:
+        """The result of a call that `is_large`."""
+        read, clock = call.operation, asyncio.get_running_loop().time
+        assert isinstance(read, Read)
+        if not self._sources(began := clock()):
+            return await self._run(call)
+        listed = await self._run(replace(call, operation=GetDigests(read.inode, read.offset, read.count, read.opened)))
+        assert isinstance(listed, Digests)
+        patience = min(max(_PATIENCE * (clock() - began), _PATIENCE_SECONDS_MIN), _PATIENCE_SECONDS_MAX)
+        if not (sources := self._sources(clock())):
+            return await self._run(call)
+        source = sources[next(self._turns) % len(sources)]
+        if (blocks := await self._fetch(source, call, read, listed, patience)) is None:
+            self._shunned_until[source] = clock() + _SHUNNED_SECONDS
+            return await self._run(call)
+        size = min(read.count, limits.TRANSFER_BYTES_MAX, max(listed.file.size - read.offset, 0))
+        start = read.offset % _BLOCK
+        return Data(listed.file, b"".join(block.ljust(_BLOCK, b"\0") for block in blocks)[start : start + size])
+
+    def _sources(self, now: float) -> list[int]:
+        connected = self._client.connected if self._client.configuration.settings.read_only_path else ()
+        return [one for one in connected if self._shunned_until.get(one, now) <= now]
+
+    async def _fetch(self, source: int, call: Call, read: Read, listed: Digests, seconds: float) -> list[bytes] | None:
+        """The listed blocks. None: the replica has not given them in time."""
+        first, step = read.offset // _BLOCK, limits.BLOCKS_MAX
+        parts = [listed.blocks[start : start + step] for start in range(0, len(listed.blocks), step)]
+        questions = (
+            Call(ReadBlocks(listed.file.inode, first + place * step, len(part), read.opened), call.caller)
+            for place, part in enumerate(parts)
+        )
+        answers = [self._client.ask_one(source, encode_call(question)) for question in questions]
+        blocks: list[bytes] = []
+        try:
+            async with asyncio.timeout(seconds):
+                for part, answer in zip(parts, answers, strict=True):
+                    if (checked := _checked(await answer, part)) is None:
+                        return None
+                    blocks += checked
+        except TimeoutError:
+            return None
+        finally:
+            for answer in answers:
+                answer.cancel()
+        return blocks
+
+
+def _checked(answer: bytes | None, wanted: Sequence[tuple[int, bytes]]) -> tuple[bytes, ...] | None:
+    """The blocks in an answer, if they are those with these numbers and digests."""
+    with suppress(Refused, ValueError):
+        if answer is not None and isinstance(result := decode_answer(answer), Blocks):
+            pairs = zip(wanted, result.blocks, strict=True)
+            if all(Store.digest_of(number, block) == digest for (number, digest), block in pairs):
+                return result.blocks
+    return None
