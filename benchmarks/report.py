@@ -31,7 +31,7 @@ class Table(NamedTuple):
 def tables(results: Results) -> list[Table]:
     """Ratios first, then the figures that they come from, part by part."""
     found = [table for each in results.comparisons for table in _of_comparison(each)]
-    found += [_outages(results), _attacks(results), _looks(results)]
+    found += [_outages(results), _attacks(results), _looks(results), _andrew(results), _files(results)]
     return [table for table in found if table.rows]
 
 
@@ -206,6 +206,40 @@ def _looks(results: Results) -> Table:
         for group in reversed(groups)
     ]
     return Table("Memory and disk", columns, rows)
+
+
+def _andrew(results: Results) -> Table:
+    columns = ["phase", "four replicas, s", "one replica, s", "local disk, s", "four in units of one"]
+    rows = []
+    if (andrew := results.andrew) is not None:
+        places = [
+            each | {"all": sum(each.values())} for each in (andrew.four_replicas, andrew.one_replica, andrew.local)
+        ]
+        for phase in places[0]:
+            four, one, local = (each[phase] for each in places)
+            rows.append([phase, f"{four:.2f}", f"{one:.2f}", f"{local:.2f}", f"{four / one:.2f}"])
+    return Table("The Andrew benchmark, on FUSE", columns, rows)
+
+
+def _files(results: Results) -> Table:
+    rows = []
+    if (found := results.file_transfers) is not None:
+        for name, transfer in (("large writes", found.write), ("large reads", found.read)):
+            cost, rate = transfer.processor_seconds_a_byte, transfer.bytes_a_second
+            figure = f"{rate / 1e6:.0f} MB/s, {cost * 1e9:.1f} processor seconds a GB"
+            rows.append([name, figure, f"{cost / transfer.floor:.2f} times the floor"])
+        rows.append(["bytes that a replica writes to disk", "", f"{found.disk_bytes_a_byte:.2f} for each byte"])
+        ratio = f"{found.create / found.empty:.2f} times an empty ordered operation"
+        rows.append(["a new file", f"{found.create * 1e3:.2f} ms", ratio])
+    if (memory := results.file_memory) is not None:
+        peaks = {
+            "they are written": memory.writing,
+            "one fetches them": memory.fetching,
+            "a backup runs": memory.backup,
+        }
+        for during, peak in peaks.items():
+            rows.append([f"a replica's memory with {memory.files:,} files, while {during}", f"{peak / 1e6:.0f} MB", ""])
+    return Table("The file service", ["what", "figure", "ratio"], rows)
 
 
 def print_tables(results: Results, console: Console) -> None:

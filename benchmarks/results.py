@@ -110,6 +110,45 @@ class Attacks(msgspec.Struct, frozen=True, kw_only=True):
     outcomes: list[UnderAttack]
 
 
+class Andrew(msgspec.Struct, frozen=True, kw_only=True):
+    """The seconds of each phase of the Andrew benchmark."""
+
+    four_replicas: dict[str, float]
+    one_replica: dict[str, float]
+    local: dict[str, float]
+
+
+class Transfer(msgspec.Struct, frozen=True, kw_only=True):
+    """Writing or reading a large file."""
+
+    bytes_a_second: float
+    processor_seconds_a_byte: float
+    """Of all processes together."""
+    floor: float
+    """The part of that which cannot be avoided."""
+
+
+class FileTransfers(msgspec.Struct, frozen=True, kw_only=True):
+    """What the calls of the file service cost."""
+
+    write: Transfer
+    read: Transfer
+    disk_bytes_a_byte: float
+    create: float
+    empty: float
+    """The seconds of making a file, and of an empty ordered operation."""
+
+
+class FileMemory(msgspec.Struct, frozen=True, kw_only=True):
+    """The most bytes of a replica's own memory with so many files."""
+
+    files: int
+    file_bytes: int
+    writing: int
+    fetching: int
+    backup: int
+
+
 class Results(msgspec.Struct, frozen=True, kw_only=True):
     """A whole run."""
 
@@ -120,6 +159,9 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     looks: list[Look] = []
     attacks: Attacks | None = None
     memory: KeyMemory | None = None
+    andrew: Andrew | None = None
+    file_transfers: FileTransfers | None = None
+    file_memory: FileMemory | None = None
     skipped: list[Skipped] = []
     """What of the rest could not be measured."""
 

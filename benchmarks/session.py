@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
 from benchmarks import attacks, endurance, machine, memory, outages
+from benchmarks.files import andrew, many_files, transfers
 from benchmarks.measurement import MeasurementFailed, Skipped
 from benchmarks.parts import PARTS, Form, Part
 from benchmarks.plan import Effort, only
-from benchmarks.results import Attacks, Comparison, KeyMemory, Look, Outage, Results, all_ratios, all_summaries
+from benchmarks.results import Attacks, Comparison, Look, Outage, Results, all_ratios, all_summaries
 from benchmarks.runner import Plan, Runner
 from benchmarks.systems.quorate import Quorate
 
@@ -19,11 +20,17 @@ OUTAGES: Final = "primary-killed"
 ATTACKS: Final = attacks.PART
 MEMORY: Final = "memory"
 ENDURANCE: Final = "ten-million"
+ANDREW: Final = "andrew"
+FILES: Final = "files"
+MANY_FILES: Final = "million-files"
 OTHERS: Final = {
     OUTAGES: "the primary is killed under load",
     ATTACKS: "throughput under attack",
     MEMORY: "memory for a million keys",
     ENDURANCE: "ten million operations on disk: memory and disk (not in the short form)",
+    ANDREW: "the Andrew benchmark on a mount: four replicas, one replica, and the local disk",
+    FILES: "the file service: large writes and reads against their floors, and new files",
+    MANY_FILES: "memory for 4 GB in a million files, also in a state transfer and a backup (not in the short form)",
 }
 """The parts that compare nothing."""
 NAMES: Final = (*(part.name for part in PARTS), *OTHERS)
@@ -31,6 +38,11 @@ _OUTAGES: Final = {Form.SHORT: 2, Form.FULL: 5}
 _ATTACK_SECONDS: Final = {Form.SHORT: 3.0, Form.FULL: 4.0}
 _ATTACKS: Final = {Form.SHORT: attacks.FEW, Form.FULL: attacks.ALL}
 _ENDURANCE_STEPS: Final = 100
+_ONLY_FULL: Final = (ENDURANCE, MANY_FILES)
+_ANDREW_RUNS: Final = {Form.SHORT: 3, Form.FULL: 9}
+_LARGE_FILE_MIB: Final = {Form.SHORT: 384, Form.FULL: 2048}
+
+_Found = TypeVar("_Found")
 
 
 def names_in(part: Part) -> set[str]:
@@ -79,7 +91,7 @@ class Choice:
 
     def has(self, name: str) -> bool:
         """Whether a part that compares nothing is measured."""
-        return name in self.names if self.names else (name != ENDURANCE or self.form is Form.FULL)
+        return name in self.names if self.names else (name not in _ONLY_FULL or self.form is Form.FULL)
 
     def _effort(self, effort: Effort) -> Effort:
         """The effort with what was asked for changed; shorter measurements warm up for less, too."""
@@ -98,6 +110,7 @@ class Choice:
     def steps(self) -> int:
         """How many there are, for the progress bar."""
         others = {OUTAGES: self.outages, ATTACKS: attacks.steps(self.attacks), MEMORY: 1, ENDURANCE: _ENDURANCE_STEPS}
+        others |= dict.fromkeys((ANDREW, FILES, MANY_FILES), 1)
         return sum(plan.steps for _, plan in self.plans()) + sum(
             steps for name, steps in others.items() if self.has(name)
         )
@@ -131,15 +144,21 @@ class Session:
 
     def run(self) -> Results:
         """Everything that was chosen."""
-        description = machine.describe(self._directory)
+        directory, form = self._directory, self._choice.form
+        description = machine.describe(directory)
         comparisons = [self._compare(part, plan) for part, plan in self._choice.plans()]
         return Results(
             machine=description,
-            form=self._choice.form.value,
+            form=form.value,
             comparisons=comparisons,
             outages=self._outages() if self._choice.has(OUTAGES) else [],
             attacks=self._attacks() if self._choice.has(ATTACKS) else None,
-            memory=self._memory() if self._choice.has(MEMORY) else None,
+            memory=self._step(MEMORY, memory.measure),
+            andrew=self._step(
+                ANDREW, lambda: andrew.measure(directory, self._choice.repetitions or _ANDREW_RUNS[form])
+            ),
+            file_transfers=self._step(FILES, lambda: transfers.measure(directory, _LARGE_FILE_MIB[form])),
+            file_memory=self._step(MANY_FILES, lambda: many_files.measure(directory, many_files.FILES, self._written)),
             looks=self._looks() if self._choice.has(ENDURANCE) else [],
             skipped=self._skipped,
         )
@@ -199,14 +218,20 @@ class Session:
             self._skip(each)
         return found
 
-    def _memory(self) -> KeyMemory | None:
-        self._tell(OTHERS[MEMORY], self._behind)
+    def _step(self, name: str, measure: Callable[[], _Found]) -> _Found | None:
+        """A part that is one step. None: it was not chosen, or has failed."""
+        if not self._choice.has(name):
+            return None
+        self._tell(OTHERS[name], self._behind)
         self._behind += 1
         try:
-            return memory.measure()
+            return measure()
         except MeasurementFailed as error:
-            self._skip(Skipped(MEMORY, str(error)))
+            self._skip(Skipped(name, str(error)))
             return None
+
+    def _written(self, files: int) -> None:
+        self._tell(f"{files:,} of {many_files.FILES:,} files", self._behind - 1)
 
     def _looks(self) -> list[Look]:
         before = self._behind

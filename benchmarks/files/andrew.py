@@ -1,0 +1,74 @@
+"""The Andrew benchmark, as the paper ran it (OSDI'99 7.3): make folders, copy a source tree into them, look at the
+status of each file, read each byte, and compile. The tree is generated, with the original's size: 70 files, 200 KB."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+from statistics import median
+from typing import Final
+
+from benchmarks.files.cluster import running
+from benchmarks.measurement import MeasurementFailed
+from benchmarks.results import Andrew
+
+_FOLDERS: Final = 5
+_SOURCES: Final = 17
+_HEADERS: Final = 53
+_FUNCTIONS: Final = 60
+_SECONDS: Final = 600
+PHASES: Final = {
+    "make folders": 'cd "$SOURCE" && for n in 1 2 3 4; do find . -type d -exec mkdir -p "$TARGET/$n/{}" ";"; done',
+    "copy": 'cd "$SOURCE" && find . -type f -exec cp {} "$TARGET/1/{}" ";"',
+    "stat": 'cd "$TARGET" && find . -exec ls -ld {} ";" && du -s .',
+    "read": 'cd "$TARGET" && find . -type f -exec grep -c kangaroo {} ";" ; find . -type f -exec wc {} ";"',
+    "compile": 'cd "$TARGET/1" && for one in *.c; do cc -O2 -c "$one" || exit; done && cc -o program *.o && ./program',
+}
+
+
+def measure(directory: Path, repetitions: int) -> Andrew:
+    """On a mount of four replicas, on a mount of one, and on the local disk, in turn."""
+    if shutil.which("cc") is None:
+        raise MeasurementFailed("the Andrew benchmark needs a C compiler")
+    with (
+        tempfile.TemporaryDirectory(prefix="quorate-benchmark-", dir=directory) as local,
+        running(directory, 4) as four,
+        running(directory, 1) as one,
+    ):
+        source = _make_tree(Path(local, "source"))
+        places = (four.mount(), one.mount(), Path(local))
+        runs = [[_run(source, place / f"run-{number}") for place in places] for number in range(repetitions)]
+    medians = [{phase: median(run[place][phase] for run in runs) for phase in PHASES} for place in range(len(places))]
+    return Andrew(four_replicas=medians[0], one_replica=medians[1], local=medians[2])
+
+
+def _run(source: Path, target: Path) -> dict[str, float]:
+    seconds = {}
+    for phase, script in PHASES.items():
+        began = time.perf_counter()
+        command = ["env", f"SOURCE={source}", f"TARGET={target}", "sh", "-c", script]
+        ended = subprocess.run(command, capture_output=True, text=True, timeout=_SECONDS, check=False)
+        if ended.returncode or ended.stderr:
+            raise MeasurementFailed(f"the phase `{phase}` of the Andrew benchmark failed: {ended.stderr[-500:]}")
+        seconds[phase] = time.perf_counter() - began
+    return seconds
+
+
+def _make_tree(source: Path) -> Path:
+    headers = [f"part{number % _FOLDERS}/header{number}.h" for number in range(_HEADERS)]
+    for number, name in enumerate(headers):
+        (source / name).parent.mkdir(parents=True, exist_ok=True)
+        (source / name).write_text("".join(f"#define LIMIT_{number}_{one} ({one} * 7 + 1)\n" for one in range(40)))
+    for number in range(_SOURCES):
+        lines = [f'#include "{name}"' for name in headers[number % 4 :: 4]]
+        lines += [
+            f"int step_{number}_{one}(const int *items, int count) {{\n  int sum = 0;\n"
+            f"  while (count-- > 0) sum += items[count] % {one + 2};\n  return sum;\n}}"
+            for one in range(_FUNCTIONS)
+        ]
+        lines += [] if number else ["int main(void) { return step_0_0(0, 0); }"]
+        (source / f"source{number}.c").write_text("\n".join(lines) + "\n")
+    return source
