@@ -130,6 +130,29 @@ def test_a_field_of_a_record_does_not_become_a_constant_that_stored_values_would
         bank.switch(EUROS, "import typing" + HEAD.replace("text: str\n", constant + "\n"))
 
 
+def test_a_field_that_does_not_fit_is_not_filled_without_a_look_at_what_it_had(bank_of):
+    bank = bank_of("m: dict[str, int | None] = {}")
+    bank["a"].do("self.m = {'a': 1, 'b': None}")
+    migration = "m: dict[str, int] = {}\n@quorate.migration('m')\ndef upgrade(self, old): self.m['c'] = 3"
+    bank.switch(migration)
+    with pytest.raises(TypeError, match="`upgrade` has to set"):
+        bank["a"].show("self.m")
+    bank.switch(migration + "; self.m['a'] = old.get('m')['a']")
+    assert bank["a"].show("self.m") == "{'c': 3, 'a': 1}"
+
+
+@pytest.mark.parametrize("made", ["old | {}", "{**old}", "old.copy()"])
+def test_an_entry_does_not_lose_its_subclass(bank_of, made):
+    head = HEAD.replace("@quorate.replicated", "class Note(Entry): ...\n@quorate.replicated")
+    bank, field = bank_of("pass"), "x: quorate.Log[Entry] = quorate.Log()"
+    bank.switch(field, head)
+    bank["a"].do("self.x.extend([Entry('a'), Note('b')])")
+    bank.switch(f"{field}\n@staticmethod\ndef upgrade_x(old): return {made}", head)
+    assert bank["a"].show("self.x[0]") == "Entry(text='a')"
+    with pytest.raises(TypeError, match="would make a Entry of a Note"):
+        bank["a"].show("self.x[1]")
+
+
 def test_an_object_goes_through_all_migrations_that_it_has_missed(bank):
     bank.switch(CENTS)
     bank["a"].do("self.cents += 1")

@@ -25,7 +25,7 @@ from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents
 from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit, check_classes, type_of
-from quorate.objects.instances import Scope
+from quorate.objects.instances import Scope, UnknownRecord
 from quorate.objects.migrations import Declared, History, Migration
 from quorate.objects.model_input import classes_kept, models_among
 from quorate.objects.outdated import as_one_call
@@ -395,10 +395,23 @@ class StoredClass:
         gets no surroundings: its result must follow from the old value alone."""
         contents, before = self._contents[name], surround(None)
         try:
+            old = contents.read_plain(entry)
             with self.classes_kept():
-                value = call_nested(self.kind.upgrades[name], contents.read_plain(entry))
+                value = call_nested(self.kind.upgrades[name], old)
         finally:
             surround(before)
         if value is None and name in self.kind.upgrades_without_result:
             raise TypeError(f"`upgrade_{name}` has no `return`: let it return the new entry")
-        return Entry(msgspec.Raw(contents.write(value)), stamp=(self.level, contents.value.shape))
+        written = contents.write(value)
+        if type(value) is dict and isinstance(old, UnknownRecord):
+            self._refuse_lost_subclass(name, old, codec.read(written, self.scope))
+        return Entry(msgspec.Raw(written), stamp=(self.level, contents.value.shape))
+
+    def _refuse_lost_subclass(self, name: str, old: UnknownRecord, made: Any) -> None:
+        """A new dictionary, as in `old | {"n": 1}`, becomes the annotated class."""
+        was = self.scope.find(old.parts.name, old.parts.module)
+        if was is not None and type(made) in was.cls.__mro__[1:]:
+            raise TypeError(
+                f"`upgrade_{name}` would make a {type(made).__name__} of a {was.name}: change `old` and return it, or "
+                "call a constructor"
+            )

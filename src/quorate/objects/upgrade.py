@@ -72,9 +72,8 @@ def _upgrade(
     before = stored if migration.replaced is None else replace(stored, level=migration.replaced.level)
     twins = _Twins()
     fields = stored.read(row, twins.typed)
-    old = _Old(before.read_plain(ChangedRows(rows), key, row, twins.plain))  # what it does to `old` is not stored
+    old = _Old(before.read_plain(ChangedRows(rows), key, row, twins.plain), dict(seen))  # its changes are not stored
     twins.pair()
-    old.earlier = dict(seen)
     seen |= old
 
     kind, is_of_format_2 = stored.kind, migration.of_format_2 is not None
@@ -88,7 +87,7 @@ def _upgrade(
     defaults = [name for name in kind.fields if name not in given and name not in kind.containers]
     run = partial(_call_upgrade, stored, loaded.instance, old, may_return=is_of_format_2)
 
-    for name in _left_alone_by(run, loaded.instance, defaults, () if is_of_format_2 else fields.misfits):
+    for name in _left_alone_by(run, loaded.instance, defaults, () if is_of_format_2 else fields.misfits, old):
         if name in fields.values:
             setattr(loaded.instance, name, fields.values[name])
         elif name in fields.misfits and (old[name] or getattr(loaded.instance, name)) and not is_of_format_2:
@@ -120,8 +119,11 @@ def _call_upgrade(stored: StoredClass, instance: Any, old: _Old, *, may_return: 
         raise TypeError("what `upgrade` returns would be lost: let it set the fields of `self`")
 
 
-def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str], misfits: Collection[str]) -> list[str]:
-    """Those of these fields, which have their defaults, that *run* neither sets nor changes."""
+def _left_alone_by(
+    run: Callable[[], object], instance: Any, names: list[str], misfits: Collection[str], old: _Old
+) -> list[str]:
+    """Those of these fields, which have their defaults, that *run* neither sets nor changes. One of the *misfits* also
+    counts if it is changed without a look at *old*: its default was taken for what was stored."""
     own = instance.__dict__
     mutable = {name: own[name] for name in names if own[name] is not getattr(type(instance), name)}
     written = {name: codec.write(value) for name, value in mutable.items()}
@@ -130,10 +132,13 @@ def _left_alone_by(run: Callable[[], object], instance: Any, names: list[str], m
     with ExitStack() as each:
         for name in immutable.keys() & misfits:
             each.enter_context(_unreadable(type(instance), name))
+        old.looked_at.clear()
         run()
     alone = [name for name in immutable if name not in own]
     own |= {name: immutable[name] for name in alone}
-    return alone + [name for name, one in mutable.items() if own.get(name) is one and codec.write(one) == written[name]]
+    unseen = set(misfits) - old.looked_at
+    kept = (name for name, one in mutable.items() if own.get(name) is one)
+    return alone + [name for name in kept if name in unseen or codec.write(own[name]) == written[name]]
 
 
 @contextmanager
@@ -189,7 +194,22 @@ class _Old(dict[str, Any]):
     """The fields of an object before a migration. `old[name]` also finds those that the migrations just before it have
     dropped."""
 
-    earlier: dict[str, Any]
+    def __init__(self, fields: dict[str, Any], earlier: dict[str, Any]) -> None:
+        super().__init__(fields)
+        self.earlier: Final = earlier
+        self.looked_at: Final[set[str]] = set()
+
+    def __getitem__(self, name: str) -> Any:
+        self.looked_at.add(name)
+        return super().__getitem__(name)
+
+    def get(self, name: str, default: Any = None) -> Any:
+        self.looked_at.add(name)
+        return super().get(name, default)
+
+    def pop(self, name: str, *default: Any) -> Any:
+        self.looked_at.add(name)
+        return super().pop(name, *default)
 
     def __missing__(self, name: str) -> Any:
         return self.earlier[name]
