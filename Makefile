@@ -155,7 +155,7 @@ with_judge = export PATH="$$PATH:$(abspath $(VENV))/judges/bin"; \
 mount-pjdfstest: $(VENV)/.installed native  ## pjdfstest's cases of POSIX on a FUSE mount, as root; ARGS="rename chmod" chooses.
 	@$(call with_judge,pjdfstest,0.2.2) $(abspath $(BIN))/python -m files.fuse.judges pjdfstest $(ARGS)
 
-mount-fsx: $(VENV)/.installed native  ## 200,000 operations of fsx on a FUSE mount while replicas are killed in turn; ARGS="--operations 5000 --seed 7".
+mount-fsx: $(VENV)/.installed native  ## 200,000 operations of fsx on a FUSE mount while replicas are killed or turn traitor; ARGS="--operations 5000 --seed 7".
 	@$(call with_judge,fsx,0.3.2) $(abspath $(BIN))/python -m files.fuse.judges fsx $(ARGS)
 
 clean:  ## Remove the virtual environment and what tools have cached. Clusters' folders stay.

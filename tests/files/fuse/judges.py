@@ -7,6 +7,7 @@ import secrets
 import subprocess
 import sys
 import time
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from itertools import cycle
@@ -17,8 +18,13 @@ import click
 
 from files.fuse.rig import Rig, kill, why_no_mount
 from quorate.cli.options import Seconds
+from quorate.lab.attack.members import make_laboratory
 
 HERE = Path(__file__).resolve().parent
+LIES = (
+    *("wrong-replies", "stale-answers", "withhold-replies", "equivocate", "forge-requests", "duplicate-requests"),
+    *("wrong-time", "lying-checkpoint", "wrong-bodies", "mutate", "improvise"),
+)
 
 
 @contextmanager
@@ -29,6 +35,7 @@ def mounted(*options: str) -> Iterator[tuple[Rig, Path]]:
             raise click.ClickException(reason)
         home.chmod(0o711)  # pjdfstest acts as other users too
         with closing(Rig(home)) as rig:
+            make_laboratory(rig.folders)
             rig.start_replicas()
             try:
                 yield rig, rig.mount("mount", *options)
@@ -56,9 +63,9 @@ def pjdfstest(patterns: tuple[str, ...]) -> None:
 @judges.command()
 @click.option("--operations", default=200_000, show_default=True, type=click.IntRange(1))
 @click.option("--seed", type=click.IntRange(0), help="By default a new one.")
-@click.option("--every", default=20.0, show_default=True, type=Seconds(), help="Seconds from one kill to the next.")
+@click.option("--every", default=20.0, show_default=True, type=Seconds(), help="Seconds from one fault to the next.")
 def fsx(operations: int, seed: int | None, every: float) -> None:
-    """Check each read of one file against a model, while the replicas are killed in turn, and started again."""
+    """Check each read of one file against a model, while the replicas in turn are killed or become traitors."""
     seed = secrets.randbits(32) if seed is None else seed
     artifacts = HERE.parents[2] / "build" / "fsx"
     artifacts.mkdir(parents=True, exist_ok=True)
@@ -67,23 +74,31 @@ def fsx(operations: int, seed: int | None, every: float) -> None:
         options = ["-f", HERE / "fsx.toml", "-N", str(operations), "-S", str(seed), "-P", artifacts]
         began, judge = time.monotonic(), subprocess.Popen(["fsx", *options, folder / "file"])
         try:
-            kills = kill_in_turn(rig, judge, every)
+            faults = harm_in_turn(rig, judge, every)
         finally:
             kill(judge)
-    click.echo(f"{time.monotonic() - began:.0f} seconds, {kills} kills")
+    click.echo(
+        f"{time.monotonic() - began:.0f} seconds, {faults['killed']} kills, {faults.total() - faults['killed']} traitors"
+    )
     sys.exit(1 if judge.returncode else 0)
 
 
-def kill_in_turn(rig: Rig, judge: subprocess.Popen[bytes], every: float) -> int:
-    """Until the judge ends. The role of primary moves on in the same order, so most victims have it."""
-    kills, victims = 0, cycle(range(4))
-    while not ends_within(judge, every / 2):
-        victim, kills = next(victims), kills + 1
+def harm_in_turn(rig: Rig, judge: subprocess.Popen[bytes], every: float) -> Counter[str]:
+    """Until the judge ends. The role of primary moves on in the same order, so many victims have it."""
+    faults: Counter[str] = Counter()
+    for victim, fault in zip(cycle(range(4)), cycle((*LIES, *["killed"] * 4))):
+        if ends_within(judge, every / 2):
+            break
         rig.kill_replicas(victim)
-        click.echo(f"killed replica {victim}")
-        if not ends_within(judge, every / 2):
-            rig.start_replicas()
-    return kills
+        if fault in LIES:
+            rig.start_traitor(victim, fault, seed=faults.total())
+        faults[fault] += 1
+        click.echo(f"replica {victim}: {fault}")
+        ends_within(judge, every / 2)
+        if fault in LIES:
+            rig.kill_replicas(victim)
+        rig.start_replicas()
+    return faults
 
 
 def ends_within(process: subprocess.Popen[bytes], seconds: float) -> bool:

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import subprocess
 import sys
 from pathlib import Path
 
+from end_to_end.conftest import eventually
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
 from quorate.files.fuse import device
 from quorate.folder import create_cluster
+from quorate.lab.attack.control import Lie, ask, tell
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.parent import environment_of_child
 
@@ -38,7 +41,8 @@ class Rig:
     def __init__(self, home: Path) -> None:
         self.home = home.resolve()
         addresses = [(LOOPBACK, port) for port in free_ports(4)]
-        self.directory = create_cluster(home / "cluster", addresses, "quorate.files", Settings(durability="sync")).path
+        self.folders = create_cluster(home / "cluster", addresses, "quorate.files", Settings(durability="sync"))
+        self.directory = self.folders.path
         self.client = self.directory / "client"
         self.replicas: dict[int, subprocess.Popen[bytes]] = {}
         self.mounts: dict[Path, subprocess.Popen[bytes]] = {}
@@ -48,6 +52,13 @@ class Rig:
         """Those that do not run."""
         for one in set(range(4)) - set(self.replicas):
             self.replicas[one] = self._start(f"replica-{one}", "replica", self.directory / f"replica-{one}")
+
+    def start_traitor(self, one: int, strategy: str, seed: int) -> None:
+        """The cluster has to be a laboratory."""
+        folder = self.folders.replica(one)
+        self.replicas[one] = self._start(f"replica-{one}", "lab-replica", folder)
+        eventually(lambda: asyncio.run(tell(folder)), "a traitor starts", SECONDS)
+        asyncio.run(ask(folder, Lie((strategy,), seed)))
 
     def kill_replicas(self, *ids: int) -> None:
         kill(*(self.replicas.pop(one) for one in ids or list(self.replicas)))
