@@ -11,8 +11,9 @@ import pytest
 from end_to_end.test_durability import kill
 from quorate import connect, connect_sync
 from quorate.config import Settings
-from quorate.files.client import AsyncFiles, Files
-from quorate.files.protocol.operations import FOUND, ROOT, Create, Lookup, Read, ReadDirectory, Write
+from quorate.files.client import AsyncFiles, Files, result_of
+from quorate.files.protocol.calls import Call, encode_call, is_refusal
+from quorate.files.protocol.operations import FOUND, ROOT, Create, Lookup, Read, ReadBlocks, ReadDirectory, Write
 from quorate.folder import create_cluster
 from quorate.local.addresses import free_ports
 
@@ -57,6 +58,19 @@ async def write_until_killed(directory, processes):
     return acknowledged
 
 
+async def read_from_single_replicas(directory, name):
+    """Returns what each replica has for the file's first block, and the file as a large read gives it."""
+    async with connect(directory / "client", wait_seconds=SECONDS) as client, asyncio.timeout(SECONDS):
+        files = AsyncFiles(client)
+        whole = await files.run(Read(FOUND), after=[Lookup(ROOT, name)])
+        question, blocks = encode_call(Call(ReadBlocks(whole.file.inode))), []
+        for replica in range(4):
+            while (answer := await client.ask_one(replica, question)) is None or is_refusal(answer):
+                await asyncio.sleep(0.1)
+            blocks += result_of(answer).blocks
+        return blocks, whole.data
+
+
 def test_every_acknowledged_file_is_whole_after_all_replicas_are_killed(helpers, tmp_path):
     addresses = [("127.0.0.1", port) for port in free_ports(4)]
     settings = Settings(durability="sync", checkpoint_interval=8)
@@ -72,3 +86,6 @@ def test_every_acknowledged_file_is_whole_after_all_replicas_are_killed(helpers,
             assert files.run(Read(FOUND), after=[Lookup(ROOT, name)]).data == contents_of(name)
         with pytest.raises(FileExistsError):
             files.run(Create(ROOT, names[0], is_exclusive=True))
+    name = max(names, key=lambda one: len(contents_of(one)))
+    data = contents_of(name)
+    assert asyncio.run(read_from_single_replicas(directory, name)) == ([data[: 1 << 16]] * 4, data)

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from itertools import count
+from time import monotonic
 from typing import Final
 
 from msgspec.structs import replace
@@ -46,26 +47,26 @@ class LargeReads:
 
     async def read(self, call: Call) -> Result:
         """The result of a call that `is_large`."""
-        read, clock = call.operation, asyncio.get_running_loop().time
+        read = call.operation
         assert isinstance(read, Read)
-        if not self._sources(began := clock()):
+        if not self._sources(began := monotonic()):
             return await self._run(call)
         listed = await self._run(replace(call, operation=GetDigests(read.inode, read.offset, read.count, read.opened)))
         assert isinstance(listed, Digests)
-        patience = min(max(_PATIENCE * (clock() - began), _PATIENCE_SECONDS_MIN), _PATIENCE_SECONDS_MAX)
-        if not (sources := self._sources(clock())):
+        patience = min(max(_PATIENCE * (monotonic() - began), _PATIENCE_SECONDS_MIN), _PATIENCE_SECONDS_MAX)
+        if not (sources := self._sources(monotonic())):
             return await self._run(call)
         source = sources[next(self._turns) % len(sources)]
         if (blocks := await self._fetch(source, call, read, listed, patience)) is None:
-            self._shunned_until[source] = clock() + _SHUNNED_SECONDS
+            self._shunned_until[source] = monotonic() + _SHUNNED_SECONDS
             return await self._run(call)
         size = min(read.count, limits.TRANSFER_BYTES_MAX, max(listed.file.size - read.offset, 0))
         start = read.offset % _BLOCK
         return Data(listed.file, b"".join(block.ljust(_BLOCK, b"\0") for block in blocks)[start : start + size])
 
     def _sources(self, now: float) -> list[int]:
-        connected = self._client.connected if self._client.configuration.settings.read_only_path else ()
-        return [one for one in connected if self._shunned_until.get(one, now) <= now]
+        fit = [one for one in self._client.connected if self._shunned_until.get(one, now) <= now]
+        return fit if fit and self._client.configuration.settings.read_only_path else []
 
     async def _fetch(self, source: int, call: Call, read: Read, listed: Digests, seconds: float) -> list[bytes] | None:
         """The listed blocks. None: the replica has not given them in time."""

@@ -29,6 +29,8 @@ AUTHOR = Author(MOUNT, 0)
 class Client:
     """It can lose answers, or the quorum."""
 
+    connected = ()
+
     def __init__(self):
         self.machine, self.answers_to_lose, self.quorum = Machine(), 0, asyncio.Event()
         self.quorum.set()

@@ -20,6 +20,8 @@ UNCHECKED, GUARDED, EXCLUSIVE = words(0), words(1), words(2)
 class Direct:
     """In place of a client of the cluster."""
 
+    connected = ()
+
     def __init__(self):
         self.machine, self.calls, self.failure = Machine(), 0, None
 
