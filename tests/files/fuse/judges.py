@@ -77,9 +77,8 @@ def fsx(operations: int, seed: int | None, every: float) -> None:
             faults = harm_in_turn(rig, judge, every)
         finally:
             kill(judge)
-    click.echo(
-        f"{time.monotonic() - began:.0f} seconds, {faults['killed']} kills, {faults.total() - faults['killed']} traitors"
-    )
+    kills = faults["killed"]
+    click.echo(f"{time.monotonic() - began:.0f} seconds, {kills} kills, {faults.total() - kills} traitors")
     sys.exit(1 if judge.returncode else 0)
 
 
