@@ -249,12 +249,13 @@ class Mailbox:
         client: bytes,
         sizes: tuple[int, int, int],
         keys: tuple[list[bytes], list[bytes]],
-        sign: Callable[[bytes], bytes] | None,
+        authenticate: Callable[[bytes], bytes],
         decode: Callable[[bytes], object],
+        macs_up_to: int,
     ) -> None:
         """*sizes*: so many equal replies are believed; so many if some are tentative; and a request with a longer frame
-        goes to all replicas. *keys* are those of MACs from and to replicas. *sign* signs requests; None: they get
-        MACs."""
+        goes to all replicas. *keys* are those of MACs from and to replicas. A request of up to *macs_up_to*
+        bytes gets MACs here, and a longer one what *authenticate* returns."""
 
     def learn(self, replica: int, key: bytes) -> None:
         """From now on MACs of this replica have this key."""

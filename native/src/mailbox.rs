@@ -73,8 +73,10 @@ pub struct Mailbox {
     separate_bytes: usize,
     keys_from_replicas: Vec<PyBackedBytes>,
     keys_to_replicas: Vec<PyBackedBytes>,
-    /// Signs a request; None: it gets MACs.
-    sign: Option<Py<PyAny>>,
+    /// A request of up to so many bytes gets MACs here.
+    macs_up_to: usize,
+    /// Gives a longer one its authentication.
+    authenticate: Py<PyAny>,
     /// Makes a Python object of a message.
     decode: Py<PyAny>,
     expected: Vec<Expected>,
@@ -89,8 +91,9 @@ impl Mailbox {
         client: Digest,
         sizes: (usize, usize, usize),
         keys: (Vec<PyBackedBytes>, Vec<PyBackedBytes>),
-        sign: Option<Py<PyAny>>,
+        authenticate: Py<PyAny>,
         decode: Py<PyAny>,
+        macs_up_to: usize,
     ) -> Self {
         let ((needed, quorum, separate_bytes), (keys_from_replicas, keys_to_replicas)) = (sizes, keys);
         Mailbox {
@@ -100,7 +103,8 @@ impl Mailbox {
             separate_bytes,
             keys_from_replicas,
             keys_to_replicas,
-            sign,
+            macs_up_to,
+            authenticate,
             decode,
             expected: Vec::new(),
             reading: Vec::new(),
@@ -240,12 +244,12 @@ impl Mailbox {
 
     /// The frame of a request: `auth.authenticator.ClientAuthenticator.seal`.
     fn seal(&self, py: Python<'_>, payload: &[u8]) -> PyResult<Vec<u8>> {
-        let Some(sign) = &self.sign else {
+        if payload.len() <= self.macs_up_to {
             return Ok(wire::seal(payload, &self.keys_to_replicas, &[] as &[&[u8]]));
-        };
-        let signature: PyBackedBytes = sign.call1(py, (PyBytes::new(py, payload),))?.extract(py)?;
-        let mut frame = Writer::with_capacity(payload.len() + signature.len() + 16);
-        frame.array(3).bytes(payload).bytes(&signature).array(0);
+        }
+        let authentication: PyBackedBytes = self.authenticate.call1(py, (PyBytes::new(py, payload),))?.extract(py)?;
+        let mut frame = Writer::with_capacity(payload.len() + authentication.len() + 16);
+        frame.array(3).bytes(payload).bytes(&authentication).array(0);
         Ok(frame.data)
     }
 

@@ -17,6 +17,13 @@ pub const REPLY: u64 = 5;
 pub const READ: u64 = 20;
 pub const READ_REPLY: u64 = 21;
 
+/// `authenticator.SIGNED_DIGEST`.
+pub const SIGNED_DIGEST: u8 = 2;
+/// `authenticator.MACS_OF_DIGEST`.
+pub const MACS_OF_DIGEST: u8 = 3;
+/// `authenticator.DIGEST_PREFIX`.
+const DIGEST_PREFIX: u8 = 0xc1;
+
 /// From this size on it is quicker to compute several MACs of a payload at once.
 const MANY_BYTES_MIN: usize = 256;
 const AUTHENTICATION_BYTES_MAX: usize = 2048;
@@ -210,6 +217,19 @@ impl<'a> Envelope<'a> {
         reader.end()?;
         Some(Envelope { payload, authentication, attachments })
     }
+
+    /// If the authentication covers a request's digest: its last byte, and what stands before that (REQ-6).
+    pub fn of_digest(&self) -> Option<(u8, &'a [u8])> {
+        let (mark, proof) = self.authentication.split_last()?;
+        (proof.len() % MAC_BYTES == 0 && matches!(*mark, SIGNED_DIGEST | MACS_OF_DIGEST)).then_some((*mark, proof))
+    }
+}
+
+/// What is authenticated in the place of the request with this digest.
+pub fn in_place_of_request(digest: &Digest) -> [u8; 1 + DIGEST_BYTES] {
+    let mut covered = [DIGEST_PREFIX; 1 + DIGEST_BYTES];
+    covered[1..].copy_from_slice(digest);
+    covered
 }
 
 /// The frame of a payload with a vector of MACs, one for each key. An empty key is the sender's own, and has zeros.

@@ -25,7 +25,7 @@ from quorate.redis.engine.service import RedisService
 
 def panic():
     import quorate_native
-    quorate_native.Mailbox(bytes(32), (1, 1, 1), ([], []), None, None).learn(9, b"")
+    quorate_native.Mailbox(bytes(32), (1, 1, 1), ([], []), None, None, 0).learn(9, b"")
 
 class Treacherous(RedisService):
     def execute(self, operation, context):

@@ -1,6 +1,6 @@
 //! Limits the time that a replica spends on taking its state over from Python.
 //!
-//! Each take-over copies and hashes all waiting requests, which may be many megabytes. A liar can ask for one with two
+//! Each take-over copies all waiting requests, which may be many megabytes. A liar can ask for one with two
 //! small messages: one that only Python handles, and a vote. So take-overs are paid from an allowance, which grows with
 //! time and with each turn that the compiled rules save Python. While it is used up, Python's rules keep the state.
 //!

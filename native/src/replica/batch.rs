@@ -22,8 +22,8 @@ pub struct Request {
 }
 
 impl Request {
-    /// None: Python has to read it.
-    pub fn read(frame: Bytes) -> Option<Arc<Self>> {
+    /// It is hashed unless its digest is known. None: Python has to read it.
+    pub fn read(frame: Bytes, digest: Option<Digest>) -> Option<Arc<Self>> {
         let envelope = Envelope::read(&frame)?;
         let request = wire::Request::read(envelope.payload)?;
         if !envelope.attachments.is_empty() || frame.len() == DIGEST_BYTES {
@@ -35,7 +35,7 @@ impl Request {
             session: *session,
             timestamp: *timestamp,
             operations: operations.len(),
-            digest: request_digest(envelope.payload),
+            digest: digest.unwrap_or_else(|| request_digest(envelope.payload)),
             payload: frame.slice_ref(envelope.payload),
             frame: frame.clone(),
         }))
@@ -123,7 +123,7 @@ impl Proposal {
         for entry in batch.requests {
             entries.push(match Digest::try_from(entry) {
                 Ok(digest) => Entry::Apart(digest),
-                Err(_) => Entry::Here(Request::read(data.slice_ref(entry))?),
+                Err(_) => Entry::Here(Request::read(data.slice_ref(entry), None)?),
             });
         }
         let digest = batch_digest(batch.time, entries.iter().map(Entry::digest));

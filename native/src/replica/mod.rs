@@ -382,8 +382,8 @@ impl Replica {
             return Ok(Some(known.clone()));
         }
         let mut requests = Vec::new();
-        for frame in field(batch, 3)?.cast::<PyTuple>()?.iter() {
-            let Some(request) = self.read_request(&frame)? else { return Ok(None) };
+        for (frame, digest) in field(batch, 3)?.cast::<PyTuple>()?.iter().zip(field(batch, 4)?.cast::<PyTuple>()?) {
+            let Some(request) = self.read_request(&frame, &digest)? else { return Ok(None) };
             requests.push(request);
         }
         let batch = Arc::new(Batch::new(digest, field(batch, 1)?.extract()?, requests));

@@ -6,11 +6,12 @@ use bytes::Bytes;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use super::batch::{Batch, Entry, Proposal};
+use super::batch::{request_digest, Batch, Entry, Proposal};
 use super::state::{count, Parked, Phase};
 use super::{Replica, Stop, Turn};
 use crate::python::get;
-use crate::wire::{is_authentic, Digest, Envelope, Read, Request, Vote, MAC_BYTES, PREPARE, PRE_PREPARE};
+use crate::wire::{in_place_of_request, is_authentic, Digest, Envelope, Read, Request, Vote};
+use crate::wire::{MAC_BYTES, PREPARE, PRE_PREPARE, SIGNED_DIGEST};
 
 /// Smaller batches than this part of the largest are not counted (PP-6, `admission.SMALL_PART`).
 pub const SMALL_PART: usize = 16;
@@ -31,9 +32,9 @@ impl Replica {
             return self.take_in(py, now, wall, |this| this.on_message(py, frame, &envelope, &vote));
         }
         match Request::read(envelope.payload) {
-            Some(request) if envelope.attachments.is_empty() => {
-                self.take_in(py, now, wall, |this| this.on_request(py, frame, &request))
-            }
+            Some(request) if envelope.attachments.is_empty() => self.take_in(py, now, wall, |this| {
+                Ok(this.accepts_form(&envelope) && this.on_request(py, frame, &request, None)?)
+            }),
             None if envelope.attachments.is_empty() => {
                 let Some(read) = Read::read(envelope.payload) else { return Ok(false) };
                 self.take_in(py, now, wall, |this| this.on_read(py, &read, envelope.payload, frame.len()))
@@ -64,7 +65,7 @@ impl Replica {
                     return Ok(false);
                 }
                 return self.take_in(py, now, wall, |this| {
-                    Ok(this.has_clients_mac(py, &envelope, read.client)?
+                    Ok(this.has_clients_mac(py, read.client, envelope.payload, envelope.authentication)?
                         && this.on_read(py, &read, envelope.payload, frame.len())?)
                 });
             };
@@ -73,7 +74,10 @@ impl Replica {
                 return Ok(false);
             }
             return self.take_in(py, now, wall, |this| {
-                Ok(this.is_of_client(py, &envelope, request.client)? && this.on_request(py, frame, &request)?)
+                let digest = this.digest_of(&request, envelope.payload);
+                Ok(this.accepts_form(&envelope)
+                    && this.is_of_client(py, &envelope, request.client, &digest)?
+                    && this.on_request(py, frame, &request, Some(digest))?)
             });
         };
         // A PRE-PREPARE may be passed on by others.
@@ -111,27 +115,54 @@ impl Replica {
         mac.is_some_and(|mac| is_authentic(key, envelope.payload, mac))
     }
 
+    /// The digest of a request. A copy of one that waits here is not hashed again.
+    fn digest_of(&self, request: &Request<'_>, payload: &[u8]) -> Digest {
+        match self.state.waiting.entries.get(&(*request.client, request.session)) {
+            Some(waiting) if waiting.payload == payload => waiting.digest,
+            _ => request_digest(payload),
+        }
+    }
+
+    /// `admission.accept_form` (REQ-6).
+    fn accepts_form(&self, envelope: &Envelope<'_>) -> bool {
+        self.state.takes_digests || envelope.of_digest().is_none()
+    }
+
     /// Whether a request has its client's signature, or its client's MAC for this replica if clients use MACs. False:
     /// Python has to find out.
-    fn is_of_client(&mut self, py: Python<'_>, envelope: &Envelope<'_>, client: &Digest) -> PyResult<bool> {
+    fn is_of_client(
+        &mut self,
+        py: Python<'_>,
+        envelope: &Envelope<'_>,
+        client: &Digest,
+        digest: &Digest,
+    ) -> PyResult<bool> {
         let Some(keyring) = &self.keyring else { return Ok(false) };
-        if !keyring.requests_have_macs && !self.python.settings.replica_keys.contains(client) {
-            return Ok(self.signatures.is_certain(client, envelope.payload, envelope.authentication));
+        if self.python.settings.replica_keys.contains(client) {
+            return Ok(false);
         }
-        Ok(keyring.requests_have_macs && self.has_clients_mac(py, envelope, client)?)
+        match (envelope.of_digest(), keyring.requests_have_macs) {
+            (Some((SIGNED_DIGEST, signature)), _) => Ok(self.signatures.is_certain(client, digest, None, signature)),
+            (Some((_, macs)), true) => self.has_clients_mac(py, client, &in_place_of_request(digest), macs),
+            (Some(_), false) => Ok(false),
+            (None, true) => self.has_clients_mac(py, client, envelope.payload, envelope.authentication),
+            (None, false) => {
+                Ok(self.signatures.is_certain(client, digest, Some(envelope.payload), envelope.authentication))
+            }
+        }
     }
 
     /// Whether a vector of MACs has the client's MAC for this replica.
-    fn has_clients_mac(&mut self, py: Python<'_>, envelope: &Envelope<'_>, client: &Digest) -> PyResult<bool> {
-        if envelope.authentication.len() != self.python.settings.replica_count as usize * MAC_BYTES
+    fn has_clients_mac(&mut self, py: Python<'_>, client: &Digest, covered: &[u8], macs: &[u8]) -> PyResult<bool> {
+        if macs.len() != self.python.settings.replica_count as usize * MAC_BYTES
             || self.python.settings.replica_keys.contains(client)
         {
             return Ok(false);
         }
         let place = self.python.settings.replica as usize * MAC_BYTES;
-        let mac = &envelope.authentication[place..place + MAC_BYTES];
+        let mac = &macs[place..place + MAC_BYTES];
         let keys = self.client_keys(py, client)?;
-        Ok(keys.is_some_and(|(from_client, _)| is_authentic(from_client, envelope.payload, mac)))
+        Ok(keys.is_some_and(|(from_client, _)| is_authentic(from_client, covered, mac)))
     }
 
     /// `admission.first_unauthentic_request` (PP-3). Those before `begin` are not looked at.
@@ -141,11 +172,15 @@ impl Replica {
                 continue;
             }
             let envelope = Envelope::read(&request.frame).expect("the frame was read before");
-            if self.is_of_client(py, &envelope, &request.client)? {
+            if !self.accepts_form(&envelope) {
+                return Ok(Some(place));
+            }
+            if self.is_of_client(py, &envelope, &request.client, &request.digest)? {
                 continue;
             }
             let authenticator = get!(self.python.objects.core.bind(py), auth);
-            match authenticator.call_method1(pyo3::intern!(py, "open"), (PyBytes::new(py, &request.frame),)) {
+            let held = (PyBytes::new(py, &request.frame), PyBytes::new(py, &request.digest));
+            match authenticator.call_method1(pyo3::intern!(py, "open"), held) {
                 Ok(_) => (),
                 Err(error) if is_refusal(py, &error)? => return Ok(Some(place)),
                 Err(error) => return Err(error.into()),

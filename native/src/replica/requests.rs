@@ -16,7 +16,13 @@ use crate::wire::{self, Digest, PRE_PREPARE};
 
 impl Replica {
     /// `normal_case.on_request`, for a request of an open session; false: Python has to look at it.
-    pub fn on_request(&mut self, py: Python<'_>, frame: &[u8], request: &wire::Request<'_>) -> Turn<bool> {
+    pub fn on_request(
+        &mut self,
+        py: Python<'_>,
+        frame: &[u8],
+        request: &wire::Request<'_>,
+        digest: Option<Digest>,
+    ) -> Turn<bool> {
         if request.session == 0
             || request.operations.is_empty()
             || frame.len() > self.python.settings.request_bytes_max
@@ -30,7 +36,7 @@ impl Replica {
             Some(last) if last > request.timestamp => return Ok(true),
             _ => (),
         }
-        let Some(request) = Request::read(Bytes::copy_from_slice(frame)) else { return Ok(false) };
+        let Some(request) = Request::read(Bytes::copy_from_slice(frame), digest) else { return Ok(false) };
         let is_new = self.state.waiting.add(&request, false, &self.python.settings.waiting);
         self.state.waiting_is_changed |= is_new;
         if !self.is_primary() {

@@ -224,6 +224,7 @@ pub struct State {
     pub time: AgreedTime,
     pub seed: Digest,
     pub state_format: u64,
+    pub takes_digests: bool,
     pub answered: Ordered<Session, Answered>,
     /// By session its last large results, with their digest.
     pub large_results: Ordered<Session, (Digest, Arc<Results>)>,

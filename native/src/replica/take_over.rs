@@ -107,6 +107,7 @@ impl Replica {
             time: AgreedTime { now: field(&time, 0)?.extract()?, proposed: field(&time, 1)?.extract()? },
             seed: read!(tables, seed),
             state_format: read!(tables, state_format),
+            takes_digests: read!(core, takes_digests),
             promised: read!(reads, promised),
             attempts: Attempts::read(&self.python, py)?,
             replay: Replay::read(&core)?,
@@ -184,11 +185,11 @@ impl Replica {
         Ok(())
     }
 
-    /// The request in a frame that Python holds. None: only Python can read it.
-    pub fn read_request(&mut self, frame: &Object<'_>) -> PyResult<Option<Arc<Request>>> {
+    /// The request in a frame that Python holds, with its digest. None: only Python can read it.
+    pub fn read_request(&mut self, frame: &Object<'_>, digest: &Object<'_>) -> PyResult<Option<Arc<Request>>> {
         let frame = frame.cast::<PyBytes>()?.as_bytes();
         self.allowance.pay_for_frame(frame.len());
-        Ok(Request::read(Bytes::copy_from_slice(frame)))
+        Ok(Request::read(Bytes::copy_from_slice(frame), Some(digest.extract()?)))
     }
 
     fn read_waiting(&mut self, py: Python<'_>, state: &mut State) -> PyResult<bool> {
@@ -202,7 +203,7 @@ impl Replica {
         let mut waiting = WaitingRequests { total_bytes: read!(queue, total_bytes), ..WaitingRequests::default() };
         for (table, into) in [(&entries, &mut waiting.entries), (&earlier, &mut waiting.large.earlier)] {
             for (key, held) in table.iter() {
-                let Some(request) = self.read_request(&field(&held, 2)?)? else { return Ok(false) };
+                let Some(request) = self.read_request(&field(&held, 2)?, &field(&held, 1)?)? else { return Ok(false) };
                 into.insert(key.extract::<Session>()?, request);
             }
         }

@@ -2,13 +2,19 @@
 
 A MAC is keyed BLAKE2b over the message's bytes. Its key belongs to one cluster, incarnation, sender and receiver,
 and the bytes name the message's type. So nothing can be replayed in another place. A signature covers the same.
+
+A request has one of these forms of authentication (REQ-6). The odd length and the last byte tell them apart:
+
+    of its bytes     signature | vector of MACs | signature, 01 (where MACs are the rule)
+    of its digest    signature, 02 | vector of MACs, 03
+
+Replicas need the digest anyway, and Ed25519 over a large request costs many times as much.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from enum import Enum, auto
-from functools import partial
 from hashlib import blake2b
 from hmac import compare_digest
 from typing import TYPE_CHECKING, Any, Final
@@ -19,6 +25,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.ports import Opened
 from quorate.errors import AuthenticationFailed
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode, encode_envelope
+from quorate.messages.digests import FIRST_FORMAT_WITH_DIGESTS, request_digest
 from quorate.messages.protocol import (
     BackupPieces,
     Batches,
@@ -55,11 +62,19 @@ SIGNED_BYTES: Final = SIGNATURE_BYTES + len(_SIGNED)
 """The authentication of such a request."""
 KNOWN_CLIENTS_MAX: Final = 4096
 """For so many clients the keys are kept ready. Beyond that the oldest are derived again."""
-
+SIGNED_DIGEST: Final = 2
+MACS_OF_DIGEST: Final = 3
+DIGEST_PREFIX: Final = 0xC1
+"""Stands before a digest that is authenticated. msgpack does not use this byte, so no message begins with it, and
+neither form passes for the other."""
+DIRECT_BYTES_MAX: Final = 1024
+"""Up to this size a client authenticates the bytes of a request. Its digest would save nothing."""
+VERIFIED_MAX: Final = 4096
+"""So many signatures of requests are remembered, as copies come from the client and from each backup."""
 
 Check = Callable[[Any, Envelope], bool]
 """Checks whether an envelope's authentication is that of the sender whom the message names."""
-_FROM_CLIENTS: Final = frozenset({Request, Inspect, FetchBackup, Read, Await})
+_FROM_CLIENTS: Final = frozenset({Inspect, FetchBackup, Read, Await})
 _TO_CLIENTS: Final = (Reply, ReadReply, BackupPieces)
 """Those that name the client whom they are for."""
 
@@ -108,12 +123,23 @@ def policy_of(configuration: ClusterConfiguration) -> dict[type, Scheme]:
 
 
 def authentication_bytes(configuration: ClusterConfiguration) -> int:
-    """The longest authentication of a frame: a vector of MACs, or a signature."""
+    """The longest authentication of a frame: a vector of MACs, or a signature. The byte that marks MACs of a digest is
+    not counted: limits that older versions share follow from this, and all of them have that byte to spare."""
     return max(SIGNED_BYTES, MAC_BYTES * configuration.replica_count)
 
 
 def _mac(key: bytes, payload: bytes) -> bytes:
     return blake2b(payload, key=key, digest_size=MAC_BYTES).digest()
+
+
+def _digest_mark(authentication: bytes) -> int | None:
+    """The last byte of an authentication that covers a request's digest; None: it covers the bytes."""
+    is_marked = len(authentication) % MAC_BYTES == 1 and authentication[-1] in (SIGNED_DIGEST, MACS_OF_DIGEST)
+    return authentication[-1] if is_marked else None
+
+
+def _in_place_of_request(digest: bytes) -> bytes:
+    return bytes([DIGEST_PREFIX]) + digest
 
 
 class _Keys:
@@ -219,13 +245,16 @@ class ReplicaAuthenticator:
             Scheme.SINGLE: self._has_replicas_single_mac,
         }
         by_client: dict[Scheme, Check] = {
-            Scheme.SIGNATURE: self._is_signed_by_client,
             Scheme.VECTOR: self._has_clients_mac_in_vector,
             Scheme.SINGLE: self._has_clients_single_mac,
         }
         self._checks: dict[type, Check] = {
-            kind: (by_client if kind in _FROM_CLIENTS else by_replica)[scheme] for kind, scheme in self._policy.items()
+            kind: (by_client if kind in _FROM_CLIENTS else by_replica)[scheme]
+            for kind, scheme in self._policy.items()
+            if kind is not Request
         }
+        self._verified: set[bytes] = set()
+        """The digests of requests, each with an authentication whose signature holds."""
 
     @property
     def keys_from_replicas(self) -> list[bytes]:
@@ -273,10 +302,15 @@ class ReplicaAuthenticator:
         payload = encode(inspection)
         return encode_envelope(Envelope(payload, _mac(self._keys.client_keys(client)[1], payload)))
 
-    def open(self, frame: bytes) -> Opened:
+    def open(self, frame: bytes, digest: bytes = b"") -> Opened:
         """Check a frame (see `core.ports.Authenticator`)."""
         envelope = decode_envelope(frame)
         message = decode(envelope.payload)
+        if type(message) is Request:
+            digest = digest or request_digest(envelope.payload)
+            if not self._is_clients_request(message, envelope, digest):
+                raise AuthenticationFailed("Request is not authentic")
+            return Opened(message, envelope, frame, digest, _digest_mark(envelope.authentication) is not None)
         if not self._checks[type(message)](message, envelope):
             raise AuthenticationFailed(f"{type(message).__name__} is not authentic")
         return Opened(message, envelope, frame)
@@ -308,20 +342,43 @@ class ReplicaAuthenticator:
 
     def is_signed_request(self, frame: bytes) -> bool:
         """Whether the request in an authentic frame is signed (see `core.ports.Authenticator`)."""
-        is_policy = self._policy[Request] is Scheme.SIGNATURE
-        return is_policy or len(decode_envelope(frame).authentication) == SIGNED_BYTES
+        if not self.requests_have_macs:
+            return True
+        authentication = decode_envelope(frame).authentication
+        return len(authentication) == SIGNED_BYTES and authentication[-1] != MACS_OF_DIGEST
 
-    def _is_signed_by_client(self, message: Any, envelope: Envelope) -> bool:
-        return self._verifies(message, envelope.payload, envelope.authentication)
+    def _is_clients_request(self, request: Request, envelope: Envelope, digest: bytes) -> bool:
+        authentication = envelope.authentication
+        mark = _digest_mark(authentication)
+        if mark == MACS_OF_DIGEST:
+            covered = Envelope(_in_place_of_request(digest), authentication[:-1])
+            return self.requests_have_macs and self._has_clients_mac_in_vector(request, covered)
+        if mark is None and self.requests_have_macs and len(authentication) != SIGNED_BYTES:
+            return self._has_clients_mac_in_vector(request, envelope)
+        if digest + authentication in self._verified:
+            return True
+        if mark == SIGNED_DIGEST:
+            is_signed = self._verifies(request, _in_place_of_request(digest), authentication[:-1])
+        elif self.requests_have_macs:
+            is_signed = self._has_marked_signature(request, envelope)
+        else:
+            is_signed = self._verifies(request, envelope.payload, authentication)
+        if is_signed:
+            if len(self._verified) >= VERIFIED_MAX:
+                self._verified.clear()
+            self._verified.add(digest + authentication)
+        return is_signed
 
-    def _verifies(self, message: Any, payload: bytes, signature: bytes) -> bool:
-        return self._keys.client_verifier(message.client).verify(self._keys.domain + payload, signature)
+    def _verifies(self, message: Any, covered: bytes, signature: bytes) -> bool:
+        return self._keys.client_verifier(message.client).verify(self._keys.domain + covered, signature)
+
+    def _has_marked_signature(self, message: Any, envelope: Envelope) -> bool:
+        signature, mark = envelope.authentication[:SIGNATURE_BYTES], envelope.authentication[SIGNATURE_BYTES:]
+        return mark == _SIGNED and self._verifies(message, envelope.payload, signature)
 
     def _has_clients_mac_in_vector(self, message: Any, envelope: Envelope) -> bool:
-        authentication = envelope.authentication
-        if len(authentication) == SIGNED_BYTES:
-            is_marked = authentication.endswith(_SIGNED)
-            return is_marked and self._verifies(message, envelope.payload, authentication[:SIGNATURE_BYTES])
+        if len(envelope.authentication) == SIGNED_BYTES:
+            return self._has_marked_signature(message, envelope)
         if message.client in self._keys.replica_keys:
             return False  # a replica's own requests are signed, always
         return _matches(self._keys.client_keys(message.client)[0], envelope, self._own_place(envelope))
@@ -357,6 +414,31 @@ def _matches(key: bytes, envelope: Envelope, mac: bytes) -> bool:
     return bool(key) and compare_digest(_mac(key, envelope.payload), mac)
 
 
+class RequestForms:
+    """Authenticates a client's requests in the cheapest form that all replicas know (REQ-6)."""
+
+    def __init__(self, keys: _Keys, has_macs: bool, state_format: int) -> None:
+        self._keys = keys
+        self._has_macs = has_macs
+        self.uses_digests = state_format >= FIRST_FORMAT_WITH_DIGESTS
+        self.when_costly: Callable[[], None] | None = None
+        """Called when all bytes of a large request have to be authenticated."""
+
+    def authenticate(self, payload: bytes, is_signed: bool = False) -> bytes:
+        """The authentication of a request's bytes. With *is_signed* it is a signature even if the policy is MACs."""
+        is_large = len(payload) > DIRECT_BYTES_MAX
+        if is_large and self.uses_digests:
+            covered = _in_place_of_request(request_digest(payload))
+            marks = bytes([SIGNED_DIGEST]), bytes([MACS_OF_DIGEST])
+        else:
+            covered, marks = payload, (_SIGNED if self._has_macs else b"", b"")
+            if is_large and self.when_costly is not None:
+                self.when_costly()
+        if is_signed or not self._has_macs:
+            return self._keys.key_pair.sign(self._keys.domain + covered) + marks[0]
+        return decode_envelope(_seal_for_all(covered, self._keys.to_replicas)).authentication + marks[1]
+
+
 class ClientAuthenticator:
     """Seals a client's requests and opens the replies to it."""
 
@@ -364,7 +446,7 @@ class ClientAuthenticator:
         self.client_id = key_pair.public_key
         self._keys = _Keys(key_pair, configuration)
         self._policy = policy_of(configuration)
-        self._sign = partial(_sign, key_pair, self._keys.domain)
+        self.forms: Final = RequestForms(self._keys, self._policy[Request] is Scheme.VECTOR, configuration.state_format)
         """Compiled code keeps it. So it does not lead back here, as nobody would find that circle."""
         self._mailbox: Mailbox | None = None
 
@@ -392,21 +474,15 @@ class ClientAuthenticator:
 
             sizes = (replies_needed, quorum, separate_bytes)
             keys = (self._keys.from_replicas, self._keys.to_replicas)
-            sign = self._sign if self._policy[Request] is Scheme.SIGNATURE else None
-            self._mailbox = Mailbox(self.client_id, sizes, keys, sign, decode)
+            macs_up_to = DIRECT_BYTES_MAX if self._policy[Request] is Scheme.VECTOR else 0
+            self._mailbox = Mailbox(self.client_id, sizes, keys, self.forms.authenticate, decode, macs_up_to)
         return self._mailbox
 
     def seal(self, request: Request, is_signed: bool = False) -> bytes:
         """The frame of a request, for all replicas. With *is_signed* it is signed even if the policy is MACs
         (REQ-3)."""
         payload = encode(request)
-        if self._policy[Request] is Scheme.SIGNATURE:
-            authentication = self._sign(payload)
-        elif is_signed:
-            authentication = self._sign(payload) + _SIGNED
-        else:
-            return _seal_for_all(payload, self._keys.to_replicas)
-        return encode_envelope(Envelope(payload, authentication))
+        return encode_envelope(Envelope(payload, self.forms.authenticate(payload, is_signed)))
 
     def seal_question(self, question: Inspect | FetchBackup, receiver: int) -> bytes:
         """The frame of an INSPECT or a FETCH-BACKUP to one replica."""
@@ -434,10 +510,6 @@ class ClientAuthenticator:
         if not authentic or (not isinstance(message, Inspection) and message.client != self.client_id):
             raise AuthenticationFailed(f"{type(message).__name__} is not authentic")
         return message
-
-
-def _sign(key_pair: KeyPair, domain: bytes, payload: bytes) -> bytes:
-    return key_pair.sign(domain + payload)
 
 
 def _seal_for_all(payload: bytes, keys: list[bytes], attachments: tuple[bytes, ...] = ()) -> bytes:

@@ -28,6 +28,7 @@ from quorate.client.silence import START_THEM, Reach
 from quorate.client.single_reads import SingleReads
 from quorate.client.timeouts import INVOKE_SECONDS as INVOKE_SECONDS
 from quorate.client.timeouts import WithDefault, attempts, seconds_to_send, timeout_of
+from quorate.client.upgraded import UpgradeWatch
 from quorate.client.waiting import ClientLimits, Operation, Receiver, Waiting, bytes_of, deadline_after
 from quorate.client.watches import AsyncWatch
 from quorate.config import ClusterConfiguration
@@ -93,6 +94,7 @@ class AsyncClient:
             self._refused,
         )
         self._inspections = Inspections(self._authenticator, self._replicas)
+        self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self._inspections.ask)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
         self.access: Final = Administration(self._make_session, self._replicas.send)
         """The access table, for administrators. `quorate client` changes it through this."""
@@ -271,6 +273,7 @@ class AsyncClient:
 
     def close(self) -> None:
         """Close the links. Operations that are in progress fail with RequestFailed."""
+        self._upgrade.close()
         self._awaits.close()
         self._queries.close()
         self._coalescer.close()

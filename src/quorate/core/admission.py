@@ -50,6 +50,7 @@ OTHER: Final = "another digest was accepted"
 UNWANTED: Final = "nothing is missing"
 NOT_HELD: Final = "its checkpoint is not held here"
 UNSIGNED: Final = "not signed, of a client that has to sign"
+NEW_FORM: Final = "authenticated by its digest before `quorate upgrade`"
 NO_ADMINISTRATOR: Final = "of a client that is no administrator"
 TOO_MUCH: Final = "asks for more than its allowance"
 FAR_AHEAD: Final = "too large to be held so far ahead"
@@ -58,7 +59,7 @@ BATCHES_AHEAD: Final = 16
 SMALL_PART: Final = 16
 """Batches smaller than this part of the largest are not counted: a window full of them is no more."""
 _PAST: Final = {LEFT, DONE, KNOWN, OLDER, OUTDATED, RECOVERED}
-ORDINARY: Final = LAGS | _PAST | {FAR_AHEAD, UNWANTED, NOT_HELD, OWN, TOO_MUCH, UNSIGNED}
+ORDINARY: Final = LAGS | _PAST | {FAR_AHEAD, UNWANTED, NOT_HELD, OWN, TOO_MUCH, UNSIGNED, NEW_FORM}
 """Refusals that an honest network brings about. All others are incidents: somebody is wrong, or lies."""
 
 CARRIERS: Final = frozenset({PrePrepare, NewView, Batches, StatePieces})
@@ -104,6 +105,14 @@ def accept_frame(opened: Opened) -> Reason:
     if kind is ViewChange and len(envelope.payload) != len(encode(message)):
         return "longer than what it says"
     return None
+
+
+def accept_form(core: Core, request: Opened) -> Reason:
+    """REQ-6: a request that is authenticated by its digest counts once no replica of an older version can take part.
+    Such a replica finds it forged. If the others took it before, a client could end the view of any primary.
+
+    A replica that has not yet executed the change of the format refuses it for that long. It comes again."""
+    return NEW_FORM if request.is_by_digest and not core.takes_digests else None
 
 
 def accept_request(core: Core, message: Request, frame: bytes) -> Reason:
@@ -201,8 +210,10 @@ def first_unauthentic_request(core: Core, batch: OpenBatch, begin: int = 0) -> i
         if held is not None and held.digest == batch.digests[place]:
             continue
         try:
-            core.auth.open(batch.frames[place])
+            opened = core.auth.open(batch.frames[place], batch.digests[place])
         except (AuthenticationFailed, MalformedMessage):
+            return place
+        if accept_form(core, opened) is not None:
             return place
     return None
 

@@ -24,6 +24,7 @@ from quorate.core.state import Checkpoints, Mode, OwnRecovery, Pace, Reach, Scru
 from quorate.core.tables import ReplicatedTables
 from quorate.core.waiting import WaitingReads, WaitingRequests
 from quorate.errors import AuthenticationFailed
+from quorate.messages.digests import FIRST_FORMAT_WITH_DIGESTS
 from quorate.messages.protocol import (
     BackupPieces,
     Commit,
@@ -64,6 +65,8 @@ class Core:
         self.signs_everything: Final = configuration.settings.replica_authentication == "signature"
         self.keeps_claimed_nulls: Final = configuration.format == 1
         """See `new_view.compute_new_view`."""
+        self.configured_format: Final = configuration.state_format
+        """No version that lacks this format reads the cluster's configuration. A restored state may be older."""
         self.service: Final = service
         self.auth: Final = authenticator
         self.tracing: Final = tracing
@@ -162,6 +165,11 @@ class Core:
     def is_primary(self) -> bool:
         """Whether this replica leads the view that it is in."""
         return self.mode is Mode.NORMAL and self.primary == self.replica_id
+
+    @property
+    def takes_digests(self) -> bool:
+        """Whether all replicas can check a request that is authenticated by its digest (REQ-6)."""
+        return max(self.configured_format, self.tables.state_format) >= FIRST_FORMAT_WITH_DIGESTS
 
     @property
     def status_interval(self) -> int:

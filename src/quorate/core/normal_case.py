@@ -18,7 +18,7 @@ from quorate.core.tables import Results
 from quorate.core.waiting import Waiting
 from quorate.errors import MalformedMessage, require
 from quorate.messages.codec import encode_batch, without_attachments
-from quorate.messages.digests import batch_digest, request_digest, results_bytes
+from quorate.messages.digests import batch_digest, results_bytes
 from quorate.messages.protocol import (
     Batch,
     Commit,
@@ -36,7 +36,7 @@ def on_request(core: Core, opened: Opened) -> None:
     (OSDI'99 4.1)."""
     request = opened.message
     assert isinstance(request, Request)
-    reason = admission.accept_request(core, request, opened.frame)
+    reason = admission.accept_form(core, opened) or admission.accept_request(core, request, opened.frame)
     if reason is not None:
         admission.note_refusal(core, "REQUEST", reason, request.client.hex()[:8])
         if reason is admission.NO_ADMINISTRATOR:
@@ -44,7 +44,7 @@ def on_request(core: Core, opened: Opened) -> None:
         return
     if answer_executed(core, request):
         return
-    waiting = Waiting(request, request_digest(opened.envelope.payload), opened.frame)
+    waiting = Waiting(request, opened.digest, opened.frame)
     is_new = core.waiting.add(waiting)
     if core.mode is Mode.NORMAL and not core.is_primary:
         if is_new:

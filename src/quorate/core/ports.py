@@ -135,6 +135,10 @@ class Opened(NamedTuple):
     message: Message
     envelope: Envelope
     frame: bytes
+    digest: bytes = b""
+    """Of a request: its digest."""
+    is_by_digest: bool = False
+    """Whether it is a request whose authentication covers that digest, and not its bytes (REQ-6)."""
 
 
 class Authenticator(Protocol):
@@ -144,8 +148,9 @@ class Authenticator(Protocol):
     def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
         """The frame of a message. `receiver` is needed if the message has one MAC for one replica."""
 
-    def open(self, frame: bytes) -> Opened:
-        """Check a frame. Raises MalformedMessage or AuthenticationFailed."""
+    def open(self, frame: bytes, digest: bytes = b"") -> Opened:
+        """Check a frame. *digest* is that of the request in it, if the caller has computed it. Raises MalformedMessage
+        or AuthenticationFailed."""
 
     def is_signed_request(self, frame: bytes) -> bool:
         """Whether the request in an authentic frame is signed. Then every replica finds it authentic. MACs may hold

@@ -12,11 +12,16 @@ from quorate.messages.protocol import Batch
 DIGEST_BYTES: Final = 32
 WHOLE_BYTES_MAX: Final = 256
 """Results up to this size are always sent whole: a digest would save little."""
+FIRST_FORMAT_WITH_DIGESTS: Final = 3
+"""In a cluster with this format of the state or a later one, every replica can check a request that is authenticated
+by its digest (REQ-6)."""
 
 
 def request_digest(payload: bytes) -> bytes:
     """The digest of a request's bytes, without their authentication."""
-    return sha256(b"quorate request" + payload).digest()
+    digest = sha256(b"quorate request")
+    digest.update(payload)  # which may be too large to be copied for this
+    return digest.digest()
 
 
 def batch_digest(time: int, request_digests: list[bytes]) -> bytes:

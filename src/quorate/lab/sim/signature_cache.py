@@ -38,11 +38,11 @@ class Remembering:
         """Take another replica's new half."""
         self.inner.learn(replica, half)
 
-    def open(self, frame: bytes) -> Opened:
+    def open(self, frame: bytes, digest: bytes = b"") -> Opened:
         """Check a frame."""
         known = self._known.get(frame)
         if known is None:
-            known = self.inner.open(frame)
+            known = self.inner.open(frame, digest)
             if self.inner.is_signed(known.message):
                 if len(self._known) >= SIGNED_MAX:
                     self._known.clear()

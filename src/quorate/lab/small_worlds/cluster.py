@@ -45,7 +45,7 @@ class SymbolicAuthenticator:
             raise AuthenticationFailed(f"{self._owner!r} cannot seal a message of {author_of(message)!r}")
         return encode_envelope(Envelope(encode(message), _name(self._owner), attachments))
 
-    def open(self, frame: bytes) -> Opened:
+    def open(self, frame: bytes, digest: bytes = b"") -> Opened:
         """Check a frame. Whoever it names has sealed it."""
         return opened_of(frame)
 
@@ -74,7 +74,7 @@ def opened_of(frame: bytes) -> Opened:
     message = decode(envelope.payload)
     if envelope.authentication != _name(author_of(message)):
         raise AuthenticationFailed("sealed by somebody else")
-    return Opened(message, envelope, frame)
+    return Opened(message, envelope, frame, request_digest(envelope.payload) if isinstance(message, Request) else b"")
 
 
 def _name(author: int | bytes) -> bytes:
@@ -149,6 +149,6 @@ def batches_of(bounds: Bounds) -> dict[bytes, tuple[str, bytes]]:
     for number in range(bounds.requests):
         request = request_of(number)
         for wall in sorted({bounds.wall_of(replica) for replica in range(REPLICAS)}):
-            digest = batch_digest(wall, [request_digest(request.envelope.payload)])
+            digest = batch_digest(wall, [request.digest])
             batches[digest] = ("abcd"[len(batches) - 1], encode_batch(Batch(wall, (request.frame,))))
     return batches

@@ -1,0 +1,60 @@
+"""Finds out when a cluster that began with an older version is upgraded, so that large requests get cheap (REQ-6)."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Final
+
+from quorate.auth.authenticator import RequestForms
+from quorate.core.quorum import quorums_of
+from quorate.errors import RequestFailed
+from quorate.messages.digests import FIRST_FORMAT_WITH_DIGESTS
+
+ASK_SECONDS: Final = 5.0
+"""A replica is asked at most so often, and has so long to answer."""
+
+
+class UpgradeWatch:
+    """Asks the replicas for the format of their state, while large requests are sent in the costly form.
+
+    f + 1 equal answers would prove the format, which never falls. It takes a quorum, so that few replicas are left
+    that have yet to execute the change."""
+
+    def __init__(
+        self, forms: RequestForms, replica_count: int, inspect: Callable[[int], Awaitable[dict[str, object]]]
+    ) -> None:
+        self._forms = forms
+        self._quorums = quorums_of(replica_count)
+        self._inspect = inspect
+        self._loop = asyncio.get_running_loop()
+        self._upgraded: set[int] = set()
+        self._asked: dict[int, asyncio.Task[None]] = {}
+        self._next_round = 0.0
+        forms.when_costly = self._ask_all
+
+    def close(self) -> None:
+        """Ask no more."""
+        self._forms.when_costly = None
+        self._give_up()
+
+    def _give_up(self) -> None:
+        while self._asked:
+            self._asked.popitem()[1].cancel()
+
+    def _ask_all(self) -> None:
+        if self._loop.time() < self._next_round:
+            return
+        self._next_round = self._loop.time() + ASK_SECONDS
+        self._give_up()
+        for replica in set(range(self._quorums.replica_count)) - self._upgraded:
+            self._asked[replica] = self._loop.create_task(self._ask(replica))
+
+    async def _ask(self, replica: int) -> None:
+        with suppress(RequestFailed):
+            state_format = (await self._inspect(replica)).get("state_format")
+            if isinstance(state_format, int) and state_format >= FIRST_FORMAT_WITH_DIGESTS:
+                self._upgraded.add(replica)
+        if len(self._upgraded) >= self._quorums.quorum:
+            self._forms.uses_digests = True
