@@ -28,7 +28,7 @@ const DIGEST_PREFIX: u8 = 0xc1;
 const MANY_BYTES_MIN: usize = 256;
 const AUTHENTICATION_BYTES_MAX: usize = 2048;
 const ATTACHMENTS_MAX: usize = 4096;
-const OPERATIONS_MAX: usize = 4096;
+pub const OPERATIONS_MAX: usize = 4096;
 pub const READ_OPERATIONS_MAX: usize = 512;
 const REQUESTS_MAX: usize = 1024;
 const REPLICAS_MAX: u64 = 64;
@@ -481,10 +481,14 @@ impl<'a> Batch<'a> {
     pub fn write(&self) -> Vec<u8> {
         let size: usize = self.requests.iter().map(|request| request.len() + 5).sum();
         let mut data = Writer::with_capacity(size + 16);
-        data.array(2).natural(self.time).array(self.requests.len());
-        for request in &self.requests {
-            data.bytes(request);
-        }
+        self.append_to(&mut data);
         data.data
+    }
+
+    pub fn append_to(&self, writer: &mut Writer) {
+        writer.array(2).natural(self.time).array(self.requests.len());
+        for request in &self.requests {
+            writer.bytes(request);
+        }
     }
 }

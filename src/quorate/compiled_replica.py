@@ -195,6 +195,6 @@ def _depth_under(rules: Callable[[Core], Callable[[Core, int, OpenBatch], object
     )
     core = Core(0, configuration, probe, None, tracing=False)  # type: ignore[arg-type]
     core.tables._rows[_KEY] = ClientRow(SessionRow(0, 0, ()), {1: SessionRow(0, 0, ())})
-    batch = OpenBatch(bytes(32), 1, (Request(_KEY, 1, 1, (b"",)),), (b"",), (bytes(32),), b"")
+    batch = OpenBatch(bytes(32), 1, (b"",), (bytes(32),), 0, (Request(_KEY, 1, 1, (b"",)),))
     rules(core)(core, 1, batch)
     return probe.depth

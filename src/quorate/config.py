@@ -34,6 +34,7 @@ receivers would always have given up the keys of that STATUS already."""
 
 
 OPERATION_WORK_MS: Final = 1000
+CHECKPOINT_BYTES: Final = 32 << 20
 
 
 class Settings(Struct, frozen=True, forbid_unknown_fields=True):
@@ -103,6 +104,9 @@ class Settings(Struct, frozen=True, forbid_unknown_fields=True):
     operation_work_ms: Annotated[int, Meta(ge=1, le=600_000)] = OPERATION_WORK_MS
     """Redis: the budget of work for one command, script or transaction, from format 3 of the state on. Work is counted,
     not timed, in about the time that it takes."""
+    checkpoint_bytes: Annotated[int, Meta(ge=1024)] = CHECKPOINT_BYTES
+    """The primary brings the next checkpoint forward when it has proposed so many bytes since the last (CP-6). Replicas
+    hold requests until a checkpoint is stable, so this bounds their memory."""
 
     @property
     def window(self) -> int:
@@ -141,6 +145,7 @@ SETTING_COMMENTS: Final = {
     "slow_primary_factor": "leave a primary that proposes so many times later than agreement takes; 0: never",
     "transport": '"tcp", or "tls": TLS 1.3, every member with a certificate; docs/operations/cluster.md',
     "operation_work_ms": "Redis: how much work one command, script or transaction may need; counted, not timed",
+    "checkpoint_bytes": "a checkpoint also after so many bytes of requests; bounds the memory that they take",
 }
 """What `cluster.toml` says beside each setting."""
 
@@ -176,6 +181,7 @@ SETTING_CLASSES: Final[dict[str, SettingClass]] = {
     "slow_primary_factor": "local",
     "transport": "restart",
     "operation_work_ms": "fixed",
+    "checkpoint_bytes": "local",
 }
 """How each setting can be changed. `local`: at one replica after the other. `restart`: at all members, while they are
 stopped. `fixed`: stored votes or their execution depend on it, so a replica takes a change only if it holds none that
@@ -185,10 +191,8 @@ do (`runtime.changed_settings`)."""
 def stated_settings(settings: Settings) -> dict[str, object]:
     """The settings as files and fingerprints have them. One that older versions do not know is left out while it has
     its default, so that they can read the file, and a cluster keeps its fingerprint."""
-    values = structs.asdict(settings)
-    if settings.operation_work_ms == OPERATION_WORK_MS:
-        del values["operation_work_ms"]
-    return values
+    newer = {"operation_work_ms": OPERATION_WORK_MS, "checkpoint_bytes": CHECKPOINT_BYTES}
+    return {name: value for name, value in structs.asdict(settings).items() if newer.get(name) != value}
 
 
 class Member(Struct, frozen=True, forbid_unknown_fields=True):

@@ -18,6 +18,7 @@ from quorate.core.state import Mode
 from quorate.core.tables import ReplicatedTables
 from quorate.lab.sim.plan import ClientPlan, Pause, Plan
 from quorate.messages.codec import Envelope, decode_envelope, encode_envelope
+from quorate.messages.digests import request_digest
 from quorate.messages.protocol import Commit, Decided, Outcome, Prepare, PrePrepare, Request
 from quorate.messages.protocol import Status as StatusMessage
 
@@ -162,9 +163,7 @@ def retry_across_a_view() -> None:
     frame = stage.request((b"add 1",), stage._session, 1)
     core = stage.core(1)
     waiting = normal_case.Waiting(stage.authenticators[1].open(frame).message, b"d" * 32, frame)  # type: ignore[arg-type]
-    normal_case.propose_batch(
-        core, [waiting._replace(digest=normal_case.request_digest(decode_envelope(frame).payload))]
-    )
+    normal_case.propose_batch(core, [waiting._replace(digest=request_digest(decode_envelope(frame).payload))])
     stage.settle(1)
     stage.run()
     stage.assert_recovers()

@@ -14,7 +14,7 @@ BACKUP, LIAR = 1, 3
 
 
 class Victim:
-    """A compiled backup at which so many requests of 100 KB wait."""
+    """A compiled backup at which so many requests of 4,000 operations wait."""
 
     def __init__(self, waiting: int) -> None:
         group = self.group = Group()
@@ -24,7 +24,7 @@ class Victim:
         )
         client = group.clients[0]
         for session in range(waiting):
-            self.hear(client.seal(Request(client.client_id, 5000 + session, 1, (bytes(100_000),))))
+            self.hear(client.seal(Request(client.client_id, 5000 + session, 1, (bytes(25),) * 4000)))
         assert self.replica.report().waiting_requests == waiting
 
     def hear(self, frame: bytes) -> None:
@@ -37,7 +37,7 @@ class Victim:
         return self.replica.take(liar.seal(Prepare(0, 9, bytes(32), LIAR)), LIAR, b"", self.group.now, self.group.wall)
 
 
-@pytest.mark.parametrize(("waiting", "most"), [(0, 501), (40, 3)])
+@pytest.mark.parametrize(("waiting", "most"), [(0, 501), (40, 6)])
 def test_python_keeps_the_state_while_a_liar_alternates_and_hands_it_over_later(waiting: int, most: int) -> None:
     victim = Victim(waiting)
     assert 0 < sum(victim.is_made_to_take_over() for _ in range(1000)) <= most

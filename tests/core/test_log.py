@@ -77,7 +77,7 @@ def test_history_is_bounded_by_numbers_and_bytes() -> None:
     assert list(log.history) == list(range(32, 40))
     assert set(log.batches) == {past.digest for past in log.history.values()}
     assert log._history_bytes == sum(len(batch(number).data) for number in log.history)
-    big = OpenBatch(X, 1, (), (), (), bytes(HISTORY_BYTES_MAX + 1))
+    big = OpenBatch(X, 1, (), (), HISTORY_BYTES_MAX + 1)
     log.hold(big, 40)
     log.slot(40).decided = X
     log.move_low_watermark(40)

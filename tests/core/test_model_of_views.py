@@ -85,7 +85,7 @@ class Rules:
             core.log.prepared_claims[NUMBER] = PreparedClaim(NUMBER, *local.prepared)
         core.log.pre_prepared_claims[NUMBER] = dict(local.pre_prepared)
         for digest in self.digests:
-            core.log.hold(OpenBatch(digest, 0, (), (), (), b""), NUMBER)
+            core.log.hold(OpenBatch(digest, 0, (), (), 0), NUMBER)
         return core
 
     def local(self, core: Core, before: Local) -> Local:

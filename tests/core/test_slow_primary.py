@@ -7,6 +7,7 @@ from collections import deque
 import pytest
 from msgspec.structs import replace
 
+from core.compiled import BOTH_RULES
 from core.group import Group
 from quorate.auth.authenticator import MAC_BYTES
 from quorate.config import Settings
@@ -24,8 +25,8 @@ WHILE = SETTINGS.view_change_timeout_max_ms * MILLISECOND
 class Slow:
     """A group whose primaries propose late."""
 
-    def __init__(self, settings: Settings = SETTINGS, replica_count: int = 4) -> None:
-        self.group = Group(replica_count, settings)
+    def __init__(self, settings: Settings = SETTINGS, replica_count: int = 4, rules=None) -> None:
+        self.group = Group(replica_count, settings, rules=rules)
         self.sessions = [self.group.open_session(client, timestamp=1 + client) for client in range(2)]
         self.timestamp = 0
         self.held: list[tuple[int, int, Message, bytes]] = []
@@ -39,10 +40,10 @@ class Slow:
         self.held.append((sender, receiver, message, batch.data))
         return False
 
-    def ask(self, delay: int, *receivers: int, client: int = 0) -> None:
+    def ask(self, delay: int, *receivers: int, client: int = 0, operation: bytes = b"add 1") -> None:
         """One request, to all by default; what the primary proposes arrives after so many milliseconds."""
         self.timestamp += 1
-        self.group.submit(self.group.request((b"add 1",), self.sessions[client], self.timestamp, client), *receivers)
+        self.group.submit(self.group.request((operation,), self.sessions[client], self.timestamp, client), *receivers)
         self.group.now += delay * MILLISECOND
         self.group.wall += delay * MILLISECOND
         held, self.held = self.held, []
@@ -74,6 +75,16 @@ def test_timer_5_one_that_proposes_as_fast_as_the_others_agree_stays() -> None:
     for _ in range(5 * GAPS):
         slow.ask(4)
     assert slow.views == {0}
+
+
+@BOTH_RULES
+@pytest.mark.parametrize(("delay", "view"), [(45, 0), (55, 1)])
+def test_timer_5_the_primary_has_time_to_receive_and_write_large_requests(rules, delay, view) -> None:
+    """Half a mebibyte excuses 40 ms, and 10 ms are nobody's fault."""
+    slow = Slow(rules=rules)
+    for _ in range(GAPS):
+        slow.ask(delay, operation=bytes(512 << 10))
+    assert slow.views == {view}
 
 
 def test_timer_5_it_can_be_turned_off() -> None:

@@ -1,6 +1,6 @@
 //! Limits the time that a replica spends on taking its state over from Python.
 //!
-//! Each take-over copies all waiting requests, which may be many megabytes. A liar can ask for one with two
+//! Each take-over reads all waiting requests, and copies parked proposals. A liar can ask for one with two
 //! small messages: one that only Python handles, and a vote. So take-overs are paid from an allowance, which grows with
 //! time and with each turn that the compiled rules save Python. While it is used up, Python's rules keep the state.
 //!
@@ -8,8 +8,9 @@
 
 /// What it costs to take over a state without requests, and to give it back.
 const TAKE_OVER: i64 = 20;
-/// What each request adds to that, besides its bytes.
+/// What each request adds to that, besides its operations. The same for a proposal and its bytes.
 const FRAME: i64 = 3;
+const OPERATIONS_PER_MICROSECOND: i64 = 100;
 const BYTES_PER_MICROSECOND: i64 = 1000;
 /// What the cheapest turn saves when it is compiled.
 const TURN: i64 = 20;
@@ -38,8 +39,13 @@ impl Allowance {
         self.spent += TAKE_OVER;
     }
 
-    /// A request or a proposal of so many bytes is read from Python.
-    pub fn pay_for_frame(&mut self, bytes: usize) {
+    /// A request with so many operations is read from Python. Its bytes are neither copied nor hashed.
+    pub fn pay_for_request(&mut self, operations: usize) {
+        self.spent += FRAME + operations as i64 / OPERATIONS_PER_MICROSECOND;
+    }
+
+    /// A proposal of so many bytes is read from Python.
+    pub fn pay_for_proposal(&mut self, bytes: usize) {
         self.spent += FRAME + bytes as i64 / BYTES_PER_MICROSECOND;
     }
 

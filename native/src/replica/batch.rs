@@ -1,11 +1,14 @@
 //! Requests and batches as the rules hold them: `core.log.OpenBatch` and `core.log.Slim`.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedBytes;
+use pyo3::types::PyBytes;
 use sha2::{Digest as _, Sha256};
 
-use crate::wire::{self, Digest, Envelope, DIGEST_BYTES};
+use crate::wire::{self, Digest, Envelope, Writer, DIGEST_BYTES};
 
 /// The session of a client.
 pub type Session = (Digest, u64);
@@ -19,11 +22,17 @@ pub struct Request {
     pub frame: Bytes,
     pub payload: Bytes,
     pub operations: usize,
+    /// The object that owns the frame, unless that is a part of a proposal. So Python and Rust hold one copy together.
+    owner: Option<Py<PyBytes>>,
 }
 
 impl Request {
     /// It is hashed unless its digest is known. None: Python has to read it.
-    pub fn read(frame: Bytes, digest: Option<Digest>) -> Option<Arc<Self>> {
+    pub fn read(frame: Bound<'_, PyBytes>, digest: Option<Digest>) -> Option<Arc<Self>> {
+        Self::new(Bytes::from_owner(PyBackedBytes::from(frame.clone())), digest, Some(frame.unbind()))
+    }
+
+    fn new(frame: Bytes, digest: Option<Digest>, owner: Option<Py<PyBytes>>) -> Option<Arc<Self>> {
         let envelope = Envelope::read(&frame)?;
         let request = wire::Request::read(envelope.payload)?;
         if !envelope.attachments.is_empty() || frame.len() == DIGEST_BYTES {
@@ -38,7 +47,12 @@ impl Request {
             digest: digest.unwrap_or_else(|| request_digest(envelope.payload)),
             payload: frame.slice_ref(envelope.payload),
             frame: frame.clone(),
+            owner,
         }))
+    }
+
+    pub fn frame_in_python<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
+        self.owner.as_ref().map_or_else(|| PyBytes::new(py, &self.frame), |owner| owner.bind(py).clone())
     }
 
     pub fn key(&self) -> Session {
@@ -52,25 +66,22 @@ pub struct Batch {
     pub time: u64,
     pub requests: Vec<Arc<Request>>,
     pub size: usize,
-    data: OnceLock<Bytes>,
 }
 
 impl Batch {
     pub fn new(digest: Digest, time: u64, requests: Vec<Arc<Request>>) -> Self {
         let size = batch_size(time, requests.iter().map(|request| request.frame.len()));
-        Batch { digest, time, requests, size, data: OnceLock::new() }
+        Batch { digest, time, requests, size }
     }
 
-    /// The bytes of `messages.protocol.Batch`.
-    pub fn data(&self) -> &Bytes {
-        self.data.get_or_init(|| {
-            let requests = self.requests.iter().map(|request| &request.frame[..]).collect();
-            wire::Batch { time: self.time, requests }.write().into()
-        })
+    /// Appends the bytes of `messages.protocol.Batch`.
+    pub fn write(&self, writer: &mut Writer) {
+        let requests = self.requests.iter().map(|request| &request.frame[..]).collect();
+        wire::Batch { time: self.time, requests }.append_to(writer);
     }
 }
 
-/// How many bytes `wire::Batch::write` writes.
+/// `codec.batch_bytes`.
 fn batch_size(time: u64, frames: impl ExactSizeIterator<Item = usize>) -> usize {
     let number = match time {
         0..=0x7f => 1,
@@ -123,7 +134,7 @@ impl Proposal {
         for entry in batch.requests {
             entries.push(match Digest::try_from(entry) {
                 Ok(digest) => Entry::Apart(digest),
-                Err(_) => Entry::Here(Request::read(data.slice_ref(entry), None)?),
+                Err(_) => Entry::Here(Request::new(data.slice_ref(entry), None, None)?),
             });
         }
         let digest = batch_digest(batch.time, entries.iter().map(Entry::digest));

@@ -47,7 +47,10 @@ impl Record {
             }
             Record::Decided { number, digest } => writer.array(3).natural(3).natural(*number).bytes(digest),
             Record::Batch { number, batch } => {
-                writer.array(4).natural(4).natural(*number).bytes(&batch.digest).bytes(batch.data())
+                writer.array(4).natural(4).natural(*number).bytes(&batch.digest).bytes_header(batch.size);
+                writer.data.reserve_exact(batch.size);
+                batch.write(&mut writer);
+                &mut writer
             }
         };
         writer.data

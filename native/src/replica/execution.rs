@@ -419,6 +419,9 @@ impl Replica {
     /// `execution.finish`, for a batch with requests: it is executed for good.
     fn finish(&mut self, py: Python<'_>, number: u64, batch: &Batch, executions: &[Execution]) -> Turn<()> {
         self.state.last_executed = number;
+        if let Some(batch) = self.state.log.batch_of_python(py, &batch.digest)? {
+            set!(batch, decoded, py.None());
+        }
         self.note_execution(number);
         self.stop_waiting_for(py, number)?;
         if executions.iter().any(|execution| execution.is_new) {

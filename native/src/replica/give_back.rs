@@ -10,11 +10,11 @@ use super::batch::Request;
 use super::effects::{Effect, Record, Trace};
 use super::ordered::Ordered;
 use super::places::{Places, Turn};
-use super::state::{Log, Pace, Reach, Results, Tentative, Timed, Timers};
+use super::state::{Interval, Log, Pace, Reach, Results, Tentative, Timed, Timers};
 use super::waiting::WaitingRequests;
 use super::Replica;
 use crate::python::{call, dict, field, get, set, Object};
-use crate::wire::{Digest, Envelope, Reader};
+use crate::wire::{Digest, Envelope, Reader, Writer};
 
 impl Replica {
     /// Gives the state back, if it is here.
@@ -31,6 +31,12 @@ impl Replica {
         set!(core, wall, state.wall);
         set!(core, last_executed, state.last_executed);
         set!(core, next_sequence_number, state.next_sequence_number);
+        let Interval { start, size, filled_after, filled_until } = state.interval;
+        set!(
+            core,
+            interval,
+            self.python.tuple(py, &self.python.known.interval, (start, size, filled_after, filled_until))?
+        );
         set!(core, commits_due, state.commits_due);
         set!(core, touched, PySet::new(py, state.touched.iter().chain(&state.advancing))?);
         set!(core, parked, PySet::new(py, &state.parked)?);
@@ -185,7 +191,7 @@ impl Replica {
             return Ok(python.into_bound(py));
         }
         let batch = self.python.batch_in_python(py, log.contents().batches.bind(py), &tentative.batch)?;
-        let requests = field(&batch, 2)?.cast_into::<PyTuple>()?;
+        let requests = get!(batch, requests).cast_into::<PyTuple>()?;
         let mut executions = Vec::new();
         for (request, execution) in requests.iter().zip(&tentative.executions) {
             let verdict = (execution.is_new, execution.outcome, in_python(py, &execution.results)?);
@@ -203,17 +209,29 @@ impl Replica {
     fn write_waiting(&self, py: Python<'_>, waiting: &WaitingRequests) -> PyResult<()> {
         let (into, large) = (self.python.objects.waiting.bind(py), get!(self.python.objects.waiting.bind(py), large));
         let mut known: HashMap<Digest, Object<'_>> = HashMap::new();
+        // A request is decoded once while it waits, however often the state goes back and forth.
+        let before = [dict!(into, _entries), dict!(large, _earlier)];
+        let key = |session: &(Digest, u64)| (PyBytes::new(py, &session.0), session.1);
         let mut held = |request: &Arc<Request>| -> PyResult<Object<'_>> {
             if let Some(present) = known.get(&request.digest) {
                 return Ok(present.clone());
             }
+            let frame = request.frame_in_python(py);
+            for table in &before {
+                match table.get_item(key(&request.key()))? {
+                    Some(waiting) if field(&waiting, 2)?.is(&frame) => {
+                        known.insert(request.digest, waiting.clone());
+                        return Ok(waiting);
+                    }
+                    _ => (),
+                }
+            }
             let message = self.python.known.decode.bind(py).call1((PyBytes::new(py, &request.payload),))?;
-            let fields = (message, PyBytes::new(py, &request.digest), PyBytes::new(py, &request.frame));
+            let fields = (message, PyBytes::new(py, &request.digest), frame);
             let waiting = self.python.tuple(py, &self.python.known.waiting, fields)?;
             known.insert(request.digest, waiting.clone());
             Ok(waiting)
         };
-        let key = |session: &(Digest, u64)| (PyBytes::new(py, &session.0), session.1);
         let (entries, ready, earlier, by_digest) = (PyDict::new(py), PyDict::new(py), PyDict::new(py), PyDict::new(py));
         for (session, request) in waiting.entries.iter() {
             entries.set_item(key(session), held(request)?)?;
@@ -299,7 +317,9 @@ impl Replica {
         let bytes = |digest: &Digest| PyBytes::new(py, digest);
         match record {
             Record::Batch { number, batch } => {
-                let fields = (*number, bytes(&batch.digest), PyBytes::new(py, batch.data()));
+                let mut writer = Writer::with_capacity(batch.size);
+                batch.write(&mut writer);
+                let fields = (*number, bytes(&batch.digest), PyBytes::new(py, &writer.data));
                 known.batch_record.bind(py).call1(fields)
             }
             Record::PrePrepared { number, digest, view } => {

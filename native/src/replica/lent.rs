@@ -69,6 +69,34 @@ impl Log {
     pub fn contents(&self) -> &Contents {
         self.contents.as_ref().expect("the contents are borrowed")
     }
+
+    /// The batch with this digest, if Python has it.
+    pub fn batch_of_python<'py>(&self, py: Python<'py>, digest: &Digest) -> PyResult<Option<Object<'py>>> {
+        let held = self.contents().batches.bind(py).get_item(PyBytes::new(py, digest))?;
+        held.map(|held| field(&held, 0)).transpose()
+    }
+
+    /// The size of the batch with this digest; 0: it is not held.
+    fn size_of(&self, py: Python<'_>, digest: &Digest) -> PyResult<usize> {
+        match self.batches.get(digest) {
+            Some((batch, _)) => Ok(batch.size),
+            None => self.batch_of_python(py, digest)?.map_or(Ok(0), |batch| get!(batch, size).extract()),
+        }
+    }
+
+    /// `MessageLog.body_bytes`.
+    pub fn body_bytes(&self, py: Python<'_>, slot: &Slot) -> PyResult<usize> {
+        if let Some(parked) = &slot.parked {
+            return Ok(parked.batch.as_ref().map_or(parked.proposal.data.len(), |batch| batch.size));
+        }
+        let Some(digest) = &slot.digest else { return Ok(0) };
+        let frame_bytes = match (&slot.frame, &slot.python) {
+            (Some(frame), _) => frame.len(),
+            (None, Some((slot, ..))) => get!(slot.bind(py), frame).len()?,
+            (None, None) => 0,
+        };
+        Ok(self.size_of(py, digest)?.max(frame_bytes))
+    }
 }
 
 impl LentLog {
@@ -129,11 +157,7 @@ impl LentLog {
                 (None, None) => None,
             };
             let Some(digest) = decided else { continue };
-            let size = match log.batches.get(&digest) {
-                Some((batch, _)) => batch.size,
-                None => size_of(batches, PyBytes::new(py, &digest).as_any())?,
-            };
-            log.history.push_back((number, digest, size));
+            log.history.push_back((number, digest, log.size_of(py, &digest)?));
         }
         log.created.retain(|number| *number > low_watermark);
         log.low_watermark = low_watermark;
@@ -287,19 +311,18 @@ impl PythonCore {
         let digest = PyBytes::new(py, &batch.digest);
         if let Some(held) = held.get_item(&digest)? {
             let held = field(&held, 0)?;
-            if get!(held, data).len()? == batch.size {
+            if number!(held, size) as usize == batch.size {
                 return Ok(held);
             }
         }
         let fields = (
             digest,
             batch.time,
-            self.requests_in_python(py, batch.requests.iter())?,
-            PyTuple::new(py, batch.requests.iter().map(|request| PyBytes::new(py, &request.frame)))?,
+            PyTuple::new(py, batch.requests.iter().map(|request| request.frame_in_python(py)))?,
             PyTuple::new(py, batch.requests.iter().map(|request| PyBytes::new(py, &request.digest)))?,
-            PyBytes::new(py, batch.data()),
+            batch.size,
         );
-        self.tuple(py, &self.known.open_batch, fields)
+        self.known.open_batch.bind(py).call1(fields)
     }
 }
 
@@ -312,14 +335,6 @@ fn forget(table: &Bound<'_, PyDict>, is_needless: impl Fn(&Object<'_>, &Object<'
         }
     }
     needless.into_iter().try_for_each(|key| table.del_item(key))
-}
-
-/// The size of a batch that Python has.
-fn size_of(batches: &Bound<'_, PyDict>, digest: &Object<'_>) -> PyResult<usize> {
-    match batches.get_item(digest)? {
-        Some(held) => get!(field(&held, 0)?, data).len(),
-        None => Ok(0),
-    }
 }
 
 /// `MessageLog._trim_history`. What Python has is older than the rest.

@@ -96,15 +96,10 @@ pub struct Replica {
     client_keys: HashMap<Digest, Option<ClientKeys>>,
     grants: HashMap<Digest, Option<Arc<Grant>>>,
     timestamps: HashMap<Session, Option<u64>>,
-    /// Batches that were decoded. They never change, so they are kept for longer.
-    decoded: HashMap<Digest, Arc<Batch>>,
 }
 
 /// Frames of a link that Python has to open.
 type LeftOver<'py> = (u64, Vec<Bound<'py, PyBytes>>);
-
-/// So many decoded batches are kept.
-const DECODED_MAX: usize = 64;
 
 /// The compiled rules of one replica.
 #[pyclass(frozen)]
@@ -139,7 +134,6 @@ impl NormalCase {
             client_keys: HashMap::new(),
             grants: HashMap::new(),
             timestamps: HashMap::new(),
-            decoded: HashMap::new(),
         };
         Ok(NormalCase { replica: Mutex::new(replica), lent })
     }
@@ -376,29 +370,15 @@ impl Replica {
 
     /// A batch of Python's. None: only Python can read one of its requests, or the batch is not in its shortest form.
     fn decode_batch(&mut self, batch: &Object<'_>) -> PyResult<Option<Arc<Batch>>> {
-        let digest: Digest = field(batch, 0)?.extract()?;
-        let size = get!(batch, data).len()?;
-        if let Some(known) = self.decoded.get(&digest).filter(|known| known.size == size) {
-            return Ok(Some(known.clone()));
-        }
         let mut requests = Vec::new();
-        for (frame, digest) in field(batch, 3)?.cast::<PyTuple>()?.iter().zip(field(batch, 4)?.cast::<PyTuple>()?) {
+        for (frame, digest) in
+            get!(batch, frames).cast::<PyTuple>()?.iter().zip(get!(batch, digests).cast::<PyTuple>()?)
+        {
             let Some(request) = self.read_request(&frame, &digest)? else { return Ok(None) };
             requests.push(request);
         }
-        let batch = Arc::new(Batch::new(digest, field(batch, 1)?.extract()?, requests));
-        if batch.size != size {
-            return Ok(None);
-        }
-        self.remember(&batch);
-        Ok(Some(batch))
-    }
-
-    fn remember(&mut self, batch: &Arc<Batch>) {
-        if self.decoded.len() >= DECODED_MAX {
-            self.decoded.clear();
-        }
-        self.decoded.insert(batch.digest, batch.clone());
+        let read = Batch::new(get!(batch, digest).extract()?, get!(batch, time).extract()?, requests);
+        Ok((read.size == get!(batch, size).extract::<usize>()?).then(|| Arc::new(read)))
     }
 
     /// `MessageLog.hold`.

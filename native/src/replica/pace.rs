@@ -3,12 +3,11 @@
 use std::collections::VecDeque;
 
 use pyo3::prelude::*;
-use pyo3::types::PyBytes;
 
 use super::batch::{Batch, Request};
 use super::state::{Pace, Sample};
 use super::Replica;
-use crate::python::{field, get};
+use crate::python::get;
 use crate::wire::Digest;
 
 /// See `core.state` and `slow_primary`.
@@ -16,6 +15,10 @@ const GAPS: usize = 13;
 const HITCHES: usize = 3;
 const CLIENTS_MAX: usize = 64;
 const LEAST: i64 = 10_000;
+/// `slow_primary.BLOCK_BYTES`.
+const BLOCK_BYTES: usize = 64 << 10;
+/// `slow_primary.TIME_FOR_A_BLOCK`.
+const TIME_FOR_A_BLOCK: i64 = 5_000;
 const SLOWER: i64 = 2;
 
 impl Pace {
@@ -133,7 +136,8 @@ impl Replica {
             } else if number > done && !has_requests {
                 let ended = accepted.min(heard); // from then on the others agreed
                 let began = since.max(pace.busy_until).max(pace.worked_until);
-                pace.note_gap(client, (ended - began).max(0));
+                let blocks = self.state.waiting.bytes.get(&client).map_or(0, |bytes| bytes / BLOCK_BYTES);
+                pace.note_gap(client, (ended - began - blocks as i64 * TIME_FOR_A_BLOCK).max(0));
                 pace.proposed = Some((number, ended));
             }
         }
@@ -156,8 +160,7 @@ impl Replica {
         if let Some((batch, _)) = self.state.log.batches.get(digest) {
             return Ok(!batch.requests.is_empty());
         }
-        let held = self.state.log.contents().batches.bind(py).get_item(PyBytes::new(py, digest))?;
-        held.map_or(Ok(false), |held| get!(field(&held, 0)?, requests).is_truthy())
+        self.state.log.batch_of_python(py, digest)?.map_or(Ok(false), |batch| get!(batch, frames).is_truthy())
     }
 
     /// `slow_primary.executed`.

@@ -15,6 +15,8 @@ use crate::wire::{MAC_BYTES, PREPARE, PRE_PREPARE, SIGNED_DIGEST};
 
 /// Smaller batches than this part of the largest are not counted (PP-6, `admission.SMALL_PART`).
 pub const SMALL_PART: usize = 16;
+/// `admission.BATCHES_AHEAD`.
+const BATCHES_AHEAD: u128 = 16;
 
 impl Replica {
     /// False: nothing has happened, and Python has to take the frame.
@@ -179,7 +181,7 @@ impl Replica {
                 continue;
             }
             let authenticator = get!(self.python.objects.core.bind(py), auth);
-            let held = (PyBytes::new(py, &request.frame), PyBytes::new(py, &request.digest));
+            let held = (request.frame_in_python(py), PyBytes::new(py, &request.digest));
             match authenticator.call_method1(pyo3::intern!(py, "open"), held) {
                 Ok(_) => (),
                 Err(error) if is_refusal(py, &error)? => return Ok(Some(place)),
@@ -208,7 +210,7 @@ impl Replica {
             || !self.is_in_window(number)
             || number <= state.log.covered
             || is_other
-            || !self.may_hold(number, data.len())
+            || !self.may_hold(py, number, data.len())?
         {
             return Ok(false);
         }
@@ -235,9 +237,22 @@ impl Replica {
         Ok(true)
     }
 
-    /// `admission.accept_ahead` (PP-6), for batches that are small or needed next. False: Python has to count.
-    pub fn may_hold(&self, number: u64, size: usize) -> bool {
-        size <= self.python.settings.batch_bytes_max / SMALL_PART || number <= self.state.last_executed + 1
+    /// `admission.accept_ahead` (PP-6). False: Python has to refuse it.
+    pub fn may_hold(&mut self, py: Python<'_>, number: u64, size: usize) -> Turn<bool> {
+        let (limit, next) = (self.python.settings.batch_bytes_max, self.state.last_executed + 1);
+        if size <= limit / SMALL_PART || number <= next {
+            return Ok(true);
+        }
+        let highest =
+            self.state.parked.iter().fold(self.state.log.highest_proposed, |highest, parked| highest.max(*parked));
+        let mut bytes = size;
+        for ahead in next..=highest {
+            if self.find_slot(py, ahead)? {
+                bytes += self.state.log.body_bytes(py, &self.state.log.slots[&ahead])?;
+            }
+        }
+        let batches = BATCHES_AHEAD.max(2 * u128::from(self.python.settings.batches_in_flight));
+        Ok(bytes as u128 <= batches * limit as u128)
     }
 
     /// `admission.accept_batch` (PP-2), without the digest.
@@ -348,7 +363,7 @@ impl Replica {
                 }
             };
         };
-        if !self.may_hold(number, batch.size) {
+        if !self.may_hold(py, number, batch.size)? {
             return self.leave(py);
         }
         let parked = self.known_slot(number).parked.as_mut().expect("the proposal is parked");

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
@@ -36,7 +35,7 @@ impl Replica {
             Some(last) if last > request.timestamp => return Ok(true),
             _ => (),
         }
-        let Some(request) = Request::read(Bytes::copy_from_slice(frame), digest) else { return Ok(false) };
+        let Some(request) = Request::read(PyBytes::new(py, frame), digest) else { return Ok(false) };
         let is_new = self.state.waiting.add(&request, false, &self.python.settings.waiting);
         self.state.waiting_is_changed |= is_new;
         if !self.is_primary() {
@@ -130,9 +129,10 @@ impl Replica {
 
     /// `normal_case.has_room`.
     fn has_room(&self) -> bool {
-        let next = self.state.next_sequence_number;
+        let (next, interval) = (self.state.next_sequence_number, self.state.interval);
+        let filling = interval.filled_until.saturating_sub(interval.filled_after.max(self.state.last_executed));
         // No subtraction: a primary may have executed numbers that it has not given out itself.
-        self.is_in_window(next) && next <= self.state.last_executed + self.python.settings.batches_in_flight
+        self.is_in_window(next) && next <= self.state.last_executed + filling + self.python.settings.batches_in_flight
     }
 
     /// `replica.may_order_tick`.
@@ -152,6 +152,9 @@ impl Replica {
             let requests = self.state.waiting.take(count, size);
             self.state.waiting_is_changed = true;
             self.propose_batch(py, number, requests)?;
+            if self.state.interval.size >= self.python.settings.checkpoint_bytes {
+                self.ask(py, |known| &known.fill_interval)?; // CP-6
+            }
         }
         Ok(())
     }
@@ -175,7 +178,16 @@ impl Replica {
         self.record_pre_prepare(py, number, &batch, frame.clone())?;
         self.effects.push(Effect::Broadcast(frame));
         self.send_commits();
+        self.count_bytes(number, batch.size as u64);
         Ok(())
+    }
+
+    /// `normal_case.count_bytes`.
+    fn count_bytes(&mut self, number: u64, size: u64) {
+        let checkpoint = number - 1 - (number - 1) % self.python.settings.checkpoint_interval;
+        let interval = &mut self.state.interval;
+        interval.size = size + if checkpoint == interval.start { interval.size } else { 0 };
+        interval.start = checkpoint;
     }
 
     /// `normal_case.wait_for_execution`: the requests of an accepted batch start the view-change timer too.
@@ -196,7 +208,7 @@ impl Replica {
             return Ok(last.is_none_or(|last| request.timestamp > last));
         }
         let message = self.python.known.decode.bind(py).call1((PyBytes::new(py, &request.payload),))?;
-        let (core, frame) = (&self.python.objects.core, PyBytes::new(py, &request.frame));
+        let (core, frame) = (&self.python.objects.core, request.frame_in_python(py));
         if !self.python.known.may_wait.bind(py).call1((core, &message, frame))?.is_none() {
             return Ok(false);
         }

@@ -104,6 +104,15 @@ pub struct Results {
     pub size: usize,
 }
 
+/// `state.Interval`.
+#[derive(Clone, Copy, Default)]
+pub struct Interval {
+    pub start: u64,
+    pub size: u64,
+    pub filled_after: u64,
+    pub filled_until: u64,
+}
+
 /// `state.Execution`.
 pub struct Execution {
     pub is_new: bool,
@@ -225,6 +234,7 @@ pub struct State {
     pub seed: Digest,
     pub state_format: u64,
     pub takes_digests: bool,
+    pub interval: Interval,
     pub answered: Ordered<Session, Answered>,
     /// By session its last large results, with their digest.
     pub large_results: Ordered<Session, (Digest, Arc<Results>)>,

@@ -15,13 +15,13 @@ use super::ordered::Ordered;
 use super::places::{Places, Turn};
 use super::replay::Replay;
 use super::state::{
-    AgreedTime, Execution, Log, Pace, Parked, Phase, Reach, Results, Sample, Slot, State, Tentative, Timed, Timers,
-    Votes, TIME_MAX,
+    AgreedTime, Execution, Interval, Log, Pace, Parked, Phase, Reach, Results, Sample, Slot, State, Tentative, Timed,
+    Timers, Votes, TIME_MAX,
 };
 use super::waiting::{LargeRequests, WaitingRequests};
 use super::Replica;
 use crate::python::{dict, field, get, number, set, Object};
-use crate::wire::Digest;
+use crate::wire::{Digest, OPERATIONS_MAX};
 
 /// An attribute of any type that can be read.
 macro_rules! read {
@@ -96,10 +96,12 @@ impl Replica {
         let core = self.python.objects.core.bind(py).clone();
         let (tables, reads) = (self.python.objects.tables.bind(py), self.python.objects.reads.bind(py));
         let time = get!(tables, _time);
+        let (start, size, filled_after, filled_until) = read!(core, interval);
         let mut state = State {
             view: read!(self.python.objects.views.bind(py), view),
             last_executed: read!(core, last_executed),
             next_sequence_number: read!(core, next_sequence_number),
+            interval: Interval { start, size, filled_after, filled_until },
             commits_due: read!(core, commits_due),
             pace: read_pace(self.python.objects.pace.bind(py))?,
             reach: read_reach(self.python.objects.reach.bind(py))?,
@@ -187,9 +189,9 @@ impl Replica {
 
     /// The request in a frame that Python holds, with its digest. None: only Python can read it.
     pub fn read_request(&mut self, frame: &Object<'_>, digest: &Object<'_>) -> PyResult<Option<Arc<Request>>> {
-        let frame = frame.cast::<PyBytes>()?.as_bytes();
-        self.allowance.pay_for_frame(frame.len());
-        Ok(Request::read(Bytes::copy_from_slice(frame), Some(digest.extract()?)))
+        let request = Request::read(frame.cast::<PyBytes>()?.clone(), Some(digest.extract()?));
+        self.allowance.pay_for_request(request.as_ref().map_or(OPERATIONS_MAX, |request| request.operations));
+        Ok(request)
     }
 
     fn read_waiting(&mut self, py: Python<'_>, state: &mut State) -> PyResult<bool> {
@@ -268,7 +270,7 @@ impl Slot {
         let parked = if parked.is_none() {
             None
         } else {
-            allowance.pay_for_frame(get!(field(&parked, 1)?, data).len()?);
+            allowance.pay_for_proposal(get!(field(&parked, 1)?, size).extract()?);
             let Some(parked) = Parked::taken_over(&parked)? else { return Ok(None) };
             Some(parked)
         };
@@ -294,6 +296,9 @@ impl Parked {
     fn taken_over(parked: &Object<'_>) -> PyResult<Option<Self>> {
         let bytes = |object: Object<'_>| -> PyResult<Bytes> { Ok(Bytes::copy_from_slice(object.extract()?)) };
         let Some(proposal) = Proposal::read(bytes(get!(field(parked, 1)?, data))?) else { return Ok(None) };
+        if proposal.data.len() != get!(field(parked, 1)?, size).extract::<usize>()? {
+            return Ok(None); // it did not come in its shortest form
+        }
         let batch = proposal.whole().map(Arc::new);
         Ok(Some(Parked {
             proposal,

@@ -182,7 +182,7 @@ def accept_batch(core: Core, digest: bytes, batch: OpenBatch | Slim) -> Reason:
         return "the batch has another digest"
     if len(batch.digests) > core.settings.batch_requests_max:
         return "more requests than batch_requests_max"
-    if len(batch.data) > core.settings.batch_bytes_max + 64 * len(batch.frames) + 1024:
+    if batch.size > core.settings.batch_bytes_max + 64 * len(batch.frames) + 1024:
         return "larger than batch_bytes_max"
     for request, frame in zip(batch.requests, batch.frames, strict=True):
         if len(frame) > core.settings.request_bytes_max or (request.session and not request.operations):

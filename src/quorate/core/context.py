@@ -20,7 +20,19 @@ from quorate.core.ports import Authenticator, Entropy, Service
 from quorate.core.quorum import primary_of, quorums_of
 from quorate.core.recoveries import Recoveries
 from quorate.core.replay import Replay
-from quorate.core.state import Checkpoints, Mode, OwnRecovery, Pace, Reach, Scrub, SessionKeys, Tentative, Timers, Views
+from quorate.core.state import (
+    Checkpoints,
+    Interval,
+    Mode,
+    OwnRecovery,
+    Pace,
+    Reach,
+    Scrub,
+    SessionKeys,
+    Tentative,
+    Timers,
+    Views,
+)
 from quorate.core.tables import ReplicatedTables
 from quorate.core.waiting import WaitingReads, WaitingRequests
 from quorate.errors import AuthenticationFailed
@@ -110,6 +122,7 @@ class Core:
         """When they are sent at the latest."""
         self.next_sequence_number = 1
         """The number that the primary gives to its next batch."""
+        self.interval = Interval()
         self.touched: set[int] = set()
         """The slots that something was learned about since the last `settle`."""
         self.parked: set[int] = set()

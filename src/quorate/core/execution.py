@@ -125,6 +125,7 @@ def repeat_since(core: Core, first: int) -> None:
         require(batch is not None, "what was executed since the newest checkpoint is held")
         assert batch is not None
         run_batch(core, sequence_number, batch)
+        batch.decoded = None
 
 
 def try_batch(core: Core, sequence_number: int, batch: OpenBatch) -> list[Execution] | None:
@@ -208,6 +209,7 @@ def answer(core: Core, executions: list[Execution]) -> None:
 def finish(core: Core, sequence_number: int, batch: OpenBatch, executions: list[Execution]) -> None:
     """The batch is executed for good: tell everybody who waits for it."""
     core.last_executed = sequence_number
+    batch.decoded = None
     watch.executed(core, sequence_number, batch, any(execution.verdict.is_new for execution in executions))
     for request, _, revoked, recovery in executions:
         for client in revoked:  # behind the reply: an administrator may have revoked itself

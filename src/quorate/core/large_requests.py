@@ -25,7 +25,7 @@ from quorate.core.log import OpenBatch, Parked, Phase, Slim, Slot
 from quorate.core.state import Mode
 from quorate.core.suspicion import slow_primary
 from quorate.core.waiting import Waiting
-from quorate.messages.codec import encode_batch
+from quorate.messages.codec import batch_bytes, encode_batch
 from quorate.messages.digests import DIGEST_BYTES
 from quorate.messages.protocol import SEPARATE_BYTES, Batch, Request
 
@@ -40,10 +40,8 @@ def is_separate(core: Core, frame: bytes) -> bool:
     return core.settings.separate_requests and len(frame) > SEPARATE_BYTES
 
 
-def beside_proposal(core: Core, requests: list[Waiting], data: bytes) -> bytes:
-    """What travels beside the PRE-PREPARE of a batch whose bytes are *data* (SEP-1)."""
-    if not any(is_separate(core, waiting.frame) for waiting in requests):
-        return data
+def beside_proposal(core: Core, requests: list[Waiting]) -> bytes:
+    """What travels beside the PRE-PREPARE of these requests (SEP-1)."""
     return encode_batch(Batch(core.wall, tuple([frame_or_digest(core, waiting) for waiting in requests])))
 
 
@@ -80,7 +78,7 @@ def complete(core: Core, slot: Slot) -> OpenBatch | None:
 def may_hold(core: Core, slot: Slot, batch: OpenBatch) -> bool:
     """Whether the batch of a parked proposal may be held, now that its size is known (PP-6). If it is too large for a
     number so far ahead, the proposal is forgotten. It comes again when STATUS says that it is missing."""
-    reason = admission.accept_ahead(core, slot.sequence_number, len(batch.data))
+    reason = admission.accept_ahead(core, slot.sequence_number, batch.size)
     if reason is None:
         return True
     slot.parked = None
@@ -106,8 +104,8 @@ def fill_in(core: Core, slim: Slim) -> OpenBatch | None:
             return None
         requests.append(request)
         frames.append(frame)
-    data = encode_batch(Batch(slim.time, tuple(frames)))
-    batch = OpenBatch(slim.digest, slim.time, tuple(requests), tuple(frames), slim.digests, data)
+    size = batch_bytes(Batch(slim.time, tuple(frames)))
+    batch = OpenBatch(slim.digest, slim.time, tuple(frames), slim.digests, size, tuple(requests))
     return batch if admission.accept_batch(core, slim.digest, batch) is None else None
 
 

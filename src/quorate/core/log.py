@@ -5,30 +5,47 @@ A slot records facts, and `normal_case.advance` draws the conclusions. Each send
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Final, NamedTuple
 
 from quorate.core.quorum import Quorums
 from quorate.errors import MalformedMessage, require
-from quorate.messages.codec import decode, decode_batch, decode_envelope
+from quorate.messages.codec import decode, decode_batch, decode_envelope, encode_batch
 from quorate.messages.digests import DIGEST_BYTES, NULL_DIGEST, batch_digest, request_digest
-from quorate.messages.protocol import PreparedClaim, Request
+from quorate.messages.protocol import Batch, PreparedClaim, Request
 
 HISTORY_BYTES_MAX: Final = 64 << 20
 """So many bytes of batches below the low watermark are kept for replicas that lag."""
 NO_VIEW: Final = -1
 
 
-class OpenBatch(NamedTuple):
-    """A decoded batch. Its digest was computed from its contents. Whether its requests are authentic is not known
-    yet."""
+@dataclass(slots=True, unsafe_hash=True)
+class OpenBatch:
+    """A batch whose digest was computed from its contents. Whether its requests are authentic is not known yet.
+
+    The log holds batches long after their execution, so a body is kept once, in its frame. All else is made from it."""
 
     digest: bytes
     time: int
-    requests: tuple[Request, ...]
     frames: tuple[bytes, ...]
     digests: tuple[bytes, ...]
-    data: bytes
+    size: int
+    """Its bytes as it came. `data` is in the shortest form, and may have fewer."""
+    decoded: tuple[Request, ...] | None = field(default=None, compare=False)
+    """The requests, from their first use to their execution."""
+
+    @property
+    def requests(self) -> tuple[Request, ...]:
+        """What the frames say."""
+        if self.decoded is None:
+            self.decoded = tuple([_request_of(decode_envelope(frame).payload) for frame in self.frames])
+        return self.decoded
+
+    @property
+    def data(self) -> bytes:
+        """The bytes that travel and are stored."""
+        return encode_batch(Batch(self.time, self.frames))
 
 
 class Slim(NamedTuple):
@@ -44,6 +61,11 @@ class Slim(NamedTuple):
     digests: tuple[bytes, ...]
     """The digests of all requests."""
     data: bytes
+
+    @property
+    def size(self) -> int:
+        """Its bytes, without the requests that travel apart."""
+        return len(self.data)
 
 
 def open_batch(data: bytes) -> OpenBatch:
@@ -65,16 +87,20 @@ def open_proposal(data: bytes) -> OpenBatch | Slim:
             digests.append(entry)
             continue
         payload = decode_envelope(entry).payload
-        request = decode(payload)
-        if not isinstance(request, Request):
-            raise MalformedMessage(f"a batch orders requests, not a {type(request).__name__}")
-        requests.append(request)
+        requests.append(_request_of(payload))
         frames.append(entry)
         digests.append(request_digest(payload))
     digest, known, all_digests = batch_digest(batch.time, digests), tuple(requests), tuple(digests)
     if len(frames) == len(digests):
-        return OpenBatch(digest, batch.time, known, batch.requests, all_digests, data)
+        return OpenBatch(digest, batch.time, batch.requests, all_digests, len(data), known)
     return Slim(digest, batch.time, batch.requests, known, tuple(frames), all_digests, data)
+
+
+def _request_of(payload: bytes) -> Request:
+    request = decode(payload)
+    if not isinstance(request, Request):
+        raise MalformedMessage(f"a batch orders requests, not a {type(request).__name__}")
+    return request
 
 
 class Vote(NamedTuple):
@@ -259,7 +285,7 @@ class MessageLog:
         """How large the batch of a slot is, as far as it is here. The slot's frame may have it in a longer form than
         the one that is held under its digest."""
         if slot.parked is not None:
-            return len(slot.parked.batch.data)
+            return slot.parked.batch.size
         return 0 if slot.digest is None else max(self._bytes_of(slot.digest), len(slot.frame))
 
     def hold(self, batch: OpenBatch, sequence_number: int) -> bool:
@@ -343,4 +369,4 @@ class MessageLog:
 
     def _bytes_of(self, digest: bytes) -> int:
         held = self.batches.get(digest)
-        return 0 if held is None else len(held.batch.data)
+        return 0 if held is None else held.batch.size

@@ -6,18 +6,20 @@ and COMMIT are sent from exactly one place each. So late, early and reordered me
 
 from __future__ import annotations
 
+from typing import Final
+
 from quorate.core import admission, allowance, large_requests
 from quorate.core.agreed_time import is_doubtful
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.log import OpenBatch, Parked, Phase, Slim, Slot, Vote, open_proposal
 from quorate.core.ports import Opened
 from quorate.core.replies import send_reply
-from quorate.core.state import Mode
+from quorate.core.state import Interval, Mode
 from quorate.core.suspicion import watch
 from quorate.core.tables import Results
 from quorate.core.waiting import Waiting
 from quorate.errors import MalformedMessage, require
-from quorate.messages.codec import encode_batch, without_attachments
+from quorate.messages.codec import batch_bytes, without_attachments
 from quorate.messages.digests import batch_digest, results_bytes
 from quorate.messages.protocol import (
     Batch,
@@ -29,6 +31,9 @@ from quorate.messages.protocol import (
     Request,
 )
 from quorate.messages.records import DecidedRecord, PreparedRecord, PrePreparedRecord
+
+FILL_MAX: Final = 128
+"""So many empty batches are proposed at once, so that their votes fit into the queues of links (CP-6)."""
 
 
 def on_request(core: Core, opened: Opened) -> None:
@@ -83,11 +88,28 @@ def propose(core: Core) -> None:
     while core.is_primary and core.waiting.has_ready and has_room(core):
         settings = core.settings
         propose_batch(core, core.waiting.take(settings.batch_requests_max, settings.batch_bytes_max))
+        if core.interval.size >= settings.checkpoint_bytes:
+            fill_interval(core)
+
+
+def fill_interval(core: Core) -> None:
+    """CP-6: many bytes were proposed since the last checkpoint. Give the numbers up to the next one to empty batches,
+    so that it comes now and the bodies can go. Backups need no rule for that, so those of any version take part.
+
+    Example: K is 128, and batches have 1 MiB. Numbers 33 to 128 are filled, and a window holds 64 MiB, not 256."""
+    after = core.next_sequence_number - 1
+    until = min(after + -after % core.settings.checkpoint_interval, after + FILL_MAX, core.log.high_watermark)
+    if until > after:
+        core.interval = core.interval._replace(filled_after=after, filled_until=until)
+    for _ in range(after, until):
+        propose_batch(core, [])
 
 
 def has_room(core: Core) -> bool:
-    """Whether the primary may propose another batch: its number is in the window, and few batches are in progress."""
-    in_flight = core.next_sequence_number - 1 - core.last_executed
+    """Whether the primary may propose another batch: its number is in the window, and few batches are in progress.
+    Those of `fill_interval` do not count: backups would take the wait for a slow primary (TIMER-5)."""
+    filling = max(0, core.interval.filled_until - max(core.interval.filled_after, core.last_executed))
+    in_flight = core.next_sequence_number - 1 - core.last_executed - filling
     return core.log.in_window(core.next_sequence_number) and in_flight < core.settings.batches_in_flight
 
 
@@ -97,16 +119,24 @@ def propose_batch(core: Core, requests: list[Waiting]) -> None:
     core.next_sequence_number += 1
     frames = tuple(waiting.frame for waiting in requests)
     digests = tuple(waiting.digest for waiting in requests)
-    data = encode_batch(Batch(core.wall, frames))
+    size = batch_bytes(Batch(core.wall, frames))
     digest = batch_digest(core.wall, list(digests))
-    batch = OpenBatch(digest, core.wall, tuple(waiting.request for waiting in requests), frames, digests, data)
+    batch = OpenBatch(digest, core.wall, frames, digests, size, tuple(waiting.request for waiting in requests))
     slot = core.log.slot(sequence_number)
     require(slot.digest is None, "a primary gives a sequence number once in a view")
     message = PrePrepare(core.view, sequence_number, digest, core.replica_id)
-    frame = core.auth.seal(message, (large_requests.beside_proposal(core, requests, data),))
+    frame = core.auth.seal(message, (large_requests.beside_proposal(core, requests),))
     record_pre_prepare(core, slot, batch, frame)
     core.broadcast_frame(message, frame)
     send_commits(core)
+    count_bytes(core, sequence_number, size)
+
+
+def count_bytes(core: Core, sequence_number: int, size: int) -> None:
+    """Add a proposed batch to its interval (CP-6)."""
+    start, counted, filled_after, filled_until = core.interval
+    checkpoint = sequence_number - 1 - (sequence_number - 1) % core.settings.checkpoint_interval
+    core.interval = Interval(checkpoint, size + (counted if checkpoint == start else 0), filled_after, filled_until)
 
 
 def record_pre_prepare(core: Core, slot: Slot, batch: OpenBatch, frame: bytes) -> None:
@@ -145,7 +175,7 @@ def on_pre_prepare(core: Core, opened: Opened) -> None:
         admission.refuse(core, message, "the batch is malformed")
         return
     reason = admission.accept_batch(core, message.digest, batch) or admission.accept_ahead(
-        core, message.sequence_number, len(batch.data)
+        core, message.sequence_number, batch.size
     )
     slot = core.log.slots.get(message.sequence_number)
     if slot is not None and slot.parked is not None and slot.parked.digest == batch.digest and isinstance(batch, Slim):

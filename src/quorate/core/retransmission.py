@@ -290,7 +290,7 @@ def send_batches(core: Core, receiver: int, digests: tuple[bytes, ...]) -> None:
         batch = core.log.batch(digest)
         if batch is None:
             continue
-        room -= len(batch.data) + _HEADER_BYTES
+        room -= batch.size + _HEADER_BYTES
         if room < 0 and bodies:
             break
         bodies.append(batch.data)

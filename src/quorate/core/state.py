@@ -34,6 +34,18 @@ class Mode(Enum):
     """It restarted without its votes. It sends nothing that counts until its recovery point is stable (REC-2)."""
 
 
+class Interval(NamedTuple):
+    """What this replica has proposed since a checkpoint, as the primary of its view (CP-6)."""
+
+    start: int = 0
+    """The sequence number of that checkpoint."""
+    size: int = 0
+    """The bytes of the batches."""
+    filled_after: int = 0
+    filled_until: int = 0
+    """The numbers between these got empty batches last, perhaps in the interval before."""
+
+
 class HeldCheckpoint:
     """A checkpoint that was taken or fetched here."""
 

@@ -9,7 +9,7 @@ from quorate.core.normal_case import send_commits
 from quorate.core.ports import Opened
 from quorate.core.quorum import primary_of
 from quorate.core.recoveries import AHEAD, OUTDATED
-from quorate.core.state import Mode
+from quorate.core.state import Interval, Mode
 from quorate.core.suspicion import timers
 from quorate.errors import AuthenticationFailed, MalformedMessage, require
 from quorate.messages.protocol import (
@@ -279,6 +279,7 @@ def enter(core: Core, message: NewView, choice: Choice, frame: bytes, proposals:
     core.log.highest_proposed = 0
     choose(core, choice, proposals)
     core.touched.update(core.log.admit_chosen())
+    core.interval = Interval()
     core.next_sequence_number = max(covered, core.log.low_watermark, core.last_executed) + 1
     core.waiting.reorder_all()
     timers.on_view_entered(core)

@@ -153,6 +153,10 @@ class WaitingRequests:
         """The waiting request of a session."""
         return self._entries.get((client, session))
 
+    def bytes_of(self, client: bytes) -> int:
+        """The bytes of the requests of one client that wait."""
+        return self._bytes.get(client, 0)
+
     def turn(self) -> Turn | None:
         """The client that the view-change timer runs for; None: nothing waits."""
         return self._places.turn()

@@ -71,6 +71,13 @@ def encode_batch(batch: Batch) -> bytes:
     return _encoder.encode(batch)
 
 
+def batch_bytes(batch: Batch) -> int:
+    """The length of `encode_batch`, without copying the requests."""
+    sizes = [len(frame) for frame in batch.requests]
+    headers = sum([2 if size < 1 << 8 else 3 if size < 1 << 16 else 5 for size in sizes])
+    return 1 + len(_encoder.encode(batch.time)) + (1 if len(sizes) < 16 else 3) + headers + sum(sizes)
+
+
 def decode_batch(data: bytes) -> Batch:
     """The batch in *data*, or MalformedMessage."""
     try:

@@ -63,6 +63,10 @@ _FILES: Final = 65_536
 """So many open files a replica asks the system for. Each link is one."""
 _STOP_SECONDS: Final = 2.0
 """When the replica stops, queued messages have so much time to leave."""
+_M_TRIM_THRESHOLD: Final = -1
+_M_MMAP_THRESHOLD: Final = -3
+_FREED_BYTES_KEPT: Final = 64 << 20
+_BLOCK_BYTES_REUSED: Final = 16 << 20
 
 
 class Fittings:
@@ -381,9 +385,15 @@ def _allow_many_files() -> None:
 
 def _settle_memory() -> None:
     """The state was read. The garbage collector need not look at it again, and memory that was needed only for
-    reading is given back to the system. The C library would keep it."""
+    reading is given back to the system. The C library would keep it.
+
+    From now on it keeps some of what is freed: each checkpoint frees the bodies of an interval, and to get fresh pages
+    for the next ones takes a quarter of the time of large writes."""
     gc.collect()
     gc.freeze()
     gc.callbacks.append(Freezer())
     with suppress(OSError, AttributeError):  # only the GNU C library has it
-        ctypes.CDLL(None).malloc_trim(0)
+        library = ctypes.CDLL(None)
+        library.malloc_trim(0)
+        library.mallopt(_M_TRIM_THRESHOLD, _FREED_BYTES_KEPT)
+        library.mallopt(_M_MMAP_THRESHOLD, _BLOCK_BYTES_REUSED)

@@ -20,6 +20,8 @@ The primary is not blamed for what a client does:
 - A request that the client sent to the primary alone, or with MACs that do not hold at the backups: they have to fetch
   it, or wait until others vouch for it. The first moments of that (SEP-3) are subtracted from the gap. The gap ends at
   the latest when f + 1 others have the proposal (TIMER-7).
+- Many bytes: the primary has to receive, hash and write them before its proposal leaves, which the agreement does not
+  show. For each 64 KiB of the client's requests that wait, 5 ms are subtracted from the gap.
 
 Not noticed: three long gaps of 13, and a delay below the limit. After Aardvark (NSDI'09), which expects a throughput
 that earlier views have shown.
@@ -37,6 +39,9 @@ from quorate.messages.protocol import Request
 
 LEAST: Final = 10 * MILLISECOND
 """A gap below this, beyond what the agreement takes, is nobody's fault."""
+BLOCK_BYTES: Final = 64 << 10
+TIME_FOR_A_BLOCK: Final = 5 * MILLISECOND
+"""In that time a primary receives, hashes and writes so many bytes, also on a busy machine."""
 SLOWER: Final = 2
 """A primary is slow only if f + 1 others were so many times faster."""
 
@@ -98,9 +103,11 @@ def end_gaps(core: Core, accepted: int, heard: int) -> None:
         batches = [core.log.batch(digest) for digest in digests if digest is not None]
         if None in digests:
             open_gaps.append(ordered)
-        elif ordered.sequence_number > done and not any(batch is not None and batch.requests for batch in batches):
+        elif ordered.sequence_number > done and not any(batch is not None and batch.frames for batch in batches):
             ended = min(accepted, heard)  # from then on the others agreed
-            pace.note_gap(ordered.client, max(0, ended - max(ordered.since, pace.busy_until, pace.worked_until)))
+            began = max(ordered.since, pace.busy_until, pace.worked_until)
+            carrying = core.waiting.bytes_of(ordered.client) // BLOCK_BYTES * TIME_FOR_A_BLOCK
+            pace.note_gap(ordered.client, max(0, ended - began - carrying))
             pace.proposed = (ordered.sequence_number, ended)
     pace.ordered = open_gaps
 

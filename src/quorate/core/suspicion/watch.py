@@ -35,7 +35,7 @@ def accepted(core: Core, slot: Slot, batch: OpenBatch, since: int, is_vouched: b
 
 def executed(core: Core, sequence_number: int, batch: OpenBatch, is_progress: bool) -> None:
     """A batch is executed for good. It is progress if something in it was not executed before."""
-    if batch.requests:
+    if batch.frames:
         slow_primary.executed(core, sequence_number)
     unequal_primary.executed(core, sequence_number)
     if is_progress:

@@ -13,6 +13,7 @@ _LEFT_OUT: Final = frozenset(
     {
         *("attempts", "auth", "entropy", "outbox", "rules", "service", "settings", "tracing"),  # its surroundings
         "replay",  # on its disk
+        "decoded",  # follows from the frames of its batch
         *("now", "wall", "scrub", "status_due", "status_forced"),  # these change as time passes
         *("incidents", "is_two_faced"),  # a message that is refused may change these
     }
