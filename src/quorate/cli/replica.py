@@ -29,7 +29,7 @@ from quorate.runtime.crashes import (
     watch_for_failures,
 )
 from quorate.runtime.hand_over import hand_over
-from quorate.runtime.lifetime import begin_anew
+from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
 from quorate.runtime.telemetry import LogFormat, configure_logging
 
 DEFECT = 3
@@ -60,6 +60,7 @@ def replica(folder: Path, log_format: LogFormat, log_level: str) -> None:
     """
     configure_logging(log_format, log_level)
     loaded = load_replica(folder, ask_passphrase)
+    use_common_hash_seed(loaded.configuration.service)
     log_if_native_is_missing()
     if native.is_used:
         crash = take_crash(loaded.path)

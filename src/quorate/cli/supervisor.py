@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import shlex
 import time
 from asyncio.subprocess import PIPE
@@ -21,6 +22,7 @@ from quorate.local.processes import Child, Children
 from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
 from quorate.runtime.durability import STORAGE_FOLDER
 from quorate.runtime.inspection import CONNECTED
+from quorate.runtime.lifetime import environment_for
 from quorate.services.loading import source_of
 from quorate.services.registry import Gateway, describe, gateway_name
 
@@ -108,6 +110,7 @@ class Supervisor:
 
     async def _start(self, client: AsyncClient) -> None:
         command = LAB_COMMAND if self._is_laboratory else REPLICA_COMMAND
+        os.environ |= environment_for(self._service)  # else each replica would start twice
         for replica_id, folder in enumerate(self._cluster.replicas()):
             arguments = [command, str(folder), "--log-level", self._log_level]
             self._replicas[replica_id] = await self._children.start(

@@ -13,6 +13,7 @@ from typing import Final, NoReturn
 
 from quorate.errors import ConfigurationError
 from quorate.own_command import own_command
+from quorate.services.registry import BUILT_IN
 from quorate.storage.log_file import rename_durably
 
 LOCK_FILE: Final = "lock"
@@ -56,6 +57,22 @@ def begin_anew() -> NoReturn:
     """Replace this process by a new one with the same arguments. The program is read from disk again, and nothing
     that ran before is left in memory."""
     os.execv(sys.executable, [*own_command(), *sys.argv[1:]])
+
+
+def environment_for(service: str) -> dict[str, str]:
+    """What the replicas of a service need in their environment.
+
+    A user's code may show the order of a set unawares, as pydantic does in `model_dump_json` and in its errors. With a
+    hash seed of each process's own, all replicas would differ, and the cluster would stop for good. The built-in
+    services show no such order, and keep the protection of a secret seed against colliding keys."""
+    return {} if service in BUILT_IN else {"PYTHONHASHSEED": "0"}
+
+
+def use_common_hash_seed(service: str) -> None:
+    """Begin anew if this process lacks the hash seed that the service needs: Python takes it only at its start."""
+    if (needed := environment_for(service)) and sys.flags.hash_randomization:
+        os.environ |= needed
+        begin_anew()
 
 
 def is_running(folder: Path) -> bool:

@@ -25,7 +25,7 @@ from quorate.lab.attack.turncoat import Turncoat
 from quorate.lab.attack.witness import WitnessedReception
 from quorate.net.links import LinkHandler
 from quorate.runtime.bootstrap import Assembly, Fittings, run_replica
-from quorate.runtime.lifetime import begin_anew
+from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
 from quorate.runtime.ports import SystemClock
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.telemetry import configure_logging, is_watching
@@ -159,6 +159,7 @@ def lab_replica(folder: Path, log_level: str) -> None:
     loaded = load_replica(folder)
     if not is_laboratory(folder.absolute().parent):
         raise ConfigurationError(f"{folder} is of no laboratory: run `quorate replica {folder}`")
+    use_common_hash_seed(loaded.configuration.service)
     try:
         if uvloop.run(run_replica(loaded, LabFittings(loaded))):
             begin_anew()
