@@ -5,6 +5,7 @@ import fcntl
 import json
 import mmap
 import os
+import re
 import shutil
 import signal
 import struct
@@ -142,6 +143,66 @@ def test_open_sees_what_another_mount_has_closed(a, b):
     (a / "grows").unlink()
     (b / "grows").write_text("made again")
     assert (a / "grows").read_text() == "made again"
+
+
+KERNEL = tuple(map(int, re.findall(r"\d+", os.uname().release)[:2]))
+
+
+def read_on(file):
+    return os.read(file, 1 << 20)
+
+
+def read_again(file):
+    return os.pread(file, 1 << 20, 0)
+
+
+def cut(path, random):
+    os.truncate(path, path.stat().st_size * random.randrange(50, 100) // 100)
+
+
+def rewrite(path, random):
+    path.write_bytes(b"x" * random.randrange(200_000))
+
+
+def append(path, random):
+    with path.open("ab", buffering=0) as file:
+        for _ in range(4):
+            file.write(b"x" * random.randrange(1, 99))
+
+
+@pytest.mark.skipif(KERNEL < (6, 6), reason="reads go through the kernel's cache")
+@pytest.mark.parametrize(("change", "size"), [(cut, 1 << 20), (rewrite, 1), (append, 1)])
+def test_readers_get_only_bytes_that_were_written(a, b, change, size):
+    def zeros_seen(read):
+        with (b / "racing").open("rb", buffering=0) as file:
+            zeros = 0
+            while not is_over.is_set():
+                zeros += read(file.fileno()).count(0)
+                if read is read_on:
+                    (b / "racing").stat()
+            return zeros
+
+    (a / "racing").write_bytes(b"x" * size)
+    is_over, random = threading.Event(), Random(3)
+    with ThreadPoolExecutor() as pool:
+        readers = pool.map(zeros_seen, (read_on, read_again, read_again))
+        try:
+            for _ in range(6):
+                change(a / "racing", random)
+        finally:
+            is_over.set()
+        assert list(readers) == [0, 0, 0]
+
+
+def test_mappings_and_programs_agree_with_reads_and_writes(a):
+    (a / "mapped").write_bytes(b"one two")
+    with (a / "mapped").open("r+b", buffering=0) as file, mmap.mmap(file.fileno(), 0) as memory:
+        assert read_again(file.fileno()) == memory[:] == b"one two"
+        memory[:3] = b"ONE"
+        assert read_again(file.fileno()) == b"ONE two"
+        os.pwrite(file.fileno(), b"TWO", 4)
+        assert read_again(file.fileno()) == memory[:] == b"ONE TWO"
+    subprocess.run([shutil.copy(shutil.which("true"), a)], check=True, timeout=SECONDS)
 
 
 def test_overlapping_writes_keep_their_order_and_fsync_commits_them(rig, a):

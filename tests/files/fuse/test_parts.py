@@ -169,6 +169,31 @@ def test_a_full_server_refuses_requests_and_still_hears_an_interrupt(run, monkey
         run(scenario())
 
 
+def test_a_read_shows_a_write_that_was_sent_in_a_turn_that_goes_on(run):
+    async def scenario():
+        async def ask(offset, count):
+            return await volume.cluster.run(op.Read(inode, offset, count))
+
+        client, volume = await opened_volume()
+        inode = client.machine.run(op.Create(op.ROOT, b"file", 0o600)).file.inode
+        file = volume.open_files.add(inode, may_write=True).file
+        assert await file.cache.read(0, 9, ask) == b""
+        await volume.open_files.write(file, AUTHOR, 0, b"new")
+        async with volume.open_files.turn(inode):
+            assert await file.cache.read(0, 9, ask) == b"new"
+
+    run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("offered", "is_direct"), [((2**30 - 1,), False), ((2**31 - 1, 15), False), ((2**30, 16), True)]
+)
+def test_only_a_kernel_that_can_still_map_files_is_asked_to_read_directly(offered, is_direct):
+    request = wire.Request(wire.Opcode.INIT, 1, 0, 0, 0, 0, struct.pack(f"=12x{len(offered)}I", *offered))
+    assert bool(wire.features(request) & wire.Feature.DIRECT_IO_ALLOW_MMAP) == is_direct
+    assert struct.unpack("=32xI28x", wire.welcome(request)) == (16 * is_direct,)
+
+
 def test_only_a_cluster_of_files_is_mounted(cluster_folder, tmp_path, monkeypatch):
     monkeypatch.setattr("quorate.cli.mount.configure_logging", lambda *_: None)
     done = CliRunner().invoke(cli, ["mount", str(cluster_folder.path / "client"), str(tmp_path / "shared")])

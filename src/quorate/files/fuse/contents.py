@@ -18,10 +18,11 @@ from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
 from quorate.files.fuse.open_files import Handle
 from quorate.files.protocol import operations as op
+from quorate.files.protocol.results import Data
 
 _OPEN: Final = Struct("=I")
 _CREATE: Final = Struct("=II8x")
-_READ: Final = Struct("=8xQI")
+_READ: Final = Struct("=QQI")
 _WRITE: Final = Struct("=QQ4xI8xI4x")
 _HANDLE: Final = Struct("=Q")
 _FLUSH: Final = Struct("=Q8xQ")
@@ -67,16 +68,21 @@ def _new_handle(job: Job, inode: int, flags: int) -> Handle:
 
 
 async def _hand_over(job: Job, handle: Handle, flags: int) -> bytes:
-    """Appends go around the kernel's cache, which would cut them up, and guess where they land."""
+    """The kernel's cache would cut appends up, guess where they land, and give readers zeros (see `reading`)."""
     if job.is_abandoned:  # the kernel will never release what it has not got
         await job.open_files.remove(handle)
-    return wire.opened(handle.number, _DIRECT_IO if flags & os.O_APPEND else 0)
+    is_direct = flags & os.O_APPEND or (job.open_files.are_direct and flags & os.O_ACCMODE != os.O_WRONLY)
+    return wire.opened(handle.number, _DIRECT_IO if is_direct else 0)
 
 
 async def read(job: Job) -> bytes:
-    offset, count = _READ.unpack_from(job.request.body)
+    async def ask(offset: int, count: int) -> Data:
+        return await job.ask_for_all(op.Read(job.inode, offset, count, op.Opened.YES))
+
+    number, offset, count = _READ.unpack_from(job.request.body)
+    cache = job.open_files[number].file.cache
     await job.open_files.flush(job.inode)
-    return (await job.ask(op.Read(job.inode, offset, count, op.Opened.YES))).data
+    return await job.wait_for(lambda: cache.read(offset, count, ask))
 
 
 async def write(job: Job) -> bytes:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import errno
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import cached_property
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from quorate.files.client import R, refusal
 from quorate.files.fuse import programs, wire
@@ -17,6 +17,8 @@ from quorate.files.fuse.open_files import OpenFiles
 from quorate.files.fuse.root import Root
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.operations import Operation, Query
+
+_T = TypeVar("_T")
 
 
 class Volume(NamedTuple):
@@ -63,11 +65,19 @@ class Job:
 
     async def ask(self, query: Query[R]) -> R:
         """The result of a query."""
+        return await self.wait_for(lambda: self.ask_for_all(query))
+
+    async def ask_for_all(self, query: Query[R]) -> R:
+        """The same for a query that may outlast this request, as others want its result too."""
+        return await self._cluster.run(query, self.author.caller, lease=self.lease.number)
+
+    async def wait_for(self, work: Callable[[], Awaitable[_T]]) -> _T:
+        """The result of work that changes nothing, and so can be abandoned."""
         if self.is_abandoned:
             raise refusal(errno.EINTR)
         self._asking = asyncio.current_task()
         try:
-            return await self._cluster.run(query, self.author.caller, lease=self.lease.number)
+            return await work()
         finally:
             self._asking = None
 

@@ -14,6 +14,7 @@ from quorate.files.client import refusal
 from quorate.files.fuse.cluster import log
 from quorate.files.fuse.gathering import Author, Batch, Gathered
 from quorate.files.fuse.lease import Lease
+from quorate.files.fuse.reading import Cache, Extents
 from quorate.files.protocol.operations import Opened, Write
 from quorate.files.protocol.results import Attributes
 
@@ -28,6 +29,7 @@ class OpenFile:
 
     inode: int
     gathered: Gathered
+    cache: Cache
     handles: set[Handle] = field(default_factory=set)
     turn: asyncio.Lock = field(default_factory=asyncio.Lock)
     """The cluster executes concurrent calls in any order. So whoever changes the file, its hold or its locks takes
@@ -58,9 +60,12 @@ class OpenFiles:
         self._numbers: Iterator[int] = count(1)
         self._handles: dict[int, Handle] = {}
         self._files: dict[int, OpenFile] = {}
+        self._extents = Extents()
         self.unwritten: Final[dict[int, int]] = {}
         """By inode: the bytes that programs have written and the cluster has not answered."""
         self.failed_bytes = 0
+        self.are_direct = False
+        """Whether reads go around the kernel's cache. Before Linux 6.6 that would forbid shared mappings."""
 
     def __getitem__(self, number: int) -> Handle:
         return self._handles[number]
@@ -73,7 +78,7 @@ class OpenFiles:
     def add(self, inode: int, *, may_write: bool) -> Handle:
         """A new handle."""
         if inode not in self._files:
-            self._files[inode] = OpenFile(inode, Gathered(self._batch_bytes))
+            self._files[inode] = OpenFile(inode, Gathered(self._batch_bytes), Cache(self._extents))
         handle = Handle(next(self._numbers), self._files[inode], may_write)
         self._handles[handle.number] = handle
         handle.file.handles.add(handle)
@@ -93,6 +98,7 @@ class OpenFiles:
                 file.handles.remove(self._handles.pop(handle.number))
                 if not file.handles:
                     del self._files[file.inode]
+                    file.cache.clear()
 
     def with_stale_cache(self, now: Attributes) -> OpenFile | None:
         """The kernel is about to learn these attributes. Returns the open file if its cached contents have to go.
@@ -102,6 +108,8 @@ class OpenFiles:
         if file is None:
             return None
         before, file.seen = file.seen, now
+        if before is None or before.ctime != now.ctime:  # a read shows at least what `stat` has shown
+            file.cache.doubt()
         if before is not None and (before.size, before.mtime) == (now.size, now.mtime) and before.ctime != now.ctime:
             file.may_be_stale = True
         return file if file.may_be_stale else None
@@ -125,15 +133,20 @@ class OpenFiles:
 
     @asynccontextmanager
     async def turn(self, inode: int) -> AsyncIterator[None]:
-        """Do something to a file after all that was asked of it before, gathered writes included."""
+        """Do something to a file after all that was asked of it before, gathered writes included.
+
+        Reads ask the cluster again afterwards. So they show this mount's changes, and after `open` or a lock all."""
         file = self._files.get(inode)
         if file is None:
             yield
             return
         async with file.turn:
-            for batch in file.gathered.take():
-                await self._send(file, batch)
-            yield
+            try:
+                for batch in file.gathered.take():
+                    await self._send(file, batch)
+                yield
+            finally:
+                file.cache.doubt()
 
     async def _send(self, file: OpenFile, batch: Batch) -> None:
         *first, last = (Write(file.inode, offset, bytes(data), Opened.YES) for offset, data in batch.pieces)
@@ -144,6 +157,7 @@ class OpenFiles:
             self.failed_bytes += batch.size
             for handle in file.handles:
                 handle.failure = error.errno or errno.EIO
+        file.cache.doubt()  # reads may go on from here, though the turn is not over
         self.unwritten[file.inode] -= batch.size
         if not self.unwritten[file.inode]:
             del self.unwritten[file.inode]

@@ -119,6 +119,7 @@ class Server:
                 if job := self._jobs.get(int.from_bytes(request.body, sys.byteorder)):
                     job.is_interrupted = True
             case Opcode.INIT:
+                self._volume.open_files.are_direct = bool(wire.features(request) & wire.Feature.DIRECT_IO_ALLOW_MMAP)
                 self._reply(request, wire.welcome(request))
             case opcode if opcode not in HANDLERS:
                 self._reply(request, errno.ENOSYS)

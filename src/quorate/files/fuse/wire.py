@@ -1,4 +1,4 @@
-"""The kernel's FUSE protocol as bytes, in version 7.31 (`linux/fuse.h`). Pure."""
+"""The kernel's FUSE protocol as bytes, in version 7.39 (`linux/fuse.h`). Pure."""
 
 from __future__ import annotations
 
@@ -66,9 +66,8 @@ class Opcode(IntEnum):
 
 class Feature(IntEnum):
     """What a mount asks of the kernel. The write-back cache is left out: it hides that another mount made a file
-    grow."""
+    grow. So is ASYNC_READ: of several answers that are under way, the kernel takes the file's end only from one."""
 
-    ASYNC_READ = 1 << 0
     POSIX_LOCKS = 1 << 1
     BIG_WRITES = 1 << 5
     FLOCK_LOCKS = 1 << 10
@@ -79,12 +78,16 @@ class Feature(IntEnum):
     """The service clears the set-id bits."""
     MAX_PAGES = 1 << 22
     HANDLE_KILLPRIV_V2 = 1 << 28
+    INIT_EXT = 1 << 30
+    """There is a second word of features."""
+    DIRECT_IO_ALLOW_MMAP = 1 << 36
 
 
 _IN_HEADER: Final = Struct("=4xIQQIII4x")
 _OUT_HEADER: Final = Struct("=IiQ")
 _INIT_IN: Final = Struct("=8xII")
-_INIT_OUT: Final = Struct("=IIIIHHIIH34x")
+_MORE_FEATURES: Final = Struct("=16xI")
+_INIT_OUT: Final = Struct("=IIIIHHIIH2xI28x")
 _ATTRIBUTES: Final = Struct("=QQQqqqIIIIIIIII4x")
 _ENTRY_OUT: Final = Struct("=Q8xQQ8x")
 _ATTRIBUTES_OUT: Final = Struct("=Q8x")
@@ -138,11 +141,20 @@ def encode_expiry(node: int) -> bytes:
     return _OUT_HEADER.pack(_OUT_HEADER.size + len(body), _NOTIFY_INVALIDATE_INODE, 0) + body
 
 
+def features(request: Request) -> int:
+    """Those that INIT offers and the mount wants."""
+    offered: int = _INIT_IN.unpack_from(request.body)[1]
+    if offered & Feature.INIT_EXT:
+        offered |= _MORE_FEATURES.unpack_from(request.body)[0] << 32
+    return offered & sum(Feature)
+
+
 def welcome(request: Request) -> bytes:
     """The result of INIT."""
-    read_ahead, offered = _INIT_IN.unpack_from(request.body)
+    read_ahead, _ = _INIT_IN.unpack_from(request.body)
+    second, first = divmod(features(request), 1 << 32)
     background = (_BACKGROUND_REQUESTS, _BACKGROUND_REQUESTS * 3 // 4)
-    return _INIT_OUT.pack(7, 31, read_ahead, offered & sum(Feature), *background, TRANSFER_BYTES, 1, _PAGES_A_REQUEST)
+    return _INIT_OUT.pack(7, 39, read_ahead, first, *background, TRANSFER_BYTES, 1, _PAGES_A_REQUEST, second)
 
 
 def entry(file: Attributes, cache_seconds: int = CACHE_SECONDS) -> bytes:
