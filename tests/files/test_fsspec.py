@@ -13,7 +13,7 @@ import tracemalloc
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from hashlib import sha256
-from itertools import count
+from itertools import count, repeat
 from random import Random
 
 import fsspec
@@ -237,6 +237,30 @@ def test_odd_names_and_deep_paths(fs):
     assert names(fs) == []
 
 
+def test_a_name_that_exists_is_no_pattern(fs, tmp_path):
+    fs.pipe({"/k/[a]": b"literal", "/k/a": b"other", "/k/[d]/[f]": b"deep", "/k/d/f": b"other"})
+    assert fs.cat("/k/[a]") == b"literal"
+    fs.cp("/k/[a]", "/copy")
+    fs.get("/k/[a]", str(tmp_path / "file"))
+    fs.get("/k/[d]", str(tmp_path), recursive=True)
+    assert fs.cat("/copy") == (tmp_path / "file").read_bytes() == b"literal"
+    assert (tmp_path / "[d]/[f]").read_bytes() == b"deep"
+    fs.mv("/k/[a]", "/moved")
+    fs.rm("/k/[d]", recursive=True)
+    assert fs.find("/") == ["/copy", "/k/a", "/k/d/f", "/moved"]
+    fs.rm("/k/[a]")
+    assert names(fs, "/k") == ["d"]
+
+
+@pytest.mark.parametrize("source", ["/link", "/li*"])
+def test_a_link_to_a_directory_is_copied_as_a_tree_if_it_is_named(fs, source):
+    fs.pipe("/tree/file", b"data")
+    fs.symlink(".", "/tree/self")
+    fs.symlink("tree", "/link")
+    fs.cp(source, "/copy", recursive=True)
+    assert (fs.islink("/copy"), fs.islink("/copy/self"), fs.cat("/copy/file")) == (False, True, b"data")
+
+
 def test_a_move_loses_nothing(fs):
     fs.pipe({"/a/x": b"1", "/a/sub/y": b"2", "/b/x": b"3"})
     with pytest.raises(FileExistsError):
@@ -360,6 +384,22 @@ def test_wrong_arguments_change_nothing(fs, files, tmp_path):
     assert (fs.find("/"), os.listdir(tmp_path)) == (["/a/x", "/b/x"], [])
 
 
+def test_a_file_is_no_directory_and_a_dangling_link_no_target(fs, files, tmp_path):
+    fs.pipe("/tree/file", b"")
+    fs.symlink("nowhere", "/dangling")
+    files("get", "/tree", "tree")
+    (tmp_path / "dangling").symlink_to("nowhere")
+    for command in ("put", "get"):
+        assert "Not a directory" in files(command, "tree/file/", "new", code=2).stderr
+        assert "Not a directory" in files(command, "tree/file/.", "new", code=2).stderr
+        assert "Not a directory" in files(command, "tree", "tree/file/", code=2).stderr
+        for source, target in (("tree", "dangling"), ("tree", "dangling/"), ("tree/file", "dangling")):
+            assert "leads nowhere" in files(command, source, target, code=2).stderr
+    for command in ("rm", "ls"):
+        assert "Not a directory" in files(command, "tree/file/", code=2).stderr
+    assert names(fs) == sorted(os.listdir(tmp_path)) == ["dangling", "tree"]
+
+
 def test_a_copy_stays_in_its_folder_and_keeps_what_is_in_its_way(fs, files, tmp_path):
     fs.pipe({f"/tree/{name}": b"new" for name in ("directory/file", "link", "fifo", "full", "plain/file")})
     fs.chmod("/tree/link", 0o4755)
@@ -399,6 +439,22 @@ def test_a_file_that_is_removed_while_it_is_fetched_leaves_the_local_one(fs, fil
     with pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
         fs.get("file", "file")
     assert (os.listdir(tmp_path), (tmp_path / "file").read_text()) == (["file"], "old")
+
+
+def test_a_hangup_leaves_nothing_unfinished(fs, files, tmp_path, monkeypatch):
+    def endless(_):
+        yield b"data"
+        os.kill(os.getpid(), signal.SIGHUP)
+        yield from repeat(b"", 10**6)
+
+    fs.pipe("/file", b"data")
+    monkeypatch.setattr(Remote, "blocks", endless)
+    before = signal.signal(signal.SIGHUP, lambda *_: None)
+    try:
+        files("get", "/file", "file", code=1)
+    finally:
+        signal.signal(signal.SIGHUP, before)
+    eventually(lambda: not os.listdir(tmp_path), "the removal", SECONDS)  # a process would wait for the thread
 
 
 def test_a_terminal_shows_progress_and_a_signal_leaves_nothing_unfinished(rig, volume, fs, tmp_path):

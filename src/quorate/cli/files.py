@@ -27,6 +27,7 @@ from quorate.cli.options import Seconds, wait_option
 from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError
+from quorate.files.client import refusal
 from quorate.files.paths.connection import CALL_SECONDS, Connection
 from quorate.files.paths.copying import NO_ROOM, Copy, plan
 from quorate.files.paths.local import Local
@@ -38,6 +39,7 @@ from quorate.wording import counted
 
 _TYPES: Final = {S_IFREG: "file", S_IFDIR: "directory", S_IFLNK: "link"}
 _ID_MAX: Final = 2**32 - 1
+_DANGLING: Final = "This symbolic link leads nowhere; remove it, or name another target"
 
 
 class _Name(click.ParamType):  # type: ignore[type-arg]
@@ -85,18 +87,27 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
     @wraps(command)
     def connected(client_dir: Path, volume: str, timeout: float, patience: float, **arguments: Any) -> None:
         load_client(client_dir, ask_passphrase)
-        before = signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that unfinished files are removed
         try:
-            with Connection(client_dir, patience, timeout) as connection:
+            with _signals_as_ctrl_c(), Connection(client_dir, patience, timeout) as connection:
                 command(Volume(connection, os.fsencode(volume)), **arguments)
         except OSError as error:
             if error.filename is None:  # it is about the output
                 raise
             raise ConfigurationError(_explained(error)) from None
-        finally:
-            signal.signal(signal.SIGTERM, before)
 
     return connected
+
+
+@contextmanager
+def _signals_as_ctrl_c() -> Iterator[None]:
+    """So that unfinished files are removed. Under `nohup`, SIGHUP stays ignored."""
+    numbers = [signal.SIGTERM, *[signal.SIGHUP] * (signal.getsignal(signal.SIGHUP) != signal.SIG_IGN)]
+    before = {number: signal.signal(number, signal.default_int_handler) for number in numbers}
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
 
 
 @files.command()
@@ -139,7 +150,10 @@ def get(volume: Volume, remote: tuple[bytes, ...], local: bytes, as_json: bool) 
 
     Exit codes: 0 all was copied; 1 something was not; 2 an option, the folder or a path is wrong.
     """
-    _copy([volume.locate(path) for path in remote], Local.locate(local), as_json)
+    target = Local.locate(local)
+    if target.file is None and os.path.islink(local.rstrip(b"/")):
+        raise refusal(errno.EEXIST, local, _DANGLING)
+    _copy([volume.locate(path) for path in remote], target, as_json)
 
 
 @files.command()
@@ -157,7 +171,10 @@ def put(volume: Volume, local: tuple[bytes, ...], remote: bytes, as_json: bool) 
 
     Exit codes: 0 all was copied; 1 something was not; 2 an option, the folder or a path is wrong.
     """
-    _copy([Local.locate(path) for path in local], volume.locate(remote), as_json)
+    target = volume.locate(remote)
+    if target.file is None and volume.locate(remote.rstrip(b"/"), follow=False).is_link:
+        raise refusal(errno.EEXIST, remote, _DANGLING)
+    _copy([Local.locate(path) for path in local], target, as_json)
 
 
 @files.command()

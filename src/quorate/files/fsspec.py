@@ -7,7 +7,7 @@ import os
 import posixpath
 import shutil
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from glob import has_magic
@@ -29,6 +29,7 @@ from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, NOW, SetAtt
 try:
     from fsspec.callbacks import DEFAULT_CALLBACK
     from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
+    from fsspec.utils import other_paths
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError('quorate:// needs fsspec: pip install "quorate[fsspec]"', name=error.name) from error
 
@@ -165,6 +166,42 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def modified(self, path: Path) -> datetime:
         return datetime.fromtimestamp(self.info(path)["mtime"], UTC)
 
+    # Patterns
+
+    def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> list[str]:
+        """A name that exists stands for itself. fsspec's own would take `[a]` for `a`, and `rm` the wrong file."""
+        if maxdepth is not None and maxdepth < 1:
+            raise ValueError("maxdepth must be at least 1")
+        found: set[str] = set()
+        for one in map(self._strip_protocol, [path] if isinstance(path, str | os.PathLike) else path):
+            if self._is_pattern(one):
+                tops, depth = self.glob(one, maxdepth=maxdepth), maxdepth and maxdepth - 1
+            else:
+                tops, depth = [one] if not recursive or self.lexists(one) else [], maxdepth
+            found.update(tops)
+            if recursive and depth != 0:
+                found.update(inner for top in tops for inner in self.find(top, depth, withdirs=True))
+        if not found:
+            raise FileNotFoundError(path)
+        return sorted(found)
+
+    def _is_pattern(self, path: str) -> bool:
+        return has_magic(path) and not self.lexists(path)
+
+    def _spelled_out(
+        self, source: Any, target: Any, recursive: bool, maxdepth: int | None, is_directory: Callable[[str], bool]
+    ) -> tuple[Any, Any]:
+        """Lists of both for a name that only looks like a pattern, as fsspec would choose a pattern's targets."""
+        if not (isinstance(source, str) and isinstance(target, str | os.PathLike)):
+            return source, target
+        if not has_magic(source) or self._is_pattern(source):
+            return source, target
+        sources, target = self.expand_path(source, recursive, maxdepth), os.fspath(target)
+        goes_inside = (target.endswith("/") or is_directory(target)) and not source.endswith("/")
+        pairs = zip(sources, other_paths(sources, target, exists=goes_inside), strict=True)
+        wanted = {one: to for one, to in pairs if (recursive and maxdepth is None) or not self.isdir(one)}
+        return list(wanted), list(wanted.values())
+
     # Names
 
     def mkdir(self, path: Path, create_parents: bool = True, **kwargs: Any) -> None:
@@ -218,7 +255,7 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if isinstance(sources, list):
             return [move for source in sources for move in self._moves(source, f"{target}/", recursive)]
         source = self._strip_protocol(sources)
-        if has_magic(source):
+        if self._is_pattern(source):
             base = "/".join(takewhile(lambda name: not has_magic(name), source.split("/"))) or "/"
             found = self.glob(source, detail=True)
             names = {
@@ -295,6 +332,19 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
             while block := source.read(self.blocksize):
                 callback.relative_update(target.write(block))
 
+    def get(
+        self,
+        rpath: Any,
+        lpath: Any,
+        recursive: bool = False,
+        callback: Any = DEFAULT_CALLBACK,
+        maxdepth: int | None = None,
+        **kwargs: Any,
+    ) -> None:
+        lpath = os.path.expanduser(lpath) if isinstance(lpath, str) else lpath
+        rpath, lpath = self._spelled_out(rpath, lpath, recursive, maxdepth, os.path.isdir)
+        super().get(rpath, lpath, recursive, callback, maxdepth, **kwargs)
+
     def get_file(self, rpath: Path, lpath: Any = None, callback: Any = DEFAULT_CALLBACK, **kwargs: Any) -> None:
         """The local file is replaced only by a complete one. fsspec's own would empty it first."""
         if not isinstance(lpath, str | os.PathLike) or (os.path.exists(lpath) and not os.path.isfile(lpath)):
@@ -308,11 +358,26 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
             mode = target.file.mode if target.file else 0o666 & ~umask()
             target.make_file(_told(source.blocks(), callback), Stat(mode, 0, now, now))
 
-    def cp_file(self, path1: Path, path2: Path, **kwargs: Any) -> None:
-        """A link that leads to no regular file is copied as a link."""
+    def copy(
+        self,
+        path1: Any,
+        path2: Any,
+        recursive: bool = False,
+        maxdepth: int | None = None,
+        on_error: str | None = None,
+        **kwargs: Any,
+    ) -> None:
+        """A link to a directory is copied as a tree if it is named, or matched by the pattern, as with `get`."""
+        is_expanded = recursive and not (isinstance(path1, list) and isinstance(path2, list))
+        entered = set(self.expand_path(path1, maxdepth=maxdepth)) if is_expanded else set()
+        path1, path2 = self._spelled_out(path1, path2, recursive, maxdepth, self.isdir)
+        super().copy(path1, path2, recursive, maxdepth, on_error, entered=entered, **kwargs)
+
+    def cp_file(self, path1: Path, path2: Path, entered: Collection[str] = (), **kwargs: Any) -> None:
+        """A link that leads to no regular file is copied as a link, unless a recursive copy has *entered* it."""
         source = self._locate(path1, follow=False)
         if source.is_link:
-            if not self.isfile(path1):
+            if not (self.exists(path1) if path1 in entered else self.isfile(path1)):
                 link = self._volume.locate_new(self._path(path2), follow=False)
                 link.make_link(source.link_target(), source.existing)
                 return

@@ -61,6 +61,8 @@ class Local:
     def locate(cls, path: bytes) -> Self:
         """Where a path leads that the user has named. Only here are symbolic links followed."""
         with about(path):
+            with suppress(FileNotFoundError):
+                os.stat(path)  # `realpath` lets `file/` and `file/..` pass
             parent, name = os.path.split(os.path.realpath(path))
             return cls(path, _opened(parent), name or b".")
 

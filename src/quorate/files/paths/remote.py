@@ -58,6 +58,8 @@ class Volume:
                     left = _names_of(target) + left
                 elif left:
                     directory = place.existing.inode
+                elif path.endswith(b"/") and place.file is not None and not place.is_directory:
+                    raise refusal(errno.ENOTDIR)
                 else:
                     return place
 
