@@ -13,6 +13,7 @@ from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folder import ClusterFolder
 from quorate.monitor.diagnosis import who_lacks_format
 from quorate.monitor.health import NoAnswer, assess, describe_report
+from quorate.runtime.agreement import describe_cause
 
 HOUR = 3_600_000_000
 
@@ -165,3 +166,9 @@ def test_a_long_remark_keeps_its_remedy(cluster_folder: ClusterFolder, capsys: p
     (line,) = [line for line in capsys.readouterr().out.splitlines() if "xxx" in line]
     assert line.endswith(remedy)
     assert len(line) < 1100
+
+
+def test_a_service_of_the_user_may_be_why_states_differ() -> None:
+    assert "`quorate check bank`" in describe_cause("bank")
+    assert "conformance shop:Shop`" in describe_cause("shop:Shop")
+    assert "deterministic" not in describe_cause("quorate.files")

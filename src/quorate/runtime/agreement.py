@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from quorate.core.quorum import Quorums
+from quorate.services.registry import BUILT_IN
 
 
 class Disagreement(NamedTuple):
@@ -53,8 +54,10 @@ def name_replicas(replicas: list[int] | tuple[int, ...]) -> str:
 def describe_cause(service: str) -> str:
     """Say why correct replicas of this service can come to different states, and how to find out."""
     machine = "a machine has another version of Quorate, other settings or bad memory"
-    if ":" not in service:  # one of ours
+    if service in BUILT_IN:
         return machine
+    if ":" not in service:
+        return f"either a method of {service} is not deterministic (`quorate check {service}` finds that), or {machine}"
     return (
         f"either {service} is not deterministic (`python -m quorate.services.conformance {service}` finds that; once "
         f"all replicas run mended code, the cluster goes on by itself), or {machine}"
