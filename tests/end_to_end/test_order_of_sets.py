@@ -84,8 +84,19 @@ def test_replicas_agree_on_the_order_of_sets(helpers, tmp_path, monkeypatch) -> 
             seen = users.show(way, ROLES)
         replicas[2].kill()
         replicas[2].wait()
-        start(2, "2")
-        assert users.show(2, ROLES)[:-1] == seen
+        replicas[2] = start(2, "2")
+        assert (last := users.show(2, ROLES))[:-1] == seen
+
+    for replica in replicas:
+        replica.terminate()
+        replica.wait()
+    folders = [str(directory / f"replica-{number}") for number in range(3)]
+    for command in (["backup", *folders, "backup"], ["restore", "backup", str(directory), "--replace"]):
+        assert (ended := helpers.quorate(*command)).returncode == 0, ended.stderr
+    for number in range(3):
+        start(number, "3")
+    with quorate.connect_sync(directory / "client", wait_seconds=60) as cluster:
+        assert cluster.open(members.Users, "all", timeout=60).show(2, ROLES)[:-1] == last
 
 
 @pytest.mark.parametrize("flags", [[], ["-E"], ["-R"]])

@@ -150,6 +150,10 @@ def cli() -> None:
 def main() -> None:
     """The entry point of the command `quorate`."""
     end_with_parent()
+    if sys.argv[1:2] == ["restore"]:  # it executes batches, and has to get the results that the replicas had
+        from quorate.runtime.lifetime import use_common_hash_seed
+
+        use_common_hash_seed(None)
     try:
         cli(prog_name="quorate")
     except OSError as error:

@@ -59,8 +59,8 @@ def begin_anew() -> NoReturn:
     os.execv(sys.executable, [*own_command(), *sys.argv[1:]])
 
 
-def environment_for(service: str) -> dict[str, str]:
-    """What the replicas of a service need in their environment.
+def environment_for(service: str | None) -> dict[str, str]:
+    """What a process needs in its environment to execute the requests of a service. None: of any service.
 
     A user's code may show the order of a set unawares, as pydantic does in `model_dump_json` and in its errors. With a
     hash seed of each process's own, all replicas would differ, and the cluster would stop for good. The built-in
@@ -68,7 +68,7 @@ def environment_for(service: str) -> dict[str, str]:
     return {} if service in BUILT_IN else {"PYTHONHASHSEED": "0"}
 
 
-def use_common_hash_seed(service: str) -> None:
+def use_common_hash_seed(service: str | None) -> None:
     """Begin anew if this process lacks the hash seed that the service needs: Python takes it only at its start."""
     if (needed := environment_for(service)) and sys.flags.hash_randomization:
         os.environ |= needed
