@@ -50,6 +50,7 @@ from quorate.objects.fingerprints import (
 )
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
 from quorate.objects.instances import OpenScope, classes_in, is_written_out, layout_of, maker_of, module_of
+from quorate.objects.listed_sets import refuse_sets_without_one_order
 from quorate.objects.methods import READS, Method
 from quorate.objects.module_values import ModuleValues
 from quorate.objects.outline import module_in
@@ -248,9 +249,11 @@ class Kind:
     @cached_property
     def classes(self) -> list[type]:
         """The classes that its values may be instances of: those of its annotations, and of its module."""
+        return with_their_fields([*classes_of(self._annotations()), *classes_in(self.names)])
+
+    def _annotations(self) -> list[Type]:
         methods = self.methods.values()
-        declared = [*self.types.values(), *(one for each in methods for one in (*each.types.values(), each.returns))]
-        return with_their_fields([*classes_of(declared), *classes_in(self.names)])
+        return [*self.types.values(), *(one for each in methods for one in (*each.types.values(), each.returns))]
 
     @cached_property
     def scope(self) -> OpenScope:
@@ -297,6 +300,7 @@ class Kind:
             self.class_values,
             [one.shape for one in self.types.values()],
         )
+        refuse_sets_without_one_order(self._annotations())
         for target in self.upgrades.keys() - {"", *self.containers}:
             raise TypeError(f"{self.cls.__name__}.{target} is no Map or Log: migrate it in `upgrade(self, old)`")
         for name in self.fields:

@@ -1,0 +1,73 @@
+"""A pydantic model may have a set only if processes with one hash seed give it one order."""
+
+import subprocess
+import sys
+
+import pytest
+
+import quorate
+from quorate.objects.classes import kind_of
+
+pydantic = pytest.importorskip("pydantic")
+
+SOURCE = """
+import dataclasses, datetime, decimal, enum, fractions, typing, uuid, msgspec, pydantic
+class Colour(enum.Enum): RED = None
+class Model(pydantic.BaseModel, frozen=True): note: str = "a"
+class Label(pydantic.BaseModel, frozen=True): note: str | None = None
+class Tree(pydantic.BaseModel, frozen=True): below: "frozenset[Tree]" = frozenset()
+class Own(Label):
+    def __hash__(self): return hash(self.note or "")
+class Pair(typing.NamedTuple): note: str | None = None
+class Struct(msgspec.Struct, frozen=True): note: str = "a"
+@dataclasses.dataclass(frozen=True)
+class Data: label: Label = Label()
+"""
+ELEMENTS = {
+    "str": "'a'",
+    "Colour": "Colour.RED",
+    "datetime.date": "datetime.date(2030, 1, 1)",
+    "decimal.Decimal": "decimal.Decimal('1.5')",
+    "uuid.UUID": "uuid.UUID(int=5)",
+    "Model": "Model()",
+    "Tree": "Tree()",
+    "Own": "Own()",
+    "str | None": "None",
+    "typing.Literal['a', None]": "None",
+    "tuple[str, int | None]": "('a', None)",
+    "frozenset[int | None]": "frozenset([None])",
+    "Label": "Label()",
+    "Pair": "Pair()",
+    "Data": "Data()",
+    "Struct": "Struct()",
+}
+PLACES = ["set[{}]", "frozenset[{}] | None", "dict[str, list[set[{}]]]"]
+
+
+@pytest.fixture(scope="module")
+def differing():
+    code = f"{SOURCE}\nprint(*map(hash, [{', '.join(ELEMENTS.values())}]))"
+    runs = [subprocess.check_output([sys.executable, "-c", code], env={"PYTHONHASHSEED": "0"}) for _ in range(2)]
+    return {hint for hint, one, other in zip(ELEMENTS, *map(bytes.split, runs), strict=True) if one != other}
+
+
+@pytest.mark.parametrize("element", ELEMENTS)
+def test_a_set_whose_order_differs_between_processes_is_refused(element, differing):
+    names = {"__name__": __name__}
+    exec(compile(SOURCE, "elements.py", "exec"), names)  # noqa: S102 - the source that the other processes run
+    may_have_address = element == "Struct" or (list(ELEMENTS).index(element) >= 8 and sys.version_info < (3, 12))
+    assert may_have_address or element not in differing
+    for place in PLACES:
+        hint = eval(place.format(element), names)  # noqa: S307 - a constant of this file
+        ticket = pydantic.create_model("Ticket", labels=(hint, ...), __config__={"arbitrary_types_allowed": True})
+
+        @quorate.replicated
+        class Desk:
+            tickets: quorate.Log[ticket] = quorate.Log()
+            own: set[int | None] = set()  # noqa: RUF012 - the default of a field
+
+        if may_have_address:
+            with pytest.raises(TypeError, match=r"the set in Ticket\.labels in another order.*make it a list"):
+                kind_of(Desk).check()
+        else:
+            kind_of(Desk).check()
