@@ -29,6 +29,9 @@ _FRAME_HEADER = 9
 PUT, TRANSACTION = b"/etcdserverpb.KV/Put", b"/etcdserverpb.KV/Txn"
 _WINDOW = 65_535
 _LARGEST_WINDOW = (1 << 31) - 1
+UNDER_WAY = 2
+"""A transaction that is not full waits while so many are under way. Puts that arrive one by one would else each be a
+transaction of their own, at a rate that etcd reaches only with full ones."""
 
 
 def main(options: dict[str, int]) -> None:
@@ -81,7 +84,7 @@ LATER_HEADERS = bytes((0x83, 0x86, 0x80 | 65, 0x80 | 64, 0x80 | 63, 0x80 | 62))
 
 class Client(asyncio.Protocol):
     """Sends requests without waiting, within the window that the server grants: each a put, or a transaction of the
-    puts that were submitted in one turn of the loop."""
+    puts that have gathered."""
 
     def __init__(self, together: int) -> None:
         self._puts = [put(key, VALUE) for key in keys()]
@@ -90,6 +93,7 @@ class Client(asyncio.Protocol):
         self._stream = 1
         self._window = _WINDOW
         self._submitted: list[tuple[int, Done]] = []
+        self._will_compose = False
         self._held: deque[tuple[bytes, Sequence[Done]]] = deque()
         self._waiting: dict[int, Sequence[Done]] = {}
         self._with_message: set[int] = set()
@@ -110,23 +114,33 @@ class Client(asyncio.Protocol):
 
     def submit(self, number: int, done: Done) -> None:
         """Send a put at the end of this turn, or when the server can take it."""
-        if not self._submitted:
-            self._loop.call_soon(self._compose)
         self._submitted.append((number, done))
+        if not self._will_compose:
+            self._compose_soon()
+
+    def _compose_soon(self) -> None:
+        self._will_compose = True
+        self._loop.call_soon(self._compose)
 
     def _compose(self) -> None:
         """Make requests of what was submitted. The puts of a transaction have different keys, as etcd demands: they
         were submitted one after the other, and go round many more keys."""
+        self._will_compose = False
         submitted, self._submitted = self._submitted, []
         for chosen in (submitted[at : at + self._together] for at in range(0, len(submitted), self._together)):
+            if len(chosen) < self._together and len(self._waiting) + len(self._held) >= UNDER_WAY:
+                self._submitted = chosen
+                break
             puts = [self._puts[number % len(self._puts)] for number, _ in chosen]
             whole = puts[0] if self._together == 1 else b"".join(map(operation_of_transaction, puts))
-            self._request(message_of(whole), [done for _, done in chosen])
+            self._held.append((message_of(whole), [done for _, done in chosen]))
+        self._release()
+
+    def _release(self) -> None:
+        while self._held and len(self._held[0][0]) <= self._window:
+            self._request(*self._held.popleft())
 
     def _request(self, message: bytes, dones: Sequence[Done]) -> None:
-        if self._held or len(message) > self._window:
-            self._held.append((message, dones))
-            return
         self._window -= len(message)
         self._waiting[self._stream] = dones
         self._queue(
@@ -168,9 +182,7 @@ class Client(asyncio.Protocol):
             self._queue(frame(kind, _ACKNOWLEDGED, 0, payload if kind == _PING else b""))
         elif kind == _WINDOW_UPDATE and stream == 0:
             self._window += int.from_bytes(payload)
-            held, self._held = self._held, deque()
-            for message, dones in held:
-                self._request(message, dones)
+            self._release()
         elif kind == _RESET and stream in self._waiting:
             self._answered(stream)
         elif kind == _GO_AWAY:
@@ -181,6 +193,8 @@ class Client(asyncio.Protocol):
         self._with_message.discard(stream)
         for done in self._waiting.pop(stream):
             done(succeeded)
+        if self._submitted and not self._will_compose:
+            self._compose_soon()
 
 
 async def _run(port: int, together: int) -> None:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections import deque
+from types import SimpleNamespace
 
 import pytest
 from benchmarks.latencies import count
@@ -11,6 +13,8 @@ from benchmarks.load.closed_loop import CLIENT, ClosedLoop, Done
 from benchmarks.load.etcd_client import (
     LATER_HEADERS,
     TRANSACTION,
+    UNDER_WAY,
+    Client,
     first_headers,
     frame,
     message_of,
@@ -141,6 +145,30 @@ def test_later_header_blocks_name_the_fields_of_the_first_by_their_places():
     # The first block adds four fields to the dynamic table; the newest has place 62 (RFC 7541, section 2.3.3).
     assert first_headers().startswith(b"\x83\x86\x44\x14/etcdserverpb.KV/Put")
     assert [place & 0x7F for place in LATER_HEADERS[2:]] == [65, 64, 63, 62]
+
+
+def test_puts_that_arrive_one_by_one_gather_while_etcd_is_busy():
+    written, answers = [], []
+
+    async def turns() -> list[int]:
+        for _ in range(3):
+            await asyncio.sleep(0)
+        return [data.count(b"key:") for data in written[1:]]
+
+    async def play() -> None:
+        client = Client(64)
+        client.connection_made(SimpleNamespace(write=written.append))
+        for number in range(UNDER_WAY + 64 + 5):
+            client.submit(number, answers.append)
+            await turns()
+        assert await turns() == [1] * UNDER_WAY + [64]
+        for stream in (1, 3):
+            client.data_received(frame(0x0, 0, stream, b"answer") + frame(0x1, 0x5, stream))
+        assert await turns() == [1] * UNDER_WAY + [64, 5]
+
+    asyncio.run(play())
+
+    assert answers == [True, True]
 
 
 def test_the_figures_of_redis_benchmark():
