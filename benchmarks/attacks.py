@@ -21,8 +21,8 @@ from benchmarks.measurement import Measured, MeasurementFailed, Skipped
 from benchmarks.plan import C64, Load
 from benchmarks.processes import Processes, python_module
 from benchmarks.results import Attacks, UnderAttack
-from benchmarks.started import started
-from benchmarks.systems.quorate import Quorate, status_of
+from benchmarks.started import in_one_view, started
+from benchmarks.systems.quorate import Quorate
 from benchmarks.systems.system import Running
 from quorate.core.quorum import quorums_of
 from quorate.lab.attack.catalogue import ATTACKS, Attack, Kind
@@ -57,10 +57,10 @@ def measure(
         tell(name)
         try:
             measured, views = _measure_attack(directory, ATTACKS[name], seconds)
+            alone = measure_quiet(faults)
         except MeasurementFailed as error:
-            skipped.append(Skipped(PART, f"{name}: {error}"))
+            skipped.append(Skipped(PART, f"{name}: {error}", has_failed=True))
             continue
-        alone = measure_quiet(faults)
         outcomes.append(_outcome(ATTACKS[name], measured, views, (before + alone) / 2))
     return Attacks(without_attack=together, outcomes=outcomes), skipped
 
@@ -74,7 +74,8 @@ def _measure_quiet(directory: Path, seconds: float, dead: int) -> Measured:
     with started(LABORATORY, directory, Load.CLIENT) as (processes, running):
         for pid in running.roles["backup"][:dead]:
             processes.kill(pid)
-        return _load(processes, running, seconds)
+        with in_one_view(running):
+            return _load(processes, running, seconds)
 
 
 def _measure_attack(directory: Path, attack: Attack, seconds: float) -> tuple[Measured, int]:
@@ -86,9 +87,9 @@ def _measure_attack(directory: Path, attack: Attack, seconds: float) -> tuple[Me
         attacker = processes.start("attacker", python_module(*words))
         processes.wait_until(lambda: bool(processes.log_of("attacker").read_bytes()), _BEGIN_SECONDS, "attacking")
         measured = _load(processes, running, seconds, {_ATTACKER: [attacker.pid]})
-        replicas = status_of(running.cluster)["replicas"]
+        view = running.view()
         processes.end(attacker)
-    return measured, max(replica["view"] or 0 for replica in replicas)
+    return measured, view
 
 
 def _outcome(attack: Attack, measured: Measured, views: int, without_faulty: float) -> UnderAttack:

@@ -80,7 +80,7 @@ def main(
       python -m benchmarks --only quorate --only c64 --seconds 5
       python -m benchmarks --full --json full.json --output benchmarks/results
 
-    Exit codes: 0 all was measured; 1 something could not be; 2 an option is wrong.
+    Exit codes: 0 all was measured; 1 something failed or is not installed; 2 an option is wrong.
     """
     if is_listing:
         _list()

@@ -11,7 +11,7 @@ from benchmarks.measurement import MeasurementFailed
 from benchmarks.plan import C1000, Load, Operations
 from benchmarks.results import Look
 from benchmarks.room import room_of
-from benchmarks.started import started
+from benchmarks.started import in_one_view, started
 from benchmarks.systems.quorate import QUORATE_SYNC_MACS
 
 OPERATIONS: Final = 10_000_000
@@ -25,7 +25,7 @@ def measure(directory: Path, tell: Callable[[int], None], operations: int = OPER
     """Have so many operations executed, and look again and again; *tell* is told how many are done. Each of the looks
     that are returned has the most that was taken since the one before."""
     looks: list[Look] = []
-    with started(QUORATE_SYNC_MACS, directory, Load.CLIENT) as (processes, running):
+    with started(QUORATE_SYNC_MACS, directory, Load.CLIENT) as (processes, running), in_one_view(running):
         load, cluster = running.load, running.cluster
         if load is None or cluster is None:
             raise MeasurementFailed("it has no load process or no folder")

@@ -23,7 +23,7 @@ def percentile(ordered: Sequence[float], percent: float) -> float:
 def histogram(samples: Iterable[float]) -> str:
     """The samples, in seconds, as a histogram in the text form (V2, compressed) that all HdrHistogram tools read.
 
-    Clients keep exact samples while they measure, and make the histogram afterwards: a list's append is the cheapest.
+    Clients keep exact samples while they measure, and make the histogram afterwards: an append is the cheapest.
     """
     counted = HdrHistogram(1, _LARGEST, _DIGITS)
     for units, count in Counter(round(sample * _UNITS_A_SECOND) for sample in samples).items():

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 import msgspec
+
+FAILED: Final = "failed"
+NOT_MEASURED: Final = "not measured"
 
 
 class MissingPeer(Exception):
@@ -65,3 +70,14 @@ class Skipped(msgspec.Struct, frozen=True):
     system: str
     reason: str
     workload: str | None = None
+    has_failed: bool = False
+    """Whether it was tried. Else something is not installed."""
+
+    @property
+    def verdict(self) -> str:
+        """What stands in the place of its figures."""
+        return FAILED if self.has_failed else NOT_MEASURED
+
+    def covers(self, system: str, workload: str) -> bool:
+        """Whether it is about this system under this workload."""
+        return self.system == system and self.workload in (None, workload)

@@ -20,7 +20,7 @@ _TEST_COLUMN = "test"
 _RATE_COLUMN = "rps"
 _LATENCY_COLUMNS = {"p50": "p50_latency_ms", "p99": "p99_latency_ms"}
 _FIRST_GUESS = 5000
-"""Operations of the run that warms up and tells how many to ask for."""
+"""Operations of the first run, which tells how many to ask for."""
 
 
 def parse(output: str) -> tuple[float, dict[str, float]]:
@@ -41,13 +41,18 @@ def command(port: int, workload: Workload, operations: int) -> list[str]:
     return [path, *(str(word) for option in options.items() for word in option), "--csv"]
 
 
-def measure(processes: Processes, port: int, workload: Workload, seconds: float, roles: Roles) -> Measured:
-    """Run it for about so many seconds, after a short run that warms up and shows how many operations these are."""
-    rate, _ = parse(_run(processes, command(port, workload, _FIRST_GUESS)))
+def measure(
+    processes: Processes, port: int, workload: Workload, seconds: float, warm_up: float, roles: Roles
+) -> Measured:
+    """Run it for about so many seconds, after two runs that warm up and show how many operations these are. The first
+    alone is too short for that: it is mostly connecting."""
+    rate, _ = parse(_run(processes, command(port, workload, _FIRST_GUESS), 0.0))
+    warming = max(_FIRST_GUESS, int(rate * warm_up))
+    rate, _ = parse(_run(processes, command(port, workload, warming), warm_up))
     operations = max(_FIRST_GUESS, int(rate * seconds))
     before = Snapshot.take(roles)
     children = _children_seconds()
-    rate, latency = parse(_run(processes, command(port, workload, operations)))
+    rate, latency = parse(_run(processes, command(port, workload, operations), seconds))
     client = _children_seconds() - children
     after = Snapshot.take(roles)
     used = {role: after.roles[role] - before.roles[role] for role in roles}
@@ -59,7 +64,7 @@ def measure(processes: Processes, port: int, workload: Workload, seconds: float,
         processor_seconds_in_all=sum(used.values()) + client,
         processes=sum(map(len, roles.values())),
         others_share=others_share(before, after, sum(used.values()) + client),
-        operations_in_all=_FIRST_GUESS + operations,
+        operations_in_all=_FIRST_GUESS + warming + operations,
     )
 
 
@@ -69,13 +74,14 @@ def _children_seconds() -> float:
     return usage.ru_utime + usage.ru_stime
 
 
-def _run(processes: Processes, words: Sequence[str]) -> str:
+def _run(processes: Processes, words: Sequence[str], planned: float) -> str:
     """What a command prints. It is stopped with the others when the suite is."""
     process = processes.start("redis-benchmark", words, piped=True)
+    patience = 2 * planned + _PATIENCE_SECONDS
     try:
-        output, _ = process.communicate(timeout=_PATIENCE_SECONDS)
+        output, _ = process.communicate(timeout=patience)
     except subprocess.TimeoutExpired as error:
-        raise MeasurementFailed(f"redis-benchmark took longer than {_PATIENCE_SECONDS:g} s") from error
+        raise MeasurementFailed(f"redis-benchmark took longer than {patience:g} s") from error
     finally:
         processes.end(process)
     text = output.decode(errors="replace")

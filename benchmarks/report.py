@@ -11,6 +11,7 @@ from rich.table import Table as RichTable
 
 from benchmarks.attacks import WANTED_SHARE
 from benchmarks.figures import rows as figure_rows
+from benchmarks.measurement import FAILED
 from benchmarks.parts import ALL_ON, SWITCHES_PART, without_of
 from benchmarks.results import Comparison, Results, text_of
 from benchmarks.summary import NOISE_LIMIT, Spread, Summary, latency_ratio
@@ -77,7 +78,7 @@ def notes(results: Results) -> list[str]:
     for skipped in results.all_skipped:
         system = titles.get(skipped.system, skipped.system)
         where = system + (f", {titles[skipped.workload]}" if skipped.workload else "")
-        lines.append(f"Not measured: {where}: {skipped.reason}")
+        lines.append(f"{skipped.verdict.capitalize()}: {where}: {skipped.reason}")
     return lines
 
 
@@ -125,6 +126,8 @@ def _figures(comparison: Comparison, workload: str) -> Table:
         rows.append(row)
     columns += ["bytes sent", "bytes received"] if has_bytes else []
     columns += ["wrong"] if has_failures else []
+    failed = [system for system in comparison.systems if comparison.has_failed(system, workload)]
+    rows += [[comparison.titles[system], FAILED, *[_NONE] * (len(columns) - 2)] for system in failed]
     return Table(f"{comparison.title}: {comparison.titles[workload]}", columns, rows)
 
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from benchmarks.measurement import Measurement, Skipped
+from benchmarks.measurement import FAILED, Measurement, Skipped
 from benchmarks.summary import Ratio, Spread, Summary, ratio, spread, summarize
 
 
@@ -35,9 +35,14 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True):
         return ratio(self.measurements, system, other, workload)
 
     def ratio_text(self, system: str, other: str, workload: str) -> str:
-        """A ratio and its extremes; a dash where there is none."""
-        found = self.ratio(system, other, workload)
-        return text_of(found.value) if found else "-"
+        """A ratio and its extremes; a dash where there is none to be had."""
+        if found := self.ratio(system, other, workload):
+            return text_of(found.value)
+        return FAILED if self.has_failed(system, workload) or self.has_failed(other, workload) else "-"
+
+    def has_failed(self, system: str, workload: str) -> bool:
+        """Whether it was tried, and has no figures."""
+        return any(each.has_failed and each.covers(system, workload) for each in self.skipped)
 
     def summary(self, system: str, workload: str) -> Summary | None:
         """What was measured of one system under one workload."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -11,7 +12,7 @@ from benchmarks.load.order import Order
 from benchmarks.measurement import Measured, Measurement, MeasurementFailed, MissingPeer, Skipped
 from benchmarks.plan import Effort, Load, Workload, in_turn
 from benchmarks.processes import Processes
-from benchmarks.started import started
+from benchmarks.started import in_one_view, started
 from benchmarks.systems.system import Running, Setting, System
 
 _SETTLE_SECONDS = 0.5
@@ -75,21 +76,28 @@ class Runner:
         for repetition in range(self._plan.effort.repetitions):
             for name in in_turn(list(systems), repetition):
                 self._measure_all(systems[name], repetition)
+        # The repetitions that went well would flatter what failed in another.
+        self.measurements = [
+            each
+            for each in self.measurements
+            if not any(skipped.covers(each.system, each.workload) for skipped in self.skipped)
+        ]
 
     def _is_there(self, system: System) -> bool:
         try:
             system.check()
         except MissingPeer as error:
-            self._skip(system, str(error))
+            self._skip(system, error)
             self._steps_behind += self._plan.steps_of(system)
             return False
         return True
 
-    def _skip(self, system: System, reason: str, workload: Workload | None = None) -> None:
-        skipped = Skipped(system.name, reason, workload.name if workload else None)
+    def _skip(self, system: System, error: Exception, workload: Workload | None = None) -> None:
+        has_failed = isinstance(error, MeasurementFailed)
+        skipped = Skipped(system.name, str(error), workload.name if workload else None, has_failed)
         if skipped not in self.skipped:
             self.skipped.append(skipped)
-            self._warn(f"not measured: {system.title}{', ' + workload.title if workload else ''}: {reason}")
+            self._warn(f"{skipped.verdict}: {system.title}{', ' + workload.title if workload else ''}: {error}")
 
     def _choose_settings(self, system: System) -> None:
         """Try every setting on every workload for a moment; the one with the highest throughput is taken. An open loop
@@ -111,6 +119,8 @@ class Runner:
             chosen = self._setting.get((system.name, workload.reference))
             if workload.share and chosen is not None:
                 self._setting[system.name, workload.name] = chosen
+            if (system.name, workload.name) not in self._setting:
+                self._skip(system, MeasurementFailed("no setting was found with which it works"), workload)
 
     def _measure_all(self, system: System, repetition: int) -> None:
         """All workloads of a system, those with the same setting together."""
@@ -125,28 +135,41 @@ class Runner:
     def _measure(
         self, system: System, setting: Setting, workloads: Sequence[Workload], repetition: int
     ) -> list[Measurement]:
-        """Start a system for each kind of load, measure the workloads, stop it. A failure ends one kind early."""
-        measurements = []
-        title = f"{system.title}{', ' + setting.name if setting.name else ''}"
+        """Start a system for each kind of load, and anew after a workload that failed."""
+        measurements: list[Measurement] = []
         for load in system.loads:
-            chosen = [workload for workload in workloads if workload.load is load]
-            steps_after = self._steps_behind + len(chosen)
-            current = None
-            try:
-                if chosen:
-                    self._progress(f"{title}: starting", self._steps_behind)
-                    filled: set[tuple[int, int]] = set()
-                    with started(system, self._directory, load, setting) as (processes, running):
-                        for current in chosen:
-                            self._progress(f"{title}: {current.title}", self._steps_behind)
-                            self._fill(system, running, current, filled)
-                            taken = self._measure_one(processes, running, system, current, repetition)
-                            measurements.append(_measurement(system, setting, current, repetition, taken))
-                            self._steps_behind += 1
-            except (MeasurementFailed, MissingPeer) as error:
-                self._skip(system, str(error), current)
-            self._steps_behind = steps_after
+            waiting = deque(workload for workload in workloads if workload.load is load)
+            while waiting:
+                try:
+                    for measurement in self._start_and_measure(system, setting, list(waiting), repetition):
+                        measurements.append(measurement)
+                        waiting.popleft()
+                        self._steps_behind += 1
+                except (MeasurementFailed, MissingPeer) as error:
+                    self._give_up(system, error, waiting.popleft(), repetition)
         return measurements
+
+    def _give_up(self, system: System, error: Exception, workload: Workload, repetition: int) -> None:
+        self._steps_behind += 1
+        if repetition == TRIAL:
+            self._warn(f"a setting is left out: {system.title}, {workload.title}: {error}")
+        else:
+            self._skip(system, error, workload)
+
+    def _start_and_measure(
+        self, system: System, setting: Setting, workloads: Sequence[Workload], repetition: int
+    ) -> Iterator[Measurement]:
+        """Workloads of one kind of load, on the same processes."""
+        title = f"{system.title}{', ' + setting.name if setting.name else ''}"
+        self._progress(f"{title}: starting", self._steps_behind)
+        filled: set[tuple[int, int]] = set()
+        with started(system, self._directory, workloads[0].load, setting) as (processes, running):
+            for workload in workloads:
+                self._progress(f"{title}: {workload.title}", self._steps_behind)
+                with in_one_view(running):
+                    self._fill(system, running, workload, filled)
+                    taken = self._measure_one(processes, running, system, workload, repetition)
+                yield _measurement(system, setting, workload, repetition, taken)
 
     def _measure_one(
         self, processes: Processes, running: Running, system: System, workload: Workload, repetition: int
@@ -159,7 +182,7 @@ class Runner:
             warm_up = seconds / 2
         before = running.batches()
         if workload.load is Load.REDIS_BENCHMARK:
-            measured = _with_redis_benchmark(processes, running, workload, seconds)
+            measured = _with_redis_benchmark(processes, running, workload, seconds, warm_up)
         else:
             measured = _with_client(running, self._order(system, running, workload, seconds, warm_up))
         processes.check()
@@ -216,10 +239,12 @@ def _with_client(running: Running, order: Order) -> Measured:
     return running.load.measure(order)
 
 
-def _with_redis_benchmark(processes: Processes, running: Running, workload: Workload, seconds: float) -> Measured:
+def _with_redis_benchmark(
+    processes: Processes, running: Running, workload: Workload, seconds: float, warm_up: float
+) -> Measured:
     if running.redis_port is None:
         raise MeasurementFailed("it has no port for redis-benchmark")
-    return redis_benchmark.measure(processes, running.redis_port, workload, seconds, running.roles)
+    return redis_benchmark.measure(processes, running.redis_port, workload, seconds, warm_up, running.roles)
 
 
 def _operations_in_batch(measured: Measured, before: int | None, after: int | None) -> float | None:

@@ -200,7 +200,7 @@ class Session:
             try:
                 found.append(outages.measure(self._directory))
             except MeasurementFailed as error:
-                self._skip(Skipped(OUTAGES, str(error)))
+                self._skip(Skipped(OUTAGES, str(error), has_failed=True))
             self._behind += 1
         return found
 
@@ -212,7 +212,7 @@ class Session:
         try:
             found, skipped = attacks.measure(self._directory, self._choice.attacks, self._choice.attack_seconds, tell)
         except MeasurementFailed as error:
-            self._skip(Skipped(ATTACKS, str(error)))
+            self._skip(Skipped(ATTACKS, str(error), has_failed=True))
             return None
         for each in skipped:
             self._skip(each)
@@ -227,7 +227,7 @@ class Session:
         try:
             return measure()
         except MeasurementFailed as error:
-            self._skip(Skipped(name, str(error)))
+            self._skip(Skipped(name, str(error), has_failed=True))
             return None
 
     def _written(self, files: int) -> None:
@@ -243,9 +243,9 @@ class Session:
         try:
             return endurance.measure(self._directory, tell)
         except MeasurementFailed as error:
-            self._skip(Skipped(ENDURANCE, str(error)))
+            self._skip(Skipped(ENDURANCE, str(error), has_failed=True))
             return []
 
     def _skip(self, skipped: Skipped) -> None:
         self._skipped.append(skipped)
-        self._warn(f"not measured: {skipped.system}: {skipped.reason}")
+        self._warn(f"{skipped.verdict}: {skipped.system}: {skipped.reason}")

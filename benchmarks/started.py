@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from benchmarks.measurement import MeasurementFailed
 from benchmarks.plan import Load
 from benchmarks.processes import Processes
 from benchmarks.systems.system import Running, Setting, System
@@ -22,3 +23,12 @@ def started(
         Processes(Path(folder)) as processes,
     ):
         yield processes, system.start(processes, setting or system.settings[0], load)
+
+
+@contextmanager
+def in_one_view(running: Running) -> Iterator[None]:
+    """MeasurementFailed if the view changes meanwhile. A healthy cluster keeps it under any load."""
+    before = running.view()
+    yield
+    if (after := running.view()) > before:
+        raise MeasurementFailed(f"its view changed from {before} to {after}")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from statistics import mean, median
 
 import msgspec
@@ -12,6 +12,10 @@ from benchmarks.measurement import Measured, Measurement
 
 NOISE_LIMIT = 0.1
 """Above this share of the machine used by other programs, a figure is marked as disturbed."""
+
+Pair = tuple[str, str]
+"""The names of a system and of a workload."""
+Figure = Callable[[Measured], float]
 
 
 class Spread(msgspec.Struct, frozen=True):
@@ -118,20 +122,27 @@ def _for_one_operation(counts: Sequence[dict[str, int]], measured: Sequence[Meas
     }
 
 
-def latency_ratio(
-    measurements: Sequence[Measurement], ours: tuple[str, str], theirs: tuple[str, str], percentile: str
-) -> Spread | None:
-    """A percentile of a system under a workload in units of another's, repetition by repetition."""
-    one = {each.repetition: each.measured.latency[percentile] for each in _of(measurements, *ours)}
-    other = {each.repetition: each.measured.latency[percentile] for each in _of(measurements, *theirs)}
-    values = [one[repetition] / other[repetition] for repetition in sorted(one.keys() & other.keys())]
+def paired(measurements: Sequence[Measurement], ours: Pair, theirs: Pair, figure: Figure) -> Spread | None:
+    """A figure in units of another measurement's. Each repetition is a pair, measured one soon after the other, so
+    that what slows the machine for a while slows both. None without a common repetition."""
+    one = {each.repetition: figure(each.measured) for each in _of(measurements, *ours)}
+    other = {each.repetition: figure(each.measured) for each in _of(measurements, *theirs)}
+    values = [one[each] / other[each] for each in sorted(one.keys() & other.keys()) if other[each]]
     return spread(values) if values else None
 
 
+def single(measurements: Sequence[Measurement], ours: Pair, figure: Figure) -> Spread | None:
+    """A figure that needs no other measurement. None without a repetition."""
+    values = [figure(each.measured) for each in _of(measurements, *ours)]
+    return spread(values) if values else None
+
+
+def latency_ratio(measurements: Sequence[Measurement], ours: Pair, theirs: Pair, percentile: str) -> Spread | None:
+    """A percentile in units of another's."""
+    return paired(measurements, ours, theirs, lambda measured: measured.latency[percentile])
+
+
 def ratio(measurements: Sequence[Measurement], system: str, other: str, workload: str) -> Ratio | None:
-    """How many times the other's throughput the system has. Each repetition is a pair, measured one soon after the
-    other, so that what slows the machine for a while slows both. None without a common repetition."""
-    ours = {each.repetition: each.measured.throughput for each in _of(measurements, system, workload)}
-    theirs = {each.repetition: each.measured.throughput for each in _of(measurements, other, workload)}
-    values = [ours[repetition] / theirs[repetition] for repetition in sorted(ours.keys() & theirs.keys())]
-    return Ratio(system=system, other=other, workload=workload, value=spread(values)) if values else None
+    """How many times the other's throughput the system has."""
+    value = paired(measurements, (system, workload), (other, workload), lambda measured: measured.throughput)
+    return Ratio(system=system, other=other, workload=workload, value=value) if value else None

@@ -23,7 +23,22 @@ _FILL_SECONDS = 600.0
 _FILLING_OUTSTANDING = 1000
 _PATIENCE_SECONDS = 30.0
 """How long a load process may take longer than it was told to."""
+_WITH_COUNTING = 1.2
+"""Making the histogram of a long run takes a share of the run's time."""
+_BEHIND = 0.1
+"""An open loop has collapsed if the median operation waits for this share of the whole run."""
 _CHUNK = 1 << 20
+
+
+def check(order: Order, measured: Measured) -> None:
+    """MeasurementFailed after a wrong answer, and if the system fell ever further behind the schedule of an open loop:
+    its latencies then tell only how long the run was."""
+    if measured.failures:
+        raise MeasurementFailed(f"{measured.failures:,} answers were wrong or missing")
+    if order.rate and (waited := measured.latency["p50"]) > _BEHIND * order.seconds:
+        raise MeasurementFailed(
+            f"it did not keep up with {order.rate:,.0f} operations a second: half of them waited {waited:.2f} s or more"
+        )
 
 
 class LoadProcess:
@@ -58,9 +73,12 @@ class LoadProcess:
         stream.flush()
 
     def finish(self, order: Order) -> Measured:
-        """Wait until an order is carried out."""
-        line = self._read_line(order.warm_up + order.seconds + PATIENCE_SECONDS + _PATIENCE_SECONDS)
-        return msgspec.json.decode(line, type=Measured)
+        """Wait until an order is carried out; MeasurementFailed if its figures mean nothing."""
+        planned = order.warm_up + order.seconds + PATIENCE_SECONDS
+        line = self._read_line(planned * _WITH_COUNTING + _PATIENCE_SECONDS)
+        measured = msgspec.json.decode(line, type=Measured)
+        check(order, measured)
+        return measured
 
     def fill(self, operations: Operations) -> Measured:
         """Have every key set."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from array import array
 from collections import Counter
 
 from benchmarks.latencies import histogram, percentiles
@@ -19,7 +20,7 @@ class Window:
     """Collects one measurement."""
 
     def __init__(self, order: Order) -> None:
-        self.latencies: list[float] = []
+        self.latencies = array("d")  # ten minutes of floats in a list would take gigabytes
         self.failures = 0
         self.first: Snapshot | None = None
         self.last: Snapshot | None = None

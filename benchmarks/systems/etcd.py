@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from benchmarks.load.process import LoadProcess
+from benchmarks.measurement import MeasurementFailed
 from benchmarks.plan import Load
 from benchmarks.processes import LOOPBACK, Processes, free_ports
 from benchmarks.systems.system import AS_IT_IS, Running, Setting, need_command
@@ -61,7 +62,16 @@ class Etcd:
         leader = _leader(clients) or 0
         followers = [pid for index, pid in enumerate(pids) if index != leader]
         roles = {"leader": [pids[leader]], "follower": followers}
-        return Running(roles, LoadProcess(processes, "etcd", {"port": first + leader, "together": self.together}))
+        client = LoadProcess(processes, "etcd", {"port": first + leader, "together": self.together})
+        return Running(roles, client, view=lambda: _term(clients))
+
+
+def _term(clients: list[str]) -> int:
+    """The highest of any node."""
+    terms = [int(answer["raftTerm"]) for answer in map(_status, clients) if answer]
+    if not terms:
+        raise MeasurementFailed("no node said in which term it is")
+    return max(terms)
 
 
 def _leader(clients: list[str]) -> int | None:

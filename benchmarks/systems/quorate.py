@@ -8,6 +8,7 @@ import os
 import subprocess
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -65,12 +66,13 @@ class Quorate:
         folder = cluster.path
         roles = roles_of(folder, place)
         batches = (lambda: None) if place.outside() else lambda: _batches(folder)
+        view = partial(_view, folder, place)
         if load is Load.REDIS_BENCHMARK:
             port, pid = _start_gateway(processes, folder)
-            return Running(roles | {"gateway": [pid]}, redis_port=port, batches=batches)
+            return Running(roles | {"gateway": [pid]}, redis_port=port, batches=batches, view=view)
         folders = [str(folder / "client"), *(str(_identity(folder, number)) for number in range(1, identities))]
         client = LoadProcess(processes, "quorate", {"folders": folders}, place, self.replicas, environment)
-        return Running(roles, client, batches=batches, interface=place.interface, cluster=folder)
+        return Running(roles, client, batches=batches, interface=place.interface, cluster=folder, view=view)
 
 
 def start_replicas(processes: Processes, settings: Settings) -> Path:
@@ -153,6 +155,14 @@ def roles_of(folder: Path, place: Place | None = None) -> dict[str, list[int]]:
 def _batches(folder: Path) -> int:
     """How many batches have been executed."""
     return max(replica["last_executed"] or 0 for replica in status_of(folder)["replicas"])
+
+
+def _view(folder: Path, place: Place) -> int:
+    """The highest of any replica: one that asks for a new view alone has left the others' too."""
+    status = status_of(folder, place)
+    if status["view"] is None:
+        raise MeasurementFailed("too few replicas said in which view they are")
+    return max(replica["view"] or 0 for replica in status["replicas"])
 
 
 def _is_healthy(folder: Path, place: Place) -> bool:

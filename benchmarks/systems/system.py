@@ -42,6 +42,8 @@ class Running:
     """The network interface that each process has for itself, where it does."""
     cluster: Path | None = None
     """The cluster's folder, of Quorate."""
+    view: Callable[[], int] = lambda: 0
+    """A number that grows when its leader is replaced: Quorate's view, etcd's term."""
 
 
 class System(Protocol):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -32,6 +33,7 @@ from benchmarks.load.operations import (
     refuse_others,
 )
 from benchmarks.load.order import Order
+from benchmarks.load.process import check
 from benchmarks.measurement import MeasurementFailed
 from benchmarks.plan import DEFAULT_OPERATIONS, KEYS, Operations
 from benchmarks.redis_benchmark import parse
@@ -267,6 +269,25 @@ def test_what_is_never_answered_has_failed():
     clock.now += 11.0
     assert open_loop.is_finished
     assert open_loop.result().failures == unanswered
+
+
+@pytest.mark.parametrize(
+    ("late", "is_right", "words"), [(0.0, True, ""), (0.0, False, "1 answers were wrong"), (0.5, True, "not keep up")]
+)
+def test_a_wrong_answer_or_a_collapse_fails_the_measurement(late, is_right, words):
+    wire, clock, asked = Wire(), Clock(), Order(rate=100.0, seconds=1.0)
+    open_loop = OpenLoop(asked, wire.submit, clock)
+    open_loop.pump()
+    wire.waiting.popleft()(is_right)
+    while (due := open_loop.pump()) is not None:
+        if not late:
+            wire.answer_all()
+        clock.now = due
+    clock.now += late
+    wire.answer_all()
+
+    with pytest.raises(MeasurementFailed, match=words) if words else nullcontext():
+        check(asked, open_loop.result())
 
 
 # ---------------------------------------------------------------------------------------- filling, operations

@@ -191,7 +191,7 @@ def test_what_grows_is_not_flat():
 def test_a_look_has_the_most_that_was_taken_since_the_one_before(monkeypatch: pytest.MonkeyPatch, tmp_path: Path):
     heights = iter(range(500, 0, -1))
     load = SimpleNamespace(measure=lambda order: SimpleNamespace(operations_in_all=20_000))
-    running = SimpleNamespace(load=load, cluster=tmp_path, roles={"primary": [1]})
+    running = SimpleNamespace(load=load, cluster=tmp_path, roles={"primary": [1]}, view=lambda: 0)
     (tmp_path / "replica-0").mkdir()
     monkeypatch.setattr(endurance, "started", lambda *of: nullcontext((SimpleNamespace(check=lambda: None), running)))
     monkeypatch.setattr(endurance, "memory_of", lambda pid: next(heights))

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
+from itertools import chain, repeat
 from pathlib import Path
 
 import msgspec
@@ -60,6 +62,7 @@ class MadeUp:
     missing: str = ""
     loads: tuple[Load, ...] = (Load.CLIENT,)
     started: list[str] = field(default_factory=list)
+    views: Iterator[int] = field(default_factory=lambda: repeat(0))
 
     @property
     def title(self):
@@ -78,7 +81,7 @@ class MadeUp:
         self.started.append(setting.name)
         batches = iter(range(0, 1000, 10))
         self.load = MadeUpLoad(setting.options["rates"])
-        return Running({}, self.load, batches=lambda: next(batches))
+        return Running({}, self.load, batches=lambda: next(batches), view=lambda: next(self.views))
 
 
 def setting(name: str, few: int, many: int) -> Setting:
@@ -117,10 +120,11 @@ def test_each_workload_gets_the_setting_that_suits_it(tmp_path):
 
     runner, _ = run(tmp_path, system)
 
-    assert system.started == ["lazy", "eager", "bad", "lazy", "eager", "lazy", "eager"]
+    assert system.started == ["lazy", "eager", "bad", "bad", "lazy", "eager", "lazy", "eager"]
     chosen = {each.workload: (each.setting, each.measured.throughput) for each in runner.measurements}
     assert chosen == {"few": ("eager", 5.0), "many": ("lazy", 9.0)}
-    assert len(runner.trials) == 4
+    assert len(runner.trials) == 5
+    assert not runner.skipped
 
 
 def test_a_missing_peer_is_left_out_and_named(tmp_path):
@@ -133,13 +137,29 @@ def test_a_missing_peer_is_left_out_and_named(tmp_path):
     assert warnings == ["not measured: B: install it so"]
 
 
-def test_a_failure_ends_one_system_and_the_rest_goes_on(tmp_path):
+def test_a_failure_ends_one_workload_and_the_rest_goes_on(tmp_path):
     runner, warnings = run(tmp_path, MadeUp("a", (setting("", 1, 0),)), MadeUp("b", (setting("", 3, 4),)))
 
     assert [each.workload for each in runner.measurements if each.system == "a"] == ["few", "few"]
     assert len([each for each in runner.measurements if each.system == "b"]) == 4
-    assert runner.skipped == [Skipped("a", "it broke", "many")]
-    assert warnings == ["not measured: A, many: it broke"]
+    assert runner.skipped == [Skipped("a", "it broke", "many", has_failed=True)]
+    assert warnings == ["failed: A, many: it broke"]
+
+
+def test_a_view_change_fails_all_repetitions_of_its_workload_and_the_next_gets_new_processes(tmp_path):
+    system = MadeUp("a", (setting("", 1, 2),), views=chain([0, 1], repeat(0)))
+
+    runner, warnings = run(tmp_path, system)
+
+    assert [each.workload for each in runner.measurements] == ["many", "many"]
+    assert len(system.started) == 3
+    assert warnings == ["failed: A, few: its view changed from 0 to 1"]
+
+
+def test_a_workload_that_no_setting_can_take_has_failed(tmp_path):
+    runner, _ = run(tmp_path, MadeUp("a", (setting("lazy", 0, 9), setting("eager", 0, 5))))
+
+    assert [(each.workload, each.has_failed) for each in runner.skipped] == [("few", True)]
 
 
 def test_an_open_loop_takes_its_share_of_the_throughput_and_the_setting_of_the_closed_one(tmp_path):
@@ -165,7 +185,7 @@ def test_an_open_loop_without_its_reference_is_left_out(tmp_path):
     runner, warnings = run(tmp_path, MadeUp("a", (setting("", 1, 9),)), workloads=(ARRIVING,))
 
     assert not runner.measurements
-    assert warnings == ["not measured: A, arriving: its throughput in many is not known: measure that too"]
+    assert warnings == ["failed: A, arriving: its throughput in many is not known: measure that too"]
 
 
 def test_keys_are_filled_once_before_they_are_read_and_something_is_done_before_it_is_measured(tmp_path):

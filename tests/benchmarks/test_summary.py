@@ -138,6 +138,15 @@ def test_what_was_not_measured_is_named():
     ]
 
 
+def test_what_failed_is_shown_in_the_place_of_its_figures():
+    report = results(MEASUREMENTS[:3], [Skipped("peer", "it broke", "load", has_failed=True)])
+    ratios, figures = tables(report)
+
+    assert ratios.rows == [["some load", "failed", "-"]]
+    assert figures.rows[1] == ["The Peer", "failed", *["-"] * 7]
+    assert notes(report)[-1] == "Failed: The Peer, some load: it broke"
+
+
 def test_markdown_has_every_table():
     text = markdown(results(MEASUREMENTS))
 
