@@ -5,8 +5,8 @@ attack, which is held against the mean of the two: the pace of a shared machine 
 All replicas with nobody attacking are measured too: where there are more replicas than processors, what the f others
 compute takes from the correct ones, attack or not.
 
-All are measured on a laboratory's replicas (`quorate lab-replica`), which trace all they do and are a little slower
-than others for that.
+All are measured on a laboratory's replicas (`quorate lab-replica`), in the default configuration. They trace all they
+do and are a little slower than others for that.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from benchmarks.plan import C64, Load
 from benchmarks.processes import Processes, python_module
 from benchmarks.results import Attacks, UnderAttack
 from benchmarks.started import in_one_view, started
-from benchmarks.systems.quorate import Quorate
+from benchmarks.systems.quorate import SYNC, Quorate
 from benchmarks.systems.system import Running
 from quorate.core.quorum import quorums_of
 from quorate.lab.attack.catalogue import ATTACKS, Attack, Kind
@@ -31,7 +31,7 @@ PART: Final = "attacks"
 FEW: Final = ("equivocate", "flood", "mute", "slow-primary")
 """What the short form tries."""
 ALL: Final = tuple(name for name, attack in ATTACKS.items() if attack.kind is not Kind.PERTURBATION)
-LABORATORY: Final = Quorate("laboratory", "Quorate, 4 replicas of a laboratory", is_laboratory=True)
+LABORATORY: Final = Quorate("laboratory", "Quorate, 4 replicas of a laboratory", SYNC, is_laboratory=True)
 _SETTLE_SECONDS: Final = 4.0
 """From the begin of an attack to that of the measurement: at most f view changes are over then."""
 _BEGIN_SECONDS: Final = 20.0
@@ -62,7 +62,7 @@ def measure(
             skipped.append(Skipped(PART, f"{name}: {error}", has_failed=True))
             continue
         outcomes.append(_outcome(ATTACKS[name], measured, views, (before + alone) / 2))
-    return Attacks(without_attack=together, outcomes=outcomes), skipped
+    return Attacks(without_attack=together, outcomes=outcomes, durability=SYNC["durability"]), skipped
 
 
 def steps(names: Sequence[str]) -> int:

@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from operator import attrgetter
 from statistics import median
 from typing import Final, NamedTuple
 
 from benchmarks import endurance
 from benchmarks.attacks import ALL
+from benchmarks.measurement import FAILED, NOT_MEASURED, Measured
 from benchmarks.parts import (
+    DEFAULT,
     FAR_COMMITTED,
     FAR_MACS,
     FAR_UNREPLICATED,
+    FEW_KEYS,
+    FULL_LOAD,
     GROWTH,
     I64,
-    IDENTITIES_PART,
+    LARGE,
     LINKS,
+    MANY_KEYS,
     NARROW,
     ONE_GET,
     PEERS,
@@ -23,21 +29,19 @@ from benchmarks.parts import (
     SERVICE_IN_PYTHON,
     SERVICES,
     SIZES,
-    STATE,
-    STATE_SIZES,
     VALUES,
     group_of,
-    state_of,
     value_of,
     without_of,
 )
-from benchmarks.plan import C64, C1000, ONE, REDIS, REDIS_P16
-from benchmarks.results import Results, spread_of, text_of
-from benchmarks.summary import NOISE_LIMIT, Spread, latency_ratio
+from benchmarks.plan import C64, C1000, ONE, REDIS, REDIS_P16, Workload
+from benchmarks.results import Results, rate_of, spread_of, text_of
+from benchmarks.session import ATTACKS, ENDURANCE, OUTAGES
+from benchmarks.summary import NOISE_LIMIT, Figure, Pair, Spread, paired, single
 from benchmarks.switches import DIGEST_REPLIES, SEPARATE_TRANSMISSION
 from benchmarks.systems.etcd import ETCD, ETCD_TRANSACTIONS
 from benchmarks.systems.pysyncobj import PYSYNCOBJ
-from benchmarks.systems.quorate import QUORATE, QUORATE_MACS, QUORATE_SYNC
+from benchmarks.systems.quorate import QUORATE, QUORATE_MACS, QUORATE_SYNC, QUORATE_SYNC_TLS
 from benchmarks.systems.redis_server import REDIS_SERVER
 
 
@@ -53,11 +57,11 @@ class _Found(NamedTuple):
     """What was measured for one row."""
 
     words: str
-    value: float
     is_disturbed: bool = False
 
 
-NOT_MEASURED: Final = "not measured"
+_FAILED: Final = _Found(FAILED)
+_THROUGHPUT: Final[Figure] = attrgetter("throughput")
 
 
 class _Reader:
@@ -66,68 +70,158 @@ class _Reader:
     def __init__(self, results: Results) -> None:
         self.results = results
 
+    def figure(
+        self,
+        part: str,
+        ours: Pair,
+        figure: Figure,
+        theirs: Pair | None = None,
+        words: Callable[[Spread], str] = text_of,
+    ) -> _Found | None:
+        """Of a system under a workload: by itself, or in units of another."""
+        comparison = self.results.comparison(part)
+        if comparison is None:
+            return None
+        if self.has_failed(part, ours, theirs or ours):
+            return _FAILED
+        taken = comparison.measurements
+        value = paired(taken, ours, theirs, figure) if theirs else single(taken, ours, figure)
+        summaries = [comparison.summary(*each) for each in (ours, theirs or ours)]
+        return _Found(words(value), any(each.is_disturbed for each in summaries if each)) if value else None
+
+    def has_failed(self, part: str, *pairs: Pair) -> bool:
+        """Whether any of these measurements has."""
+        comparison = self.results.comparison(part)
+        return comparison is not None and any(comparison.has_failed(*each) for each in pairs)
+
+    def missing(self, part: str) -> _Found | None:
+        """What stands for a figure that a part which compares nothing lacks."""
+        return _FAILED if any(each.system == part and each.has_failed for each in self.results.skipped) else None
+
     def throughput(self, part: str, system: str, workload: str) -> _Found | None:
         """Operations a second."""
-        comparison = self.results.comparison(part)
-        summary = comparison.summary(system, workload) if comparison else None
-        if summary is None:
-            return None
-        value = summary.throughput
-        words = f"{value.median:,.0f} ({value.low:,.0f} to {value.high:,.0f})"
-        return _Found(words, value.median, summary.is_disturbed)
+        return self.figure(part, (system, workload), _THROUGHPUT, words=rate_of)
 
     def ratio(self, part: str, system: str, other: str, workload: str) -> _Found | None:
         """Of throughputs."""
-        comparison = self.results.comparison(part)
-        found = comparison.ratio(system, other, workload) if comparison else None
-        return _of(found.value) if found else None
+        return self.figure(part, (system, workload), _THROUGHPUT, (other, workload))
 
-    def latency_ratio(
-        self, part: str, ours: tuple[str, str], theirs: tuple[str, str], percentile: str = "p50"
-    ) -> _Found | None:
-        """Of a percentile, each of a system under a workload."""
-        comparison = self.results.comparison(part)
-        value = latency_ratio(comparison.measurements, ours, theirs, percentile) if comparison else None
-        return _of(value) if value else None
+    def latency_ratio(self, part: str, ours: Pair, theirs: Pair, percentile: str = "p50") -> _Found | None:
+        """Of a percentile."""
+        return self.figure(part, ours, lambda measured: measured.latency[percentile], theirs)
 
-    def p50(self, part: str, system: str, workload: str) -> _Found | None:
+    def latency(self, part: str, system: str, workload: str, percentile: str = "p50") -> _Found | None:
         """In milliseconds."""
-        comparison = self.results.comparison(part)
-        summary = comparison.summary(system, workload) if comparison else None
-        if summary is None:
-            return None
-        value = 1000 * summary.latency["p50"]
-        return _Found(f"{value:.2f} ms", value, summary.is_disturbed)
-
-
-def _of(value: Spread) -> _Found:
-    return _Found(text_of(value), value.median)
+        return self.figure(
+            part,
+            (system, workload),
+            lambda measured: 1000 * measured.latency[percentile],
+            words=lambda value: f"{value.median:.2f} ms",
+        )
 
 
 def _row(workload: str, measure: str, found: _Found | None, beside: str = "") -> Row:
-    if found is None:
-        return Row(workload, measure, NOT_MEASURED)
+    if found is None or found is _FAILED:
+        return Row(workload, measure, FAILED if found else NOT_MEASURED)
     return Row(workload, measure, found.words + ("*" if found.is_disturbed else "") + (f"; {beside}" if beside else ""))
 
 
+def _against(ours: _Found | None, theirs: _Found | None, unit: str = "") -> str:
+    return f"{ours.words} against {theirs.words}{unit}" if ours and theirs else ""
+
+
 def rows(results: Results) -> list[Row]:
-    """All figures; one that the run lacks says so."""
+    """All figures, first those of the default configuration; one that the run lacks says so."""
     read = _Reader(results)
     return [
+        *_default_beside_peers(read),
+        *_default_against_floors(read),
+        *_default_against_itself(read),
+        *_attacks(read),
+        *_full_load(read),
         *_concurrent(read),
         *_one_at_a_time(read),
         *_far(read),
         *_gateway(read),
         *_bytes(read),
-        *_identities(read),
         *_growth(read),
-        *_state(read),
         *_memory(read),
         *_services(read),
         *_outage(read),
         *_endurance(read),
-        *_attacks(read),
     ]
+
+
+def _default(workload: Workload) -> str:
+    return f"default, {workload.title}"
+
+
+def _default_beside_peers(read: _Reader) -> Iterator[Row]:
+    part, ours = DEFAULT.name, QUORATE_SYNC.name
+    batching = "etcd with 64 puts a transaction"
+
+    def latency(workload: Workload, percentile: str, peer: str, title: str) -> Row:
+        found = read.latency_ratio(part, (ours, workload.name), (peer, workload.name), percentile)
+        both = (read.latency(part, each, workload.name, percentile) for each in (ours, peer))
+        return _row(_default(workload), f"{percentile}, in units of {title}", found, _against(*both))
+
+    def throughput(workload: Workload, peer: str, title: str) -> Row:
+        found = read.ratio(part, ours, peer, workload.name)
+        own, other = (read.throughput(part, each, workload.name) for each in (ours, peer))
+        return _row(_default(workload), f"throughput, in units of {title}", found, _against(own, other, " a second"))
+
+    yield latency(ONE, "p50", ETCD.name, "etcd")
+    yield throughput(C64, ETCD_TRANSACTIONS.name, batching)
+    yield latency(C1000, "p99", ETCD_TRANSACTIONS.name, batching)
+    yield throughput(REDIS, REDIS_SERVER.name, "redis-server, which replicates nothing")
+
+
+def _default_against_floors(read: _Reader) -> Iterator[Row]:
+    floors, size = read.results.floors, LARGE.operations.value_bytes
+    yield _against_floor(read, REDIS, floors.command(REDIS.outstanding) if floors else None)
+    yield _against_floor(read, I64, floors.request if floors else None)
+    yield _against_floor(read, LARGE, floors.value(size) if floors else None)
+
+    def written(measured: Measured) -> float:
+        return measured.bytes_written / measured.processes / (measured.operations * size)
+
+    found = read.figure(
+        DEFAULT.name,
+        (QUORATE_SYNC.name, LARGE.name),
+        written,
+        words=lambda value: text_of(value) if value.low else f"{NOT_MEASURED}: the kernel counted no writes to a disk",
+    )
+    yield _row(_default(LARGE), "bytes that a replica writes for each byte of the values", found)
+
+
+def _against_floor(read: _Reader, workload: Workload, floor: float | None) -> Row:
+    measure = "processor time of all processes, in units of the floor"
+    if floor is None:
+        return _row(_default(workload), measure, None)
+    ours = (QUORATE_SYNC.name, workload.name)
+    found = read.figure(DEFAULT.name, ours, lambda measured: measured.cost / floor)
+    cost = read.figure(DEFAULT.name, ours, lambda measured: 1e6 * measured.cost, words=rate_of)
+    return _row(_default(workload), measure, found, _against(cost, _Found(f"{1e6 * floor:.0f}"), " us"))
+
+
+def _default_against_itself(read: _Reader) -> Iterator[Row]:
+    part, ours = DEFAULT.name, QUORATE_SYNC.name
+    for workload in DEFAULT.limited_to[QUORATE_SYNC_TLS.name]:
+        secured, plain = (QUORATE_SYNC_TLS.name, workload.name), (ours, workload.name)
+        found = read.figure(part, secured, attrgetter("replica_cost"), plain)
+        yield _row(_default(workload), "processor time of a replica with TLS, in units of without", found)
+    found = read.figure(part, (ours, MANY_KEYS.name), _THROUGHPUT, (ours, FEW_KEYS.name))
+    many, few = (read.throughput(part, ours, each.name) for each in (MANY_KEYS, FEW_KEYS))
+    measure = f"throughput, in units of that with {FEW_KEYS.operations.keys:,} keys"
+    yield _row(_default(MANY_KEYS), measure, found, _against(many, few, " a second"))
+
+
+def _full_load(read: _Reader) -> Iterator[Row]:
+    comparison = read.results.comparison(FULL_LOAD.name)
+    lasted = f"for {comparison.seconds:g} s" if comparison else ""
+    for workload in FULL_LOAD.workloads:
+        found = read.throughput(FULL_LOAD.name, QUORATE_SYNC.name, workload.name)
+        yield _row(_default(workload), "operations a second at full load, without a view change", found, lasted)
 
 
 def _concurrent(read: _Reader) -> Iterator[Row]:
@@ -138,16 +232,6 @@ def _concurrent(read: _Reader) -> Iterator[Row]:
         yield _row(what, "throughput, in units of PySyncObj at its best", found)
         found = read.throughput(part, ours, workload.name)
         yield _row(what, "operations a second", found)
-    transactions = read.throughput(part, ETCD_TRANSACTIONS.name, C64.name)
-    beside = [f"fdatasync {read.results.machine['fdatasync_ms']} ms"]
-    if transactions is not None:
-        beside.append(f"etcd with 64 puts a transaction {transactions.words} a second")
-    own = read.throughput(part, QUORATE_SYNC.name, C64.name)
-    if own is not None:
-        beside.append(f"Quorate {own.words} a second")
-    found = read.ratio(part, QUORATE_SYNC.name, ETCD.name, C64.name)
-    measure = "throughput, in units of etcd with three nodes and one put a transaction"
-    yield _row(f"{C64.title}, as `make up` starts it", measure, found, "; ".join(beside))
 
 
 def _one_at_a_time(read: _Reader) -> Iterator[Row]:
@@ -155,11 +239,9 @@ def _one_at_a_time(read: _Reader) -> Iterator[Row]:
     what = "one at a time, memory, MACs"
     found = read.latency_ratio(part, (ours, ONE.name), (PYSYNCOBJ.name, ONE.name))
     yield _row(what, "p50, in units of PySyncObj at its best", found)
-    yield _row(what, "p50", read.p50(part, ours, ONE.name))
-    signed = read.p50(part, QUORATE.name, ONE.name)
+    yield _row(what, "p50", read.latency(part, ours, ONE.name))
+    signed = read.latency(part, QUORATE.name, ONE.name)
     yield _row("one at a time, memory, signed", "p50", signed)
-    found = read.latency_ratio(part, (QUORATE_SYNC.name, ONE.name), (ETCD.name, ONE.name))
-    yield _row("one at a time, as `make up` starts it", "p50, in units of etcd", found)
 
 
 def _far(read: _Reader) -> Iterator[Row]:
@@ -177,9 +259,9 @@ def _far(read: _Reader) -> Iterator[Row]:
 def _gateway(read: _Reader) -> Iterator[Row]:
     ours, part = QUORATE_MACS.name, PEERS.name
     found = read.ratio(part, ours, REDIS_SERVER.name, REDIS.name)
-    yield _row(REDIS.title, "throughput, in units of redis-server, which replicates nothing", found)
+    yield _row(f"{REDIS.title}, memory, MACs", "throughput, in units of redis-server, which replicates nothing", found)
     found = read.throughput(part, ours, REDIS_P16.name)
-    yield _row(REDIS_P16.title, "operations a second", found)
+    yield _row(f"{REDIS_P16.title}, memory, MACs", "operations a second", found)
 
 
 def _bytes(read: _Reader) -> Iterator[Row]:
@@ -205,57 +287,36 @@ def _bytes_ratio(read: _Reader, switch: str, workload: str, role: str) -> _Found
     comparison = read.results.comparison(VALUES.name)
     if comparison is None:
         return None
-    summaries = [comparison.summary(name, workload) for name in (VALUES_COUNTED, without_of(VALUES_COUNTED, switch))]
+    pairs = [(name, workload) for name in (VALUES_COUNTED, without_of(VALUES_COUNTED, switch))]
+    if read.has_failed(VALUES.name, *pairs):
+        return _FAILED
+    summaries = [comparison.summary(*each) for each in pairs]
     carried = [each.bytes_sent if role == "primary" else each.bytes_received for each in summaries if each]
     if len(carried) < 2:
         return None
     whole, without = (each[role] for each in carried)
-    return _Found(f"{whole / without:.2f}: {whole:,.0f} bytes an operation in place of {without:,.0f}", whole / without)
-
-
-def _identities(read: _Reader) -> Iterator[Row]:
-    for system, how in ((QUORATE, "signed"), (QUORATE_MACS, "with MACs")):
-        found = read.throughput(IDENTITIES_PART.name, system.name, I64.name)
-        yield _row(IDENTITIES_PART.title, f"operations a second, requests {how}", found)
+    return _Found(f"{whole / without:.2f}: {whole:,.0f} bytes an operation in place of {without:,.0f}")
 
 
 def _growth(read: _Reader) -> Iterator[Row]:
     comparison = read.results.comparison(GROWTH.name)
-    found = None
-    if comparison is not None:
-        ends = [comparison.summary(group_of(size).name, C1000.name) for size in (SIZES[0], SIZES[-1])]
+    pairs = [(group_of(size).name, C1000.name) for size in (SIZES[0], SIZES[-1])]
+    found = _FAILED if read.has_failed(GROWTH.name, *pairs) else None
+    if comparison is not None and found is None:
+        ends = [comparison.summary(*each) for each in pairs]
         costs = [each.replica_microseconds for each in ends if each]
         if len(costs) == 2:
             grown = costs[1] / costs[0]
-            found = _Found(f"{grown:.2f} times ({costs[0]:.1f} us to {costs[1]:.1f} us)", grown)
+            found = _Found(f"{grown:.2f} times ({costs[0]:.1f} us to {costs[1]:.1f} us)")
     measure = f"replica CPU for an operation, from n = {SIZES[0]} to n = {SIZES[-1]}"
     yield _row(f"growth with n, {C1000.title}", measure, found)
-
-
-def _state(read: _Reader) -> Iterator[Row]:
-    """From the fewest keys to the most that were measured."""
-    small, ours = state_of(STATE_SIZES[0]).name, QUORATE_MACS.name
-    what = f"growth with the state, {STATE_SIZES[0]:,} to {STATE_SIZES[-1]:,} keys"
-    base = read.throughput(STATE.name, ours, small)
-    found = [(size, read.throughput(STATE.name, ours, state_of(size).name)) for size in STATE_SIZES[1:]]
-    measured = [(size, each) for size, each in found if each]
-    measure = ("throughput, in units of the smallest state", "p99, in units of the smallest state")
-    if base is None or not measured:
-        yield from (_row(what, each, None) for each in measure)
-        return
-    size, last = measured[-1]
-    share = last.value / base.value
-    throughput = _Found(f"{share:.2f} of it ({base.value:,.0f} to {last.value:,.0f} a second)", share)
-    p99 = read.latency_ratio(STATE.name, (ours, state_of(size).name), (ours, small), "p99")
-    for each, value in zip(measure, (throughput, p99), strict=True):
-        yield _row(what, each, value, "" if size == STATE_SIZES[-1] else f"to {size:,} keys")
 
 
 def _memory(read: _Reader) -> Iterator[Row]:
     memory, found = read.results.memory, None
     if memory is not None:
         share = memory.compiled / memory.python
-        found = _Found(f"{share:.2f}: {memory.compiled:.0f} bytes a key in place of {memory.python:.0f}", share)
+        found = _Found(f"{share:.2f}: {memory.compiled:.0f} bytes a key in place of {memory.python:.0f}")
     measure = "the native table, in units of the table in Python"
     yield _row("memory for a million keys of 100 bytes", measure, found)
 
@@ -268,21 +329,21 @@ def _services(read: _Reader) -> Iterator[Row]:
 def _outage(read: _Reader) -> Iterator[Row]:
     outages = read.results.outages
     silent = spread_of([each.silent_ms - each.timeout_ms for each in outages])
-    found = _Found(f"the time-out and {text_of(silent)} ms", silent.median) if silent else None
+    found = _Found(f"the time-out and {text_of(silent)} ms") if silent else read.missing(OUTAGES)
     what = "primary killed under load"
     yield _row(what, "first reply", _disturbed(found, outages))
     backs = [float("inf") if each.back_ms is None else each.back_ms for each in outages]
-    found = None
+    found = read.missing(OUTAGES)
     if backs:
         middle = median(backs)
-        found = _Found("not within the time" if middle == float("inf") else f"after {middle:,.0f} ms", middle)
+        found = _Found("not within the time" if middle == float("inf") else f"after {middle:,.0f} ms")
     measure = "throughput back to 95 %"
     yield _row(what, measure, _disturbed(found, outages))
 
 
 def _disturbed(found: _Found | None, outages: Sequence[object]) -> _Found | None:
     shares = [getattr(each, "others_share", 0.0) for each in outages]
-    return found._replace(is_disturbed=max(shares, default=0.0) > NOISE_LIMIT) if found else None
+    return found._replace(is_disturbed=max(shares, default=0.0) > NOISE_LIMIT) if found and outages else found
 
 
 def _endurance(read: _Reader) -> Iterator[Row]:
@@ -290,20 +351,23 @@ def _endurance(read: _Reader) -> Iterator[Row]:
     measure = "growth after the first million"
     grown = endurance.growth(looks)
     if grown is None:
-        yield _row(what, measure, None)
+        yield _row(what, measure, read.missing(ENDURANCE))
         return
     words = f"memory at most {grown[0]:.2f} times, disk {grown[1]:.2f} times what it was"
     shorter = f"in {looks[-1].operations:,} operations" if looks[-1].operations < endurance.OPERATIONS else ""
-    yield _row(what, measure, _Found(words, max(grown)), shorter)
+    yield _row(what, measure, _Found(words), shorter)
 
 
 def _attacks(read: _Reader) -> Iterator[Row]:
-    attacks, what = read.results.attacks, "under attack, 64 concurrent, requests signed"
+    attacks, what = read.results.attacks, f"{_default(C64)}, under attack"
     measure = "the lowest throughput, as a share of what n - f replicas do alone"
-    if attacks is None or not attacks.outcomes:
-        yield _row(what, measure, None)
+    # The attack whose measurement failed may be the worst.
+    if (failed := read.missing(ATTACKS)) or attacks is None or not attacks.outcomes:
+        yield _row(what, measure, failed)
         return
+    if attacks.durability != "sync":
+        what = f"{C64.title}, {attacks.durability}, under attack"
     worst = min(attacks.outcomes, key=lambda each: each.share)
     is_disturbed = any(each.others_share > NOISE_LIMIT for each in attacks.outcomes)
-    found = _Found(f"{worst.share:.0%} under {worst.attack}", worst.share, is_disturbed)
+    found = _Found(f"{worst.share:.0%} under {worst.attack}", is_disturbed)
     yield _row(what, measure, found, f"{len(attacks.outcomes)} of {len(ALL)} attacks were tried")

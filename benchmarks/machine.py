@@ -32,6 +32,8 @@ class Snapshot(NamedTuple):
     sent: dict[str, int]
     """Bytes that they sent by a network interface; empty where none was named."""
     received: dict[str, int]
+    written: dict[str, int]
+    """Bytes that they had written to disks."""
 
     @classmethod
     def take(cls, roles: Roles, interface: str = "") -> Snapshot:
@@ -40,7 +42,8 @@ class Snapshot(NamedTuple):
         carried = {role: [carried_bytes(pid, interface) for pid in pids] for role, pids in roles.items() if interface}
         received = {role: sum(each[0] for each in all_of) for role, all_of in carried.items()}
         sent = {role: sum(each[1] for each in all_of) for role, all_of in carried.items()}
-        return cls(time.perf_counter(), machine_seconds(), used, sent, received)
+        written = {role: sum(map(written_bytes, pids)) for role, pids in roles.items()}
+        return cls(time.perf_counter(), machine_seconds(), used, sent, received, written)
 
 
 def processor_seconds(pid: int) -> float:
@@ -51,6 +54,14 @@ def processor_seconds(pid: int) -> float:
         return 0.0
     fields = text.rpartition(")")[2].split()  # what stands before may hold spaces
     return (int(fields[11]) + int(fields[12])) / _TICKS_A_SECOND
+
+
+def written_bytes(pid: int) -> int:
+    """What a process has written to disks, in whole pages; 0 when it is gone, or the kernel does not tell."""
+    try:
+        return int(Path(f"/proc/{pid}/io").read_text().split("\nwrite_bytes:")[1].split()[0])
+    except OSError:
+        return 0
 
 
 def carried_bytes(pid: int, interface: str) -> tuple[int, int]:

@@ -42,6 +42,8 @@ class Measured(msgspec.Struct, frozen=True, kw_only=True):
     bytes_sent: dict[str, int] = {}
     """By all processes of a role, where each has a network interface of its own; else empty."""
     bytes_received: dict[str, int] = {}
+    bytes_written: int = 0
+    """To disks, by all processes of the system; 0 where the load generator does not count them."""
     moments: dict[int, int] = {}
     """How many answers came in which millisecond of the monotonic clock, where that was asked for."""
 
@@ -49,6 +51,16 @@ class Measured(msgspec.Struct, frozen=True, kw_only=True):
     def throughput(self) -> float:
         """Operations a second."""
         return self.operations / self.seconds
+
+    @property
+    def cost(self) -> float:
+        """Processor seconds an operation, of all processes together."""
+        return self.processor_seconds_in_all / self.operations
+
+    @property
+    def replica_cost(self) -> float:
+        """Processor seconds an operation, of the mean process of the system, the load's left out."""
+        return (self.processor_seconds_in_all - self.processor_seconds["client"]) / self.processes / self.operations
 
 
 class Measurement(msgspec.Struct, frozen=True, kw_only=True):

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final
 
@@ -13,6 +13,7 @@ from benchmarks.plan import (
     C256,
     C1000,
     IDENTITIES,
+    KEYS,
     ONE,
     REDIS,
     REDIS_P16,
@@ -31,6 +32,7 @@ from benchmarks.systems.quorate import (
     QUORATE_MACS,
     QUORATE_SYNC,
     QUORATE_SYNC_MACS,
+    QUORATE_SYNC_TLS,
     Quorate,
 )
 from benchmarks.systems.redis_server import REDIS_SERVER
@@ -59,6 +61,8 @@ class Part:
     """The systems and workloads that the short form leaves out."""
     is_in_short: bool = True
     """Whether the short form has this part."""
+    limited_to: Mapping[str, Collection[Workload]] = field(default_factory=dict)
+    """The systems that get only some of the workloads."""
 
     def systems_in(self, form: Form, named: Collection[str] = ()) -> list[System]:
         """Those that this form measures, and those that are named."""
@@ -103,7 +107,10 @@ PEERS: Final = Part(
     (ONE, C64, C256, C1000, open_loop(25), open_loop(50), open_loop(75), REDIS, REDIS_P16),
     _SHORT,
     _FULL,
-    only_full=(QUORATE_SYNC_MACS.name, PYSYNCOBJ_INSTALLED.name, C256.name, "open-25", "open-75"),
+    only_full=(
+        *(system.name for system in (QUORATE_SYNC, QUORATE_SYNC_MACS, PYSYNCOBJ_INSTALLED, ETCD, ETCD_TRANSACTIONS)),
+        *(C256.name, "open-25", "open-75"),
+    ),
 )
 
 # ------------------------------------------------------------------------------------------- links that take 1 ms
@@ -137,7 +144,13 @@ LINKS: Final = Part(
 
 I64: Final = Workload("i64", "64 clients with keys of their own, one operation each", Load.IDENTITIES, IDENTITIES)
 IDENTITIES_PART: Final = Part(
-    "identities", "64 separate client identities", (QUORATE, QUORATE_MACS), (I64,), _SHORT, _FULL_FEWER
+    "identities",
+    "64 separate client identities",
+    (QUORATE, QUORATE_MACS),
+    (I64,),
+    _SHORT,
+    _FULL_FEWER,
+    is_in_short=False,
 )
 
 # ---------------------------------------------------------------------------------------------------------- growth
@@ -176,6 +189,7 @@ STATE: Final = Part(
     _SHORT_ONCE,
     _FULL_FEWER,
     only_full=("state-10000", "state-100000"),
+    is_in_short=False,
 )
 
 # -------------------------------------------------------------------------------------------------- users' services
@@ -268,4 +282,46 @@ SWITCHES_PART: Final = Part(
     is_in_short=False,
 )
 
-PARTS: Final = (PEERS, LINKS, IDENTITIES_PART, GROWTH, STATE, SERVICES, VALUES, NARROW, SWITCHES_PART)
+# --------------------------------------------------------------------------------------- the default configuration
+
+LARGE: Final = value_of(4096, is_read=False)
+FEW_KEYS, MANY_KEYS = state_of(STATE_SIZES[0]), state_of(STATE_SIZES[-1])
+_LONG: Final = Effort(repetitions=1, seconds=15.0, warm_up=1.0)
+"""Long enough for many checkpoints, and for the log to use its segments again, also with one operation at a time."""
+DEFAULT: Final = Part(
+    "default",
+    "the default configuration",
+    (ETCD, ETCD_TRANSACTIONS, QUORATE_SYNC, QUORATE_SYNC_TLS, REDIS_SERVER),
+    # The million keys come last: they stay in the cluster.
+    (ONE, C64, C1000, REDIS, I64, LARGE, FEW_KEYS, MANY_KEYS),
+    _LONG,
+    replace(_LONG, repetitions=5, warm_up=2.0),
+    limited_to={
+        ETCD.name: (ONE, C64, C1000),
+        ETCD_TRANSACTIONS.name: (ONE, C64, C1000),
+        QUORATE_SYNC_TLS.name: (C64, LARGE),
+        REDIS_SERVER.name: (REDIS,),
+    },
+)
+
+
+def _at_full_load(size: int, outstanding: int, keys: int) -> Workload:
+    title = f"{outstanding:,} concurrent SETs of {size:,} bytes"
+    return Workload(f"full-{size}", title, Load.CLIENT, outstanding, operations=Operations(keys=keys, value_bytes=size))
+
+
+_TEN_MINUTES: Final = Effort(repetitions=1, seconds=600.0, warm_up=1.0)
+FULL_LOAD: Final = Part(
+    "full-load",
+    "the default configuration at full load",
+    (QUORATE_SYNC,),
+    (_at_full_load(32, 1000, KEYS), _at_full_load(4096, 1000, KEYS), _at_full_load(1 << 20, 64, 100)),
+    _TEN_MINUTES,
+    _TEN_MINUTES,
+    is_in_short=False,
+)
+
+PARTS: Final = (
+    *(DEFAULT, PEERS, LINKS, IDENTITIES_PART, GROWTH, STATE, SERVICES, VALUES, NARROW, SWITCHES_PART),
+    FULL_LOAD,
+)

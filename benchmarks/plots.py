@@ -9,6 +9,7 @@ from typing import Final
 from benchmarks.attacks import WANTED_SHARE
 from benchmarks.charts import Axis, Bar, Bars, Chart, Mark, Series, draw, draw_bars
 from benchmarks.parts import (
+    DEFAULT,
     GROWTH,
     PEERS,
     SIZES,
@@ -16,12 +17,14 @@ from benchmarks.parts import (
     STATE_SIZES,
     VALUE_SIZES,
     VALUES,
+    Part,
     group_of,
     state_of,
     value_of,
 )
 from benchmarks.plan import C64, C256, C1000, ONE, open_loop
 from benchmarks.results import Comparison, Outage, Results
+from benchmarks.systems.quorate import QUORATE_SYNC_TLS
 
 _RATE: Final = "operations a second"
 _BIN_MS: Final = 50
@@ -58,20 +61,23 @@ def _chart(title: str, x: Axis, y: Axis, series: list[Series], marks: tuple[Mark
     return draw(Chart(title, x, y, chosen, marks)) if chosen else None
 
 
+def _measured(results: Results, *parts: Part) -> list[Comparison]:
+    return [found for part in parts if (found := results.comparison(part.name))]
+
+
 def _throughput_latency(results: Results) -> str | None:
-    part = results.comparison(PEERS.name)
-    if part is None:
-        return None
-    series = []
-    for system in part.systems:
-        summaries = [part.summary(system, workload.name) for workload in (ONE, C64, C256, C1000)]
-        points = [(each.throughput.median, 1000 * each.latency["p50"]) for each in summaries if each]
-        series.append(Series(part.titles[system], points))
+    series: dict[str, Series] = {}
+    for part in _measured(results, DEFAULT, PEERS):
+        for system in part.systems:
+            summaries = [part.summary(system, workload.name) for workload in (ONE, C64, C256, C1000)]
+            points = [(each.throughput.median, 1000 * each.latency["p50"]) for each in summaries if each]
+            if points and system != QUORATE_SYNC_TLS.name:
+                series[system] = Series(part.titles[system], points)
     return _chart(
         "Throughput against latency, 1 to 1,000 operations at a time",
         Axis(_RATE, is_logarithmic=True),
         Axis("median latency, ms", is_logarithmic=True),
-        series,
+        list(series.values()),
     )
 
 
@@ -147,15 +153,13 @@ def _values(results: Results) -> str | None:
 
 
 def _state(results: Results) -> str | None:
-    part = results.comparison(STATE.name)
-    if part is None:
-        return None
+    parts = _measured(results, DEFAULT, STATE)
     workloads = {float(size): state_of(size).name for size in STATE_SIZES}
     return _chart(
         "Throughput against the size of the state, 64 SETs of random keys at a time",
         Axis("keys, all of which have a value", is_logarithmic=True),
         Axis(_RATE),
-        [_by_workload(part, part.titles[system], system, workloads) for system in part.systems],
+        [_by_workload(part, part.titles[system], system, workloads) for part in parts for system in part.systems],
     )
 
 

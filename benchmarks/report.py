@@ -12,9 +12,10 @@ from rich.table import Table as RichTable
 from benchmarks.attacks import WANTED_SHARE
 from benchmarks.figures import rows as figure_rows
 from benchmarks.measurement import FAILED
-from benchmarks.parts import ALL_ON, SWITCHES_PART, without_of
-from benchmarks.results import Comparison, Results, text_of
-from benchmarks.summary import NOISE_LIMIT, Spread, Summary, latency_ratio
+from benchmarks.parts import ALL_ON, LARGE, SWITCHES_PART, without_of
+from benchmarks.plan import REDIS
+from benchmarks.results import Comparison, Results, rate_of, text_of
+from benchmarks.summary import NOISE_LIMIT, Summary, latency_ratio
 from benchmarks.switches import SWITCHES
 
 _NONE = "-"
@@ -32,7 +33,14 @@ class Table(NamedTuple):
 def tables(results: Results) -> list[Table]:
     """Ratios first, then the figures that they come from, part by part."""
     found = [table for each in results.comparisons for table in _of_comparison(each)]
-    found += [_outages(results), _attacks(results), _looks(results), _andrew(results), _files(results)]
+    found += [
+        _floors(results),
+        _outages(results),
+        _attacks(results),
+        _looks(results),
+        _andrew(results),
+        _files(results),
+    ]
     return [table for table in found if table.rows]
 
 
@@ -137,7 +145,7 @@ def _row(comparison: Comparison, summary: Summary) -> list[str]:
     batch = summary.operations_in_batch
     return [
         name,
-        _rate(summary.throughput) + (_DISTURBED if summary.is_disturbed else ""),
+        rate_of(summary.throughput) + (_DISTURBED if summary.is_disturbed else ""),
         *(_milliseconds(summary.latency.get(each)) for each in ("p50", "p90", "p99", "p99.9")),
         f"{summary.processor_microseconds_in_all:.1f}",
         roles,
@@ -149,12 +157,29 @@ def _bytes(by_role: dict[str, float]) -> str:
     return ", ".join(f"{role} {count:,.0f}" for role, count in by_role.items()) or _NONE
 
 
-def _rate(value: Spread) -> str:
-    return f"{value.median:,.0f} ({value.low:,.0f} to {value.high:,.0f})"
-
-
 def _milliseconds(seconds: float | None) -> str:
     return _NONE if seconds is None else f"{1000 * seconds:.2f}"
+
+
+def _floors(results: Results) -> Table:
+    costs = {}
+    if (floors := results.floors) is not None:
+        size = LARGE.operations.value_bytes
+        costs = {
+            "a signature": floors.signature,
+            "a verification with a known key": floors.verification,
+            "a small message, sent and received": floors.message,
+            "a small write and fdatasync": floors.sync,
+            "executing a SET": floors.execution,
+            f"hashing {size:,} bytes": size * floors.byte_hashed,
+            "sending and receiving them": size * floors.byte_sent,
+            "writing them": size * floors.byte_written,
+            "floor of a command of redis-benchmark": floors.command(REDIS.outstanding),
+            "floor of a request of its own": floors.request,
+            f"floor of a value of {size:,} bytes": floors.value(size),
+        }
+    rows = [[what, f"{1e6 * cost:.1f}"] for what, cost in costs.items()]
+    return Table("Floors, and their parts", ["what", "processor us"], rows)
 
 
 def _outages(results: Results) -> Table:

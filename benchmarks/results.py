@@ -38,7 +38,8 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True):
         """A ratio and its extremes; a dash where there is none to be had."""
         if found := self.ratio(system, other, workload):
             return text_of(found.value)
-        return FAILED if self.has_failed(system, workload) or self.has_failed(other, workload) else "-"
+        were_tried = all(self.has_failed(each, workload) or self.summary(each, workload) for each in (system, other))
+        return FAILED if were_tried and any(self.has_failed(each, workload) for each in (system, other)) else "-"
 
     def has_failed(self, system: str, workload: str) -> bool:
         """Whether it was tried, and has no figures."""
@@ -113,6 +114,8 @@ class Attacks(msgspec.Struct, frozen=True, kw_only=True):
     without_attack: float
     """Throughput of all n replicas, when nobody attacks."""
     outcomes: list[UnderAttack]
+    durability: str = "memory"
+    """Of the replicas. Files that do not tell are of runs in memory."""
 
 
 class Andrew(msgspec.Struct, frozen=True, kw_only=True):
@@ -154,12 +157,45 @@ class FileMemory(msgspec.Struct, frozen=True, kw_only=True):
     backup: int
 
 
+class Floors(msgspec.Struct, frozen=True, kw_only=True):
+    """What the parts of an operation cost, and from them the least that a client and four replicas need together. All
+    in processor seconds."""
+
+    signature: float
+    verification: float
+    """With the multiples of the key computed beforehand."""
+    message: float
+    """A small one, sent and received."""
+    sync: float
+    """A small write and fdatasync."""
+    execution: float
+    byte_hashed: float
+    byte_sent: float
+    byte_written: float
+
+    @property
+    def request(self) -> float:
+        """An operation in a request of its own: one signature, four verifications, the request and four replies."""
+        return self.signature + 4 * self.verification + 5 * self.message
+
+    def value(self, size: int) -> float:
+        """An operation with a large value: all five hash it, and each replica receives it and writes it once."""
+        return size * (5 * self.byte_hashed + 4 * (self.byte_sent + self.byte_written))
+
+    def command(self, connections: int) -> float:
+        """A command through the gateway: two messages, four executions, and its share of a batch that has a command of
+        each connection. A batch is a request, 24 messages among the replicas, and two syncs at each."""
+        batch = self.request + 24 * self.message + 8 * self.sync
+        return 2 * self.message + 4 * self.execution + batch / connections
+
+
 class Results(msgspec.Struct, frozen=True, kw_only=True):
     """A whole run."""
 
     machine: dict[str, str | int | float]
     form: str
     comparisons: list[Comparison]
+    floors: Floors | None = None
     outages: list[Outage] = []
     looks: list[Look] = []
     attacks: Attacks | None = None
@@ -181,8 +217,18 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def text_of(value: Spread) -> str:
-    """A median and its extremes."""
-    return f"{value.median:.3g} ({value.low:.3g} to {value.high:.3g})"
+    """A median, and its extremes where they differ."""
+    return _written(value, ".3g")
+
+
+def rate_of(value: Spread) -> str:
+    """The same in whole numbers."""
+    return _written(value, ",.0f")
+
+
+def _written(value: Spread, form: str) -> str:
+    extremes = f" ({value.low:{form}} to {value.high:{form}})" if value.low != value.high else ""
+    return f"{value.median:{form}}{extremes}"
 
 
 def spread_of(values: Sequence[float]) -> Spread | None:

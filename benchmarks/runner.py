@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from benchmarks import redis_benchmark
@@ -34,10 +34,13 @@ class Plan:
     systems: Sequence[System]
     workloads: Sequence[Workload]
     effort: Effort
+    limited_to: Mapping[str, Collection[Workload]] = field(default_factory=dict)
+    """The systems that get only some of the workloads."""
 
     def workloads_of(self, system: System) -> list[Workload]:
-        """Those that the system can take."""
-        return [workload for workload in self.workloads if workload.load in system.loads]
+        """Those that the system can take, and is to get."""
+        wanted = self.limited_to.get(system.name, self.workloads)
+        return [workload for workload in self.workloads if workload.load in system.loads and workload in wanted]
 
     @property
     def steps(self) -> int:
@@ -70,7 +73,11 @@ class Runner:
 
     def run(self) -> None:
         """Everything."""
-        systems = {system.name: system for system in self._plan.systems if self._is_there(system)}
+        systems = {
+            system.name: system
+            for system in self._plan.systems
+            if self._plan.workloads_of(system) and self._is_there(system)
+        }
         for system in systems.values():
             self._choose_settings(system)
         for repetition in range(self._plan.effort.repetitions):

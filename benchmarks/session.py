@@ -7,10 +7,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final, TypeVar
 
-from benchmarks import attacks, endurance, machine, memory, outages
+from benchmarks import attacks, endurance, floors, machine, memory, outages
 from benchmarks.files import andrew, many_files, transfers
 from benchmarks.measurement import MeasurementFailed, Skipped
-from benchmarks.parts import PARTS, Form, Part
+from benchmarks.parts import DEFAULT, PARTS, Form, Part
 from benchmarks.plan import Effort, only
 from benchmarks.results import Attacks, Comparison, Look, Outage, Results, all_ratios, all_summaries
 from benchmarks.runner import Plan, Runner
@@ -66,12 +66,14 @@ class Choice:
 
     def plans(self) -> list[tuple[Part, Plan]]:
         """The comparisons. A name of a part keeps that part; without one, the first part is kept that has all of the
-        named systems and workloads."""
+        named systems and workloads; that of the default configuration, which takes long, only if no other has."""
         if self._names_parts:
             return [(part, self._plan(part)) for part in PARTS if part.name in self.names]
         wanted = set(self.names)
         chosen = [part for part in PARTS if wanted <= names_in(part) and (wanted or part.is_in(self.form))]
-        return [(part, self._plan(part)) for part in (chosen[:1] if wanted else chosen)]
+        if wanted:
+            chosen = sorted(chosen, key=lambda part: part is DEFAULT)[:1]
+        return [(part, self._plan(part)) for part in chosen]
 
     def _plan(self, part: Part) -> Plan:
         """What is named is measured also if the form leaves it out."""
@@ -83,6 +85,7 @@ class Choice:
             [each for each in systems if each.name in kept],
             [each for each in workloads if each.name in kept],
             self._effort(part.effort_in(self.form)),
+            part.limited_to,
         )
 
     @property
@@ -146,11 +149,14 @@ class Session:
         """Everything that was chosen."""
         directory, form = self._directory, self._choice.form
         description = machine.describe(directory)
-        comparisons = [self._compare(part, plan) for part, plan in self._choice.plans()]
+        plans = self._choice.plans()
+        least = floors.measure(directory) if any(part is DEFAULT for part, _ in plans) else None
+        comparisons = [self._compare(part, plan) for part, plan in plans]
         return Results(
             machine=description,
             form=form.value,
             comparisons=comparisons,
+            floors=least,
             outages=self._outages() if self._choice.has(OUTAGES) else [],
             attacks=self._attacks() if self._choice.has(ATTACKS) else None,
             memory=self._step(MEMORY, memory.measure),

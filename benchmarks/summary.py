@@ -98,7 +98,7 @@ def summarize(measurements: Sequence[Measurement], system: str, workload: str) -
             role: 1e6 * mean(each.processor_seconds[role] / each.operations for each in measured)
             for role in measured[0].processor_seconds
         },
-        processor_microseconds_in_all=1e6 * mean(each.processor_seconds_in_all / each.operations for each in measured),
+        processor_microseconds_in_all=1e6 * mean(each.cost for each in measured),
         processes=measured[0].processes,
         operations_in_batch=median(batches) if batches else None,
         failures=sum(each.failures for each in measured),

@@ -59,5 +59,5 @@ def running(directory: Path, replicas: int = 4) -> Iterator[Cluster]:
 
 
 def counter_of(pid: int, file: str, name: str) -> int:
-    """A number that Linux keeps for a process, such as `write_bytes` in `io`."""
+    """A number that Linux keeps for a process, such as `RssAnon` in `status`."""
     return int(Path(f"/proc/{pid}/{file}").read_text().split(f"\n{name}:")[1].split()[0])

@@ -11,7 +11,8 @@ from statistics import median
 from typing import Final
 
 from benchmarks.files import floors
-from benchmarks.files.cluster import WAIT_SECONDS, Cluster, counter_of, running
+from benchmarks.files.cluster import WAIT_SECONDS, Cluster, running
+from benchmarks.machine import written_bytes
 from benchmarks.measurement import MeasurementFailed
 from benchmarks.results import FileTransfers, Transfer
 from quorate import connect
@@ -67,7 +68,7 @@ async def _transfer(cluster: Cluster, pieces: int, move: Callable[[int], Awaitab
 
 def _written(cluster: Cluster) -> float:
     """The bytes that a replica has sent to its disk, on average."""
-    return sum(counter_of(pid, "io", "write_bytes") for pid in cluster.pids) / len(cluster.pids)
+    return sum(map(written_bytes, cluster.pids)) / len(cluster.pids)
 
 
 async def _one_at_a_time(client: AsyncClient, files: AsyncFiles) -> tuple[float, float]:

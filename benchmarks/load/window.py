@@ -65,5 +65,6 @@ class Window:
             operations_in_all=sent,
             bytes_sent={role: last.sent[role] - first.sent[role] for role in last.sent},
             bytes_received={role: last.received[role] - first.received[role] for role in last.received},
+            bytes_written=sum(last.written[role] - first.written[role] for role in self._order.roles),
             moments=dict(sorted(self._moments.items())),
         )

@@ -205,4 +205,6 @@ SYNC: Mapping[str, Any] = {"durability": "sync"}
 QUORATE = Quorate("quorate", "Quorate, 4 replicas")
 QUORATE_MACS = Quorate("quorate-macs", "Quorate, 4 replicas, requests with MACs", MACS)
 QUORATE_SYNC = Quorate("quorate-sync", "Quorate, 4 replicas, on disk", SYNC)
+"""The default configuration: what `quorate init` and `make up` make."""
+QUORATE_SYNC_TLS = Quorate("quorate-sync-tls", "Quorate, 4 replicas, on disk, with TLS", {**SYNC, "transport": "tls"})
 QUORATE_SYNC_MACS = Quorate("quorate-sync-macs", "Quorate, 4 replicas, on disk, requests with MACs", {**MACS, **SYNC})

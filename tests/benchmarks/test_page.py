@@ -4,26 +4,38 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import nullcontext
+from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
 
 import msgspec
 import pytest
 from benchmarks.document import BEGIN, END, merged, write
-from benchmarks.figures import NOT_MEASURED, rows
+from benchmarks.figures import rows
 from benchmarks.latencies import histogram
-from benchmarks.measurement import Measured, Measurement, MeasurementFailed
+from benchmarks.measurement import FAILED, NOT_MEASURED, Measured, Measurement, MeasurementFailed, Skipped
 from benchmarks.outages import judge
 from benchmarks.parts import PARTS, Part
 from benchmarks.plan import Load, Workload
 from benchmarks.plots import CAPTIONS, plots
 from benchmarks.report import figures_table, markdown, tables
-from benchmarks.results import Attacks, Comparison, KeyMemory, Look, Results, UnderAttack, all_ratios, all_summaries
+from benchmarks.results import (
+    Attacks,
+    Comparison,
+    Floors,
+    KeyMemory,
+    Look,
+    Results,
+    UnderAttack,
+    all_ratios,
+    all_summaries,
+)
+from benchmarks.session import OTHERS
 from benchmarks.switches import SWITCHES
 from benchmarks.systems.quorate import QUORATE, Quorate
 from benchmarks.systems.system import System
 
-from benchmarks import attacks, endurance
+from benchmarks import attacks, endurance, floors
 
 MACHINE = {
     "date": "today",
@@ -35,6 +47,16 @@ MACHINE = {
     "fdatasync_ms": 0.5,
     "load_average": 0.1,
 }
+FLOORS = Floors(
+    signature=1e-6,
+    verification=1e-6,
+    message=1e-6,
+    sync=0.5e-6,
+    execution=1e-6,
+    byte_hashed=1e-9,
+    byte_sent=1e-9,
+    byte_written=1e-9,
+)
 Speed = Callable[[System], float]
 
 
@@ -52,6 +74,7 @@ def measurement(system: System, workload: Workload, repetition: int, speed: Spee
         processes=4,
         others_share=0.0,
         operations_in_all=operations,
+        bytes_written=6 * workload.operations.value_bytes * operations,
         bytes_sent={"primary": round(100 / speed(system)) * operations} if system.name.startswith("counted") else {},
         bytes_received={"client": round(100 / speed(system)) * operations} if system.name.startswith("counted") else {},
     )
@@ -65,7 +88,7 @@ def comparison(part: Part, speed: Speed) -> Comparison:
         for repetition in range(2)
         for system in part.systems
         for workload in part.workloads
-        if workload.load in system.loads
+        if workload.load in system.loads and workload in part.limited_to.get(system.name, part.workloads)
     ]
     systems, workloads = [each.name for each in part.systems], [each.name for each in part.workloads]
     ours = [each.name for each in part.systems if isinstance(each, Quorate)]
@@ -109,7 +132,8 @@ def whole_run(speed: Speed, share_under_attack: float = 0.9, silence: int = 1010
         comparisons=[comparison(part, speed) for part in PARTS],
         outages=[judge(moments, 2000.0, 1000)],
         looks=looks,
-        attacks=Attacks(without_attack=800.0, outcomes=outcomes),
+        floors=FLOORS,
+        attacks=Attacks(without_attack=800.0, outcomes=outcomes, durability="sync"),
         memory=KeyMemory(keys=1_000_000, compiled=100 / speed(QUORATE), python=300.0),
     )
 
@@ -169,15 +193,38 @@ def test_a_long_run_that_was_cut_short_is_not_ten_million_operations(good):
     assert row.result.endswith("in 5,000,000 operations")
 
 
-def test_a_run_with_fewer_keys_says_how_many(good):
-    state = good.comparison("state")
-    few = [each for each in state.measurements if each.workload != "state-1000000"]
-    less = msgspec.structs.replace(
-        state, measurements=few, summaries=all_summaries(few, state.systems, state.workloads)
-    )
-    found = [row for row in rows(msgspec.structs.replace(good, comparisons=[less])) if "the state" in row.workload]
+def test_the_default_configuration_stands_first_with_its_ratios(good):
+    found = [(row.measure.split(",")[0], row.result.split(";")[0]) for row in rows(good)[:12]]
 
-    assert [row.result.endswith("to 100,000 keys") for row in found] == [True, True]
+    assert all(row.workload.startswith("default, ") for row in rows(good)[:12])
+    assert found == [
+        *(("p50", "0.1"), ("throughput", "10"), ("p99", "0.1"), ("throughput", "10")),
+        *(("processor time of all processes", share) for share in ("0.592", "0.4", "0.0751")),
+        ("bytes that a replica writes for each byte of the values", "1.5"),
+        *[("processor time of a replica with TLS", "1")] * 2,
+        ("throughput", "1"),
+        ("the lowest throughput", f"90% under {attacks.ALL[0]}"),
+    ]
+
+
+def test_no_figure_is_computed_from_what_failed(good):
+    parts = [
+        msgspec.structs.replace(part, skipped=[Skipped(name, "it broke", has_failed=True) for name in part.systems])
+        for part in good.comparisons
+    ]
+    others = [Skipped(name, "it broke", has_failed=True) for name in OTHERS]
+    run = msgspec.structs.replace(EMPTY, comparisons=parts, skipped=others, floors=FLOORS, attacks=good.attacks)
+
+    assert [row.workload for row in rows(run) if row.result != FAILED] == ["memory for a million keys of 100 bytes"]
+
+
+def test_every_part_of_the_floors_is_measured(tmp_path, monkeypatch):
+    monkeypatch.setattr(floors, "_PIECES", 1)
+    monkeypatch.setattr(floors, "_CALLS", 1)
+    monkeypatch.setattr(floors, "time", SimpleNamespace(process_time=count().__next__))
+
+    assert min(msgspec.structs.astuple(floors.measure(tmp_path))) > 0
+    assert not list(tmp_path.iterdir())
 
 
 def test_what_grows_is_not_flat():
@@ -264,15 +311,15 @@ def test_a_run_of_nothing_has_no_picture():
 def test_pictures_name_every_system_beside_its_peers(good):
     picture = "".join(plots(good)["throughput-latency.svg"].split())
 
-    for system in good.comparisons[0].systems:
+    for system in good.comparison("peers").systems:
         if system != "etcd-txn":  # its name is broken elsewhere
-            assert "".join(good.comparisons[0].titles[system].split())[:12] in picture
+            assert "".join(good.comparison("peers").titles[system].split())[:12] in picture
 
 
 def test_every_switch_has_its_line(good):
     (table,) = (table for table in tables(good) if table.title == "What each optimisation brings")
 
-    assert [row[1] for row in table.rows] == ["10 (10 to 10)"] * len(SWITCHES)
+    assert [row[1] for row in table.rows] == ["10"] * len(SWITCHES)
 
 
 def test_bytes_are_shown_where_they_are_counted(good):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from benchmarks.parts import ALL_ON, PARTS, PEERS, SWITCHES_PART, Form, without_of
+from benchmarks.parts import ALL_ON, DEFAULT, PARTS, PEERS, SWITCHES_PART, Form, without_of
 from benchmarks.plan import Load, in_turn, only
 from benchmarks.session import ATTACKS, ENDURANCE, OTHERS, OUTAGES, Choice
 from benchmarks.switches import SWITCHES, all_but, all_on
@@ -102,13 +102,35 @@ def test_the_short_form_leaves_out_only_what_takes_long():
     short, full = Choice(Form.SHORT), Choice(Form.FULL)
 
     assert [part.name for part, _ in short.plans()] == [
-        part.name for part, _ in full.plans() if part.name != SWITCHES_PART.name
+        part.name for part, _ in full.plans() if part.name not in ("identities", "state", "switches", "full-load")
     ]
     assert short.has(OUTAGES)
     assert short.has(ATTACKS)
     assert not short.has(ENDURANCE)
     assert full.has(ENDURANCE)
     assert 0 < short.steps < full.steps
+
+
+def test_the_default_configuration_is_measured_alone_in_five_minutes_of_load():
+    choice = Choice(Form.SHORT, ["default"])
+    ((_, plan),) = choice.plans()
+
+    assert plan.effort.seconds >= 15
+    assert choice.steps * (plan.effort.seconds + plan.effort.warm_up) <= 300
+
+
+def test_a_workload_narrows_the_default_configuration_to_the_systems_that_it_is_for():
+    ((part, plan),) = Choice(Form.SHORT, ["default", "set-4096"]).plans()
+
+    assert part is DEFAULT
+    assert [each.name for each in plan.systems if plan.workloads_of(each)] == ["quorate-sync", "quorate-sync-tls"]
+
+
+def test_full_load_is_ten_minutes_of_each_size():
+    ((_, plan),) = Choice(Form.SHORT, ["full-load"]).plans()
+
+    assert plan.effort.seconds == 600
+    assert [each.operations.value_bytes for each in plan.workloads] == [32, 4096, 1 << 20]
 
 
 def test_a_name_of_a_part_leaves_that_part():

@@ -125,7 +125,7 @@ def test_ratios_come_first():
 def test_other_programs_work_is_marked():
     report = results([measurement("ours", 0, 100, others_share=0.3)])
 
-    assert tables(report)[0].rows[0][1] == "50 (50 to 50)*"
+    assert tables(report)[0].rows[0][1] == "50*"
     assert any(line.startswith("* Other programs") for line in notes(report))
 
 
