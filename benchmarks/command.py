@@ -23,9 +23,23 @@ _WIDTH_WITHOUT_TERMINAL = 200
 _REFRESHES_A_SECOND = 2
 """The progress bar is drawn seldom: it runs on the processors that are measured."""
 _OUTPUT = ROOT / "build" / "benchmark"
+_EXAMPLES = """
+\b
+Examples:
+  python -m benchmarks                                       everything, in a quarter of an hour
+  python -m benchmarks --only default                        the default configuration, in six minutes
+  python -m benchmarks --only default --only c64             one of its workloads
+  python -m benchmarks --only full-load                      ten minutes each of 32 bytes, 4 KiB and 1 MiB
+  python -m benchmarks --only quorate-macs --only etcd       these two, beside each other
+  python -m benchmarks --only links --only switches          these parts
+  python -m benchmarks --only quorate --only c64 --seconds 5
+  python -m benchmarks --full --json full.json --output benchmarks/results
+
+Exit codes: 0 all was measured; 1 something failed or is not installed; 2 an option is wrong.
+"""
 
 
-@click.command(context_settings={"help_option_names": ["-h", "--help"]})
+@click.command(context_settings={"help_option_names": ["-h", "--help"]}, epilog=_EXAMPLES)
 @click.option("--short/--full", "is_short", default=True, help="A quarter of an hour, or some hours.  [default: short]")
 @click.option(
     "--only", "names", multiple=True, metavar="NAME", help="Only this part, system or workload; may be repeated."
@@ -71,19 +85,6 @@ def main(
     A peer that is not installed is left out and named. Everything runs on 127.0.0.1 or in network namespaces of its
     own, on free ports and in temporary folders, and is stopped at the end; servers that run already are not touched.
     At the end a table sums up the main figures. A measurement with a view change or a wrong answer fails.
-
-    \b
-    Examples:
-      python -m benchmarks                                       everything, in a quarter of an hour
-      python -m benchmarks --only default                        the default configuration, in six minutes
-      python -m benchmarks --only default --only c64             one of its workloads
-      python -m benchmarks --only full-load                      ten minutes each of 32 bytes, 4 KiB and 1 MiB
-      python -m benchmarks --only quorate-macs --only etcd       these two, beside each other
-      python -m benchmarks --only links --only switches          these parts
-      python -m benchmarks --only quorate --only c64 --seconds 5
-      python -m benchmarks --full --json full.json --output benchmarks/results
-
-    Exit codes: 0 all was measured; 1 something failed or is not installed; 2 an option is wrong.
     """
     if is_listing:
         _list()

@@ -287,7 +287,7 @@ SWITCHES_PART: Final = Part(
 LARGE: Final = value_of(4096, is_read=False)
 FEW_KEYS, MANY_KEYS = state_of(STATE_SIZES[0]), state_of(STATE_SIZES[-1])
 _LONG: Final = Effort(repetitions=1, seconds=15.0, warm_up=1.0)
-"""Long enough for many checkpoints, and for the log to use its segments again, also with one operation at a time."""
+"""One operation at a time needs longest: the log first uses a segment again after some 3,300 batches."""
 DEFAULT: Final = Part(
     "default",
     "the default configuration",
@@ -315,7 +315,8 @@ FULL_LOAD: Final = Part(
     "full-load",
     "the default configuration at full load",
     (QUORATE_SYNC,),
-    (_at_full_load(32, 1000, KEYS), _at_full_load(4096, 1000, KEYS), _at_full_load(1 << 20, 64, 100)),
+    # A client refuses more than 64 MiB of waiting operations.
+    (_at_full_load(32, 1000, KEYS), _at_full_load(4096, 1000, KEYS), _at_full_load(1 << 20, 32, 100)),
     _TEN_MINUTES,
     _TEN_MINUTES,
     is_in_short=False,
