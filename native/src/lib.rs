@@ -11,6 +11,7 @@ mod framing;
 mod journal;
 mod links;
 mod mailbox;
+mod multiples;
 mod objects;
 mod operations;
 mod poller;
