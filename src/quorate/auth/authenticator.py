@@ -447,7 +447,7 @@ class ClientAuthenticator:
         self._keys = _Keys(key_pair, configuration)
         self._policy = policy_of(configuration)
         self.forms: Final = RequestForms(self._keys, self._policy[Request] is Scheme.VECTOR, configuration.state_format)
-        """Compiled code keeps it. So it does not lead back here, as nobody would find that circle."""
+        """The native mailbox holds this object, and not the authenticator, as the collector would miss that cycle."""
         self._mailbox: Mailbox | None = None
 
     def learn(self, replica: int, half: bytes | None) -> None:
