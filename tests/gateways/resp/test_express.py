@@ -72,6 +72,28 @@ def test_what_clients_do_aboard_is_counted(served: Any) -> None:
         assert sorted(each["cmd"] for each in one.client_list()) == ["incrby", "info"]
 
 
+@pytest.mark.parametrize(
+    "command",
+    ["INFO", "INFO everything", "CONFIG GET save", "SLOWLOG GET", "LATENCY HISTOGRAM", "PUBSUB NUMPAT", "LASTSAVE"]
+    + ["WAIT 0 0", "SUBSCRIBE c", "PSUBSCRIBE *", "SSUBSCRIBE c", "UNSUBSCRIBE", "BLPOP list 0.001", "PING"],
+)
+def test_monitoring_and_subscribing_leave_others_aboard(served: Any, command: str) -> None:
+    with connect(served) as one, socket.create_connection(("127.0.0.1", served.port), 10) as other:
+        other.sendall(encode_command(command.encode().split()))
+        assert not other.recv(1 << 16).startswith(b"-")
+        assert served.call(lambda: min(served.server._clients.items())[1].is_aboard)
+        assert one.get("k") == b"v"
+
+
+@pytest.mark.parametrize("kind", ["", "S"])
+def test_a_publisher_that_was_aboard_learns_how_many_listen(served: Any, kind: str) -> None:
+    with socket.create_connection(("127.0.0.1", served.port), 10) as listener:
+        listener.sendall(encode_command([f"{kind}SUBSCRIBE".encode(), b"c"]))
+        assert b"subscribe" in listener.recv(100)
+        with connect(served) as one:
+            assert one.execute_command(f"{kind}PUBLISH", "c", "hello") == 1
+
+
 def test_whoever_is_aboard_can_be_killed_and_heard(served: Any) -> None:
     with connect(served) as one, connect(served) as other, redis.Redis(port=served.port) as listener:
         channel = listener.pubsub()

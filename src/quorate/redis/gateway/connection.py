@@ -40,7 +40,7 @@ from quorate.redis.gateway.commands import (
     changes_user,
 )
 from quorate.redis.gateway.failures import describe_failure
-from quorate.redis.gateway.forms import ATTACKS, SPECIAL_NAMES, UNQUEUED, check_form, concerns_others
+from quorate.redis.gateway.forms import ATTACKS, COUNTING, SPECIAL_NAMES, UNQUEUED, check_form, concerns_others
 from quorate.redis.gateway.limits import ScanLimits
 from quorate.redis.gateway.listening import SUBSCRIBING, UNSUBSCRIBING, WHILE_LISTENING, subscribe, with_receivers
 from quorate.redis.gateway.operations import (
@@ -343,6 +343,8 @@ class Connection:
         session, name = self.session, command.name
         if concerns_others(command):
             self._roster.stop_express()
+        elif name in COUNTING:
+            self._roster.count_express()
         if name in ATTACKS:
             self._close_for("HTTP")
         elif name == b"quit":

@@ -4,8 +4,8 @@ A client that has sent nothing but plain commands for a while comes aboard. Its 
 `quorate_native.PlainTraffic`, for all such clients in one turn. It leaves with the first bytes that are anything else,
 and `Client` goes on as if it had never been away.
 
-Nobody is aboard while somebody wants to know what all clients do, or changes it: MONITOR, subscribers, CLIENT PAUSE,
-INFO. `Express.stop` ends every journey, and the next ones begin a little later.
+Nobody is aboard while somebody wants to know what all clients do, or changes it: MONITOR, CLIENT LIST, CLIENT PAUSE,
+CONFIG SET. `Express.stop` ends every journey, and the next ones begin a little later. Subscribers and INFO do not.
 """
 
 from __future__ import annotations
@@ -39,6 +39,8 @@ _END_OF_TOO_LARGE: Final = TOO_LARGE[TOO_LARGE.index(b", ask") :]
 """Compiled code hands a result that ends like this over before it has written anything of it."""
 _PAUSE_SECONDS: Final = 1.0
 """For so long nobody comes aboard after a command that concerns all clients."""
+_NOT_PLAIN: Final = SPECIAL_NAMES | {b"publish", b"spublish"}
+"""The reply to PUBLISH counts the subscribers at this gateway."""
 
 
 @runtime_checkable
@@ -73,7 +75,7 @@ def plain_traffic(
     """What reads the sockets. It knows the commands of the service that no connection handles itself."""
     from quorate_native import PlainTraffic
 
-    names = [(name, name in QUERIES) for name in map(str.encode, COMMANDS) if name not in SPECIAL_NAMES]
+    names = [(name, name in QUERIES) for name in map(str.encode, COMMANDS) if name not in _NOT_PLAIN]
     sizes = (limits.command_bytes, limits.argument_bytes, limits.arguments, PIPELINE_BYTES_MAX)
     return PlainTraffic(names, sizes, on_answer, on_remarkable)
 
@@ -103,7 +105,7 @@ class Express:
         journal = self._roster.journal
         if self._roster.clock() < self._opens_at or self._traffic.client_count >= CLIENTS_MAX:
             return False
-        if journal.monitors or self._roster.listening() or any(self._roster.trackers.values()):
+        if journal.monitors or any(self._roster.trackers.values()):
             return False
         if self._roster.pause.holds(only_reads=False):
             return False
@@ -135,6 +137,10 @@ class Express:
         self._opens_at = self._roster.clock() + _PAUSE_SECONDS
         for number in self._traffic.clients():
             self._clients[number].leave_express()
+        self.count()
+
+    def count(self) -> None:
+        """Add what the clients aboard have done to the statistics."""
         self._roster.journal.statistics.add(self._traffic.take_usage())
 
     def close(self) -> None:

@@ -11,7 +11,7 @@ from quorate.redis.engine.errors import CommandError, wrong_arity
 from quorate.redis.gateway.blocking import BLOCKING
 from quorate.redis.gateway.client_command import check_client
 from quorate.redis.gateway.commands import SESSION_COMMANDS
-from quorate.redis.gateway.listening import SUBSCRIBING
+from quorate.redis.gateway.listening import SUBSCRIBING, UNSUBSCRIBING
 from quorate.redis.gateway.scanner import Command
 from quorate.redis.gateway.tools.completion import COMPLETED
 
@@ -32,19 +32,22 @@ ATTACKS: Final = frozenset({b"host:", b"post"})
 SPECIAL_NAMES: Final = frozenset(_ARITIES) | ATTACKS | BLOCKING
 """The commands that the connection handles itself. All others are passed on as they are."""
 
-_ABOUT_ITSELF: Final = BLOCKING | {
+COUNTING: Final = frozenset({b"info", b"latency"})
+"""The commands that tell how often clients have used each command."""
+_LEAVING_OTHERS_ALONE: Final = BLOCKING | {
     *(b"auth", b"discard", b"echo", b"exec", b"hello", b"multi", b"ping", b"quit", b"select", b"unwatch", b"watch"),
     *(b"command", b"client|getname", b"client|id", b"client|setinfo", b"client|setname"),
+    *(b"config|get", b"lastsave", b"pubsub", b"slowlog", b"wait", *COUNTING, *SUBSCRIBING, *UNSUBSCRIBING),
 }
-"""The special commands that have to do only with the connection that sends them."""
+"""The special commands that neither show nor change another connection."""
 
 
 def concerns_others(command: Command) -> bool:
-    """Whether a command may tell what other clients do, or change that."""
+    """Whether a command may show another connection, or change how it is served."""
     name = command.name
-    if name == b"client" and command.argument_count > 1:
+    if name in (b"client", b"config") and command.argument_count > 1:
         name += b"|" + command.arguments()[1].lower()
-    return command.name in SPECIAL_NAMES and name not in _ABOUT_ITSELF
+    return command.name in SPECIAL_NAMES and name not in _LEAVING_OTHERS_ALONE
 
 
 def check_form(command: Command, is_shipped_now: bool) -> bytes | None:

@@ -99,6 +99,8 @@ class Roster:
         self._last_number = 0
         self.stop_express: Callable[[], None] = lambda: None
         """Has all clients served here (`express`)."""
+        self.count_express: Callable[[], None] = lambda: None
+        """Adds what the express has served to the statistics."""
 
     def open(self, address: str = "", local_address: str = "") -> Session:
         """A new session with a number of its own."""

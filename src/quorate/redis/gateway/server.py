@@ -87,6 +87,7 @@ class RespServer:
         self._expresses: dict[bytes, Express | None] = {}
         """For each user what serves the usual traffic."""
         self.roster.stop_express = self._stop_express
+        self.roster.count_express = self._count_express
         self._sweep: asyncio.TimerHandle | None = None
         """The next look for idle clients, if the setting `timeout` asks for it."""
         self._are_all_gone = asyncio.Event()
@@ -210,6 +211,10 @@ class RespServer:
     def _stop_express(self) -> None:
         for express in filter(None, self._expresses.values()):
             express.stop()
+
+    def _count_express(self) -> None:
+        for express in filter(None, self._expresses.values()):
+            express.count()
 
     def feed(self, user: User) -> None:
         """Begin to fetch messages for the subscribers of a user, and changes for those who track keys, if that is not

@@ -121,6 +121,7 @@ def _stats(roster: Roster) -> Facts:
     return {
         b"total_connections_received": statistics.connections,
         b"total_commands_processed": statistics.commands,
+        b"native_commands_processed": statistics.native_commands,
         b"instantaneous_ops_per_sec": statistics.commands_a_second(),
         b"rejected_connections": statistics.refused_connections,
         b"pubsub_channels": topics[CHANNEL],

@@ -66,6 +66,8 @@ class Statistics:
         self.errors: dict[bytes, int] = {}
         """By the first word of an error, such as WRONGTYPE."""
         self.commands = self.connections = self.refused_connections = 0
+        self.native_commands = 0
+        """Those of `commands` that the native extension has read and answered."""
         self._counted_at = self._clock()
         self._counted = 0
         """How many commands there had been when somebody asked for the rate last."""
@@ -92,6 +94,7 @@ class Statistics:
         """Add what was counted elsewhere: for each command the calls, the seconds, and the calls by binary digits."""
         for name, calls, seconds, sizes in used:
             self.commands += calls
+            self.native_commands += calls
             if usage := self._learn(name):
                 usage.calls += calls
                 usage.seconds += seconds
