@@ -105,6 +105,10 @@ class Turns:
     def is_behind(self) -> bool:
         """Whether the next turn has to wait, as too many wait for the disk."""
 
+    @property
+    def counts(self) -> tuple[int, int]:
+        """How many turns were taken, and how many of them needed none of Python's rules."""
+
     def begin(self, left_out: int, on_time: int, alarm: int) -> None:
         """Take the turns from now on. The clock leaves out so many microseconds. Until *on_time* nobody is late. Python
         takes a turn at *alarm* at the latest."""

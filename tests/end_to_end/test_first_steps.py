@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import redis
 
+from quorate import native
 from quorate.local.addresses import free_ports
 
 pytestmark = pytest.mark.processes
@@ -76,6 +77,19 @@ def test_status_for_people(shared_cluster: Any, helpers: Any) -> None:
     assert [row[0] for row in rows] == ["0", "1", "2", "3"]
     assert [row[1] for row in rows] == [str(pid) for pid in shared_cluster.pids().values()]
     assert ["primary" in row for row in rows].count(True) == 1
+
+
+@pytest.mark.skipif(not native.is_used, reason="the native extension is not used")
+def test_status_counts_the_turns_that_need_no_python(shared_cluster: Any, helpers: Any) -> None:
+    before = shared_cluster.status()["replicas"]
+
+    def have_grown() -> bool:
+        with shared_cluster.redis() as client:
+            client.incr("turns")
+        pairs = zip(before, shared_cluster.status()["replicas"], strict=True)
+        return all(earlier["native_turns"] < now["native_turns"] < now["turns"] for earlier, now in pairs)
+
+    helpers.eventually(have_grown, "native turns at all replicas")
 
 
 def test_one_operation_from_the_shell(shared_cluster: Any, helpers: Any) -> None:

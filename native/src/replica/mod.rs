@@ -88,6 +88,8 @@ pub struct Replica {
     /// Whether the state is here, and not in the objects of Python.
     is_here: bool,
     allowance: Allowance,
+    /// How often Python was asked in the middle of a turn.
+    asked: u64,
     state: State,
     effects: Vec<Effect>,
 
@@ -128,6 +130,7 @@ impl NormalCase {
             recursion_limit: Cell::new(None),
             is_here: false,
             allowance: Allowance::default(),
+            asked: 0,
             state: State::default(),
             effects: Vec::new(),
             keys: Keys::default(),
@@ -296,6 +299,7 @@ impl Replica {
         number: Option<u64>,
     ) -> Turn<Object<'py>> {
         let (now, wall) = (self.state.now, self.state.wall);
+        self.asked += 1;
         self.give_back(py)?;
         let (function, core) = (function(&self.python.known).bind(py), &self.python.objects.core);
         let answer = match number {

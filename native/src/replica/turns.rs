@@ -49,6 +49,8 @@ struct Desk {
     is_called: bool,
     /// What the driver knows of the disk: an error's number, and the latest stable checkpoint that is written.
     told: (i32, u64),
+    /// How many turns were taken, and how many of them needed no Python.
+    counts: (u64, u64),
 }
 
 /// What has to be known of Python's last turn. All times are microseconds.
@@ -137,6 +139,7 @@ impl Turns {
     /// carried out.
     fn perform(&self, py: Python<'_>, records: Vec<Vec<u8>>, effects: Vec<Py<PyAny>>) -> PyResult<()> {
         let records = records.into_iter().map(read_record).collect::<PyResult<_>>()?;
+        self.count(false);
         self.carry_out(py, records, effects.into_iter().map(Effect::Python).collect())
     }
 
@@ -149,6 +152,12 @@ impl Turns {
     #[getter]
     fn is_behind(&self) -> bool {
         self.desk().waiting.len() >= TURNS_AHEAD_MAX
+    }
+
+    /// How many turns were taken, and how many of them needed none of Python's rules.
+    #[getter]
+    fn counts(&self) -> (u64, u64) {
+        self.desk().counts
     }
 
     /// Takes the turns from now on. See `Calm`.
@@ -171,6 +180,11 @@ impl Turns {
         self.desk.lock().expect("nobody panics with the desk")
     }
 
+    fn count(&self, is_native: bool) {
+        let counts = &mut self.desk().counts;
+        *counts = (counts.0 + 1, counts.1 + u64::from(is_native));
+    }
+
     fn in_memory(&self) -> MutexGuard<'_, Kept> {
         self.in_memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -183,6 +197,7 @@ impl Turns {
     fn take_turn<'py>(&self, py: Python<'py>, calm: Calm, began: i64) -> PyResult<Option<Left<'py>>> {
         let (now, wall) = (began - calm.left_out, clocks::wall());
         let rules = self.rules.get();
+        let asked = rules.replica()?.asked;
         let (frames, users, has_come) =
             rules.receive_from(py, &mut *self.sockets.try_borrow_mut(py)?, FRAMES_MAX, now, wall)?;
         if !frames.is_empty() || !users.is_empty() {
@@ -196,6 +211,7 @@ impl Turns {
             if !replica.settle(py, now, wall)? {
                 return Ok(Some(Left::default()));
             }
+            self.count(replica.asked == asked);
             let effects = std::mem::take(&mut replica.effects);
             (effects, replica.next_deadline(py)?)
         };

@@ -47,6 +47,7 @@ _COLUMNS: Final = {
     "role": "role",
     "status": "status",
     "core": "core",
+    "native_turns": "native\nturns",
     "last_executed": "last\nexecuted",
     "low_watermark": "low\nwatermark",
     "stable_checkpoint": "stable\ncheckpoint",
@@ -192,6 +193,8 @@ def _cell(name: str, replica: Mapping[str, Any]) -> str:
     value = replica[name]
     if value is None:
         return "-"
+    if name == "native_turns":
+        return f"{value / max(replica['turns'] or 0, value, 1):.1%}"
     if isinstance(value, bool):
         return "yes" if value else "no"
     return str(value)[:_DIGEST_SHOWN] if name == "state_digest" else str(value)

@@ -79,6 +79,8 @@ class _Report(Struct):
     agreed_time_ahead_us: Natural | None = None
     stalled_seconds: _Seconds | None = None
     recent_view_changes: Natural | None = None
+    turns: Natural | None = None
+    native_turns: Natural | None = None
     certificate_expires: Natural | None = None
     class_versions: list[str] | None = None
     class_version: str | None = None

@@ -51,6 +51,8 @@ _FROM_ANSWER: Final = (
     "class_version",
     "core",
     "compiled_parts",
+    "turns",
+    "native_turns",
     "state_format",
     "newest_state_format",
     "checkpoints",

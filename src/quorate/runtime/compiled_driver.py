@@ -99,6 +99,11 @@ class CompiledDriver(Outlet):
         return self.turns.is_behind
 
     @property
+    def turn_counts(self) -> tuple[int, int]:
+        """How many turns were taken, and how many of them by the native core alone."""
+        return self.turns.counts
+
+    @property
     def trouble(self) -> str | None:
         """Why nothing can be kept just now."""
         return None if self._keeper is None else self._keeper.trouble

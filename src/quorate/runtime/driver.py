@@ -44,6 +44,11 @@ class Outlet:
         return False
 
     @property
+    def turn_counts(self) -> tuple[int, int] | None:
+        """How many turns were taken, and how many of them by the native core alone; None: it takes none."""
+        return None
+
+    @property
     def trouble(self) -> str | None:
         """Why nothing can be written at the moment; None: it can."""
         return None

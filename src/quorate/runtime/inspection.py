@@ -87,7 +87,7 @@ class Inspector:
         member = folder.configuration.replicas[own]
         others = [other for other in range(folder.configuration.replica_count) if other != own]
         told = replica.report()
-        wall = clock.wall()
+        wall, (turns, native_turns) = clock.wall(), driver.turn_counts or (None, None)
         return {
             **msgspec.structs.asdict(told),
             "checkpoints": {str(number): digest for number, digest in told.checkpoints.get(own, {}).items()},
@@ -105,6 +105,8 @@ class Inspector:
             "version": quorate.__version__,
             "core": "compiled" if isinstance(replica, CompiledReplica) else "python",
             "compiled_parts": native.why_not or "used",
+            "turns": turns,
+            "native_turns": native_turns,
             "settings": self._settings,
             "clock_us": wall,
             "agreed_time_ahead_us": max(0, told.agreed_time - wall),

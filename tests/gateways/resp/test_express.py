@@ -74,8 +74,10 @@ def test_what_clients_do_aboard_is_counted(served: Any) -> None:
 
 @pytest.mark.parametrize(
     "command",
-    ["INFO", "INFO everything", "CONFIG GET save", "SLOWLOG GET", "LATENCY HISTOGRAM", "PUBSUB NUMPAT", "LASTSAVE"]
-    + ["WAIT 0 0", "SUBSCRIBE c", "PSUBSCRIBE *", "SSUBSCRIBE c", "UNSUBSCRIBE", "BLPOP list 0.001", "PING"],
+    [
+        *("INFO", "INFO everything", "CONFIG GET save", "SLOWLOG GET", "LATENCY HISTOGRAM", "PUBSUB NUMPAT", "PING"),
+        *("LASTSAVE", "WAIT 0 0", "SUBSCRIBE c", "PSUBSCRIBE *", "SSUBSCRIBE c", "UNSUBSCRIBE", "BLPOP list 0.001"),
+    ],
 )
 def test_monitoring_and_subscribing_leave_others_aboard(served: Any, command: str) -> None:
     with connect(served) as one, socket.create_connection(("127.0.0.1", served.port), 10) as other:
@@ -83,6 +85,15 @@ def test_monitoring_and_subscribing_leave_others_aboard(served: Any, command: st
         assert not other.recv(1 << 16).startswith(b"-")
         assert served.call(lambda: min(served.server._clients.items())[1].is_aboard)
         assert one.get("k") == b"v"
+
+
+def test_info_counts_native_commands(served: Any) -> None:
+    with redis.Redis(port=served.port, single_connection_client=True) as monitor, connect(served) as one:
+        before = monitor.info("stats")["native_commands_processed"]
+        one.get("k")
+        with pytest.raises(redis.ResponseError):
+            one.incr("k")
+        assert monitor.info("stats")["native_commands_processed"] == before + 2
 
 
 @pytest.mark.parametrize("kind", ["", "S"])

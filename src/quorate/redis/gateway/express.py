@@ -27,6 +27,7 @@ from quorate.redis.gateway.operations import encode_pipeline
 from quorate.redis.gateway.reading import QUERIES
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.session import Session
+from quorate.redis.gateway.tools.statistics import names_of
 
 if TYPE_CHECKING:
     from quorate_native import Answer, PlainTraffic
@@ -165,6 +166,7 @@ class Express:
     def _note(self, session: Session, commands: bytes, result: bytes, seconds: float) -> None:
         session.asked_at = perf_counter() - seconds
         self._roster.journal.note(session, commands, result)
+        self._roster.journal.statistics.native_commands += len(names_of(commands))
 
     def _hand_back(self, number: int, result: bytes | None, failure: RequestFailed | None) -> None:
         """A client that is aboard does not read its replies, and *result* is the rest of one; or its operation has
