@@ -205,6 +205,61 @@ def test_mappings_and_programs_agree_with_reads_and_writes(a):
     subprocess.run([shutil.copy(shutil.which("true"), a)], check=True, timeout=SECONDS)
 
 
+STORES_TO_THE_FIRST_BYTE = """
+import mmap, select, sys
+with open(sys.argv[1], "r+b") as file, mmap.mmap(file.fileno(), 1) as memory:
+    while not select.select([sys.stdin], [], [], 0.0002)[0]:
+        memory[0] = ord("m")
+"""
+
+
+@pytest.mark.parametrize("flags", [os.O_RDWR, pytest.param(os.O_RDWR | os.O_APPEND, marks=pytest.mark.long)])
+def test_a_mapping_does_not_overwrite_what_is_written_beside_its_bytes(a, b, flags):
+    (a / "beside").write_bytes(b"." * (1 if flags & os.O_APPEND else 100))
+    with program(sys.executable, "-c", STORES_TO_THE_FIRST_BYTE, a / "beside") as mapper:
+        with open(os.open(a / "beside", flags), "wb", buffering=0) as file:
+            eventually(lambda: (a / "beside").read_bytes().startswith(b"m"), "the first store", SECONDS)
+            for offset in range(1, 100):
+                os.pwrite(file.fileno(), b"w", offset)
+                time.sleep(0.0005)
+        mapper.stdin.close()
+        assert mapper.wait(SECONDS) == 0
+    assert (b / "beside").read_bytes() == b"m" + b"w" * 99
+
+
+def sent(file):
+    with open(os.memfd_create("sent"), "r+b", buffering=0) as copy:
+        while os.sendfile(copy.fileno(), file, copy.tell(), 1 << 20):
+            pass
+        return read_again(copy.fileno())
+
+
+@pytest.mark.parametrize(("lock", "mode"), [(fcntl.flock, "rb"), (fcntl.lockf, "r+b")])
+def test_whoever_gets_a_lock_sees_the_changes_by_any_way_of_reading(a, b, lock, mode):
+    (a / "handed").write_bytes(b"a" * 10_000)
+    with (b / "handed").open(mode) as reader, mmap.mmap(reader.fileno(), 100, prot=mmap.PROT_READ) as memory:
+        for data in (b"b" * 10_000, b"c" * 20_000, b"d" * 1000):
+            assert memory[:] == sent(reader.fileno())[:100]
+            before = (a / "handed").stat()
+            (a / "handed").write_bytes(data)
+            os.utime(a / "handed", ns=(before.st_atime_ns, before.st_mtime_ns))
+            lock(reader, fcntl.LOCK_SH)
+            assert (memory[:], sent(reader.fileno())[:10_000]) == (data[:100], data[:10_000])
+            os.fstat(reader.fileno())  # only so does the kernel learn that the file has grown
+            assert sent(reader.fileno()) == read_again(reader.fileno()) == data
+            lock(reader, fcntl.LOCK_UN)
+
+
+def test_an_append_under_a_lock_and_after_a_seek_knows_where_it_has_landed(a, b):
+    with (a / "placed").open("ab", buffering=0) as first, (b / "placed").open("ab", buffering=0) as second:
+        for count_so_far, file in enumerate([first, second] * 2, start=1):
+            fcntl.flock(file, fcntl.LOCK_EX)
+            file.seek(0, os.SEEK_END)
+            file.write(b"12345")
+            assert file.tell() == 5 * count_so_far
+            fcntl.flock(file, fcntl.LOCK_UN)
+
+
 def test_overlapping_writes_keep_their_order_and_fsync_commits_them(rig, a):
     random, expected = Random(2), bytearray(3000)
     with connect_sync(rig.client, wait_seconds=SECONDS) as client, (a / "overlaps").open("w+b", buffering=0) as file:

@@ -45,6 +45,7 @@ async def open_file(job: Job) -> bytes:
         await job.open_files.remove(handle)
         raise
     handle.file.seen = handle.file.seen or file
+    handle.file.pages_since = file.ctime  # the kernel drops them when it has this answer
     job.expire_cache()
     return await _hand_over(job, handle, flags)
 
@@ -68,10 +69,11 @@ def _new_handle(job: Job, inode: int, flags: int) -> Handle:
 
 
 async def _hand_over(job: Job, handle: Handle, flags: int) -> bytes:
-    """The kernel's cache would cut appends up, guess where they land, and give readers zeros (see `reading`)."""
+    """The kernel's cache would cut appends up, guess where they land, and give readers zeros (see `reading`). But
+    other writes have to go through it, or a page that a mapping has changed would be written back over them."""
     if job.is_abandoned:  # the kernel will never release what it has not got
         await job.open_files.remove(handle)
-    is_direct = flags & os.O_APPEND or (job.open_files.are_direct and flags & os.O_ACCMODE != os.O_WRONLY)
+    is_direct = flags & os.O_APPEND or (job.open_files.are_direct and not handle.may_write)
     return wire.opened(handle.number, _DIRECT_IO if is_direct else 0)
 
 

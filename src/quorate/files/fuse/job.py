@@ -89,6 +89,11 @@ class Job:
         """Let the kernel ask for the file's attributes before it uses them, or the file's contents, again."""
         self._notify(wire.encode_expiry(self.request.node))
 
+    async def drop_pages(self) -> None:
+        """Let the kernel drop the file's pages. Meanwhile it may wait for reads and writes, so the loop has to go on,
+        and the caller must not have the file's turn."""
+        await asyncio.to_thread(self._notify, wire.encode_expiry(self.request.node, with_pages=True))
+
     def abandon(self) -> None:
         """End a query. A change goes on: it may be executed anyway, and later ones must not overtake it."""
         self.is_interrupted = self.is_abandoned = True

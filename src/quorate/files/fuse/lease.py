@@ -109,15 +109,16 @@ class Lease:
         """Who may have locks on a file, and through which handle."""
         return dict(self._lockers.get(inode, {}))
 
-    async def lock(self, inode: int, lock: op.LockRange, handle: int) -> None:
-        """Take a lock, or raise EAGAIN."""
+    async def lock(self, inode: int, lock: op.LockRange, handle: int) -> Attributes:
+        """Take a lock, or raise EAGAIN. Returns how the file is then."""
         while True:
             if not await self._current():
                 raise refusal(errno.ENOLCK)
-            _, number = await self._run(op.SetLock(inode, lock), Author(MOUNT, self.epoch))
+            author = Author(MOUNT, self.epoch)
+            file, number = await self._run(op.GetAttributes(inode), author, after=[op.SetLock(inode, lock)])
             if number == self.number:  # else the lease ended while the answer was on its way
                 self._lockers.setdefault(inode, {})[Locker(lock.owner, lock.is_flock)] = handle
-                return
+                return file
 
     async def unlock(self, inode: int, locker: Locker, first: int = 0, last: int = FILE_BYTES_MAX) -> None:
         """Give up a range. Only one who gives up the whole file is known to have no lock left."""

@@ -34,18 +34,21 @@ async def get_lock(job: Job) -> bytes:
 
 async def set_lock(job: Job) -> bytes:
     handle, lock = _decode(job)
-    locker = Locker(lock.owner, lock.is_flock)
+    locker, opened = Locker(lock.owner, lock.is_flock), job.open_files[handle].file
     async with job.open_files.turn(job.inode):
         if lock.kind is LockKind.UNLOCK:
             await job.lease.unlock(job.inode, locker, lock.first, lock.last)
             return b""
         try:
-            await job.lease.lock(job.inode, lock, handle)
+            file = await job.lease.lock(job.inode, lock, handle)
         except BlockingIOError:
             if lock.is_flock:  # as in Linux; else two who share a lock, and both want it alone, would wait for ever
                 await job.lease.unlock(job.inode, locker)
             raise
     job.expire_cache()
+    if opened.pages_since != file.ctime:
+        await job.drop_pages()  # mappings and `sendfile` use them without asking for the attributes
+        opened.pages_since = file.ctime
     return b""
 
 

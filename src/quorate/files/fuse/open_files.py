@@ -38,6 +38,8 @@ class OpenFile:
     """What the kernel has learnt of it last."""
     may_be_stale: bool = False
     """Whether the kernel may have cached old contents, and cannot know."""
+    pages_since: int | None = None
+    """Its ctime when the kernel last dropped its pages."""
 
 
 @dataclass(eq=False)
@@ -65,7 +67,7 @@ class OpenFiles:
         """By inode: the bytes that programs have written and the cluster has not answered."""
         self.failed_bytes = 0
         self.are_direct = False
-        """Whether reads go around the kernel's cache. Before Linux 6.6 that would forbid shared mappings."""
+        """Whether files that are only read go around the kernel's cache. Before Linux 6.6 that forbids mappings."""
 
     def __getitem__(self, number: int) -> Handle:
         return self._handles[number]
