@@ -6,7 +6,9 @@ import sys
 import pytest
 
 import quorate
+from quorate.errors import ConfigurationError
 from quorate.objects.classes import kind_of
+from quorate.services.loading import load_service
 
 pydantic = pytest.importorskip("pydantic")
 
@@ -22,8 +24,15 @@ class Pair(typing.NamedTuple): note: str | None = None
 class Struct(msgspec.Struct, frozen=True): note: str = "a"
 @dataclasses.dataclass(frozen=True)
 class Data: label: Label = Label()
+@dataclasses.dataclass(frozen=True)
+class Remarked: remark: str | None = dataclasses.field(default=None, compare=False)
+@dataclasses.dataclass(eq=False)
+class Unique: note: str = "a"
+class Tag(pydantic.BaseModel, frozen=True): note: str = "a"
+class Link(Tag): url: str | None = None
+class Open(pydantic.BaseModel, frozen=True): value: typing.Any = None
 """
-ELEMENTS = {
+SAFE = {
     "str": "'a'",
     "Colour": "Colour.RED",
     "datetime.date": "datetime.date(2030, 1, 1)",
@@ -32,6 +41,13 @@ ELEMENTS = {
     "Model": "Model()",
     "Tree": "Tree()",
     "Own": "Own()",
+    "Remarked": "Remarked()",
+}
+WITH_NONE = {
+    "typing.Any": "None",
+    "tuple": "(None,)",
+    "Open": "Open()",
+    "Tag": "Link()",
     "str | None": "None",
     "typing.Literal['a', None]": "None",
     "tuple[str, int | None]": "('a', None)",
@@ -39,8 +55,9 @@ ELEMENTS = {
     "Label": "Label()",
     "Pair": "Pair()",
     "Data": "Data()",
-    "Struct": "Struct()",
 }
+WITH_ADDRESS = {"Struct": "Struct()", "Unique": "Unique()"}
+ELEMENTS = SAFE | WITH_NONE | WITH_ADDRESS
 PLACES = ["set[{}]", "frozenset[{}] | None", "dict[str, list[set[{}]]]"]
 
 
@@ -55,7 +72,7 @@ def differing():
 def test_a_set_whose_order_differs_between_processes_is_refused(element, differing):
     names = {"__name__": __name__}
     exec(compile(SOURCE, "elements.py", "exec"), names)  # noqa: S102 - the source that the other processes run
-    may_have_address = element == "Struct" or (list(ELEMENTS).index(element) >= 8 and sys.version_info < (3, 12))
+    may_have_address = element in WITH_ADDRESS or (element in WITH_NONE and sys.version_info < (3, 12))
     assert may_have_address or element not in differing
     for place in PLACES:
         hint = eval(place.format(element), names)  # noqa: S307 - a constant of this file
@@ -71,3 +88,23 @@ def test_a_set_whose_order_differs_between_processes_is_refused(element, differi
                 kind_of(Desk).check()
         else:
             kind_of(Desk).check()
+
+
+MADE_IN_A_METHOD = """
+import msgspec, pydantic, quorate
+class Tag(msgspec.Struct, frozen=True): note: str
+class Post(pydantic.BaseModel, arbitrary_types_allowed=True): tags: set[Tag] = set()
+@quorate.replicated
+class Blog:
+    def post(self) -> object: return Post().{}
+"""
+
+
+def test_a_model_that_no_annotation_names_counts_if_the_service_dumps_anything(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    (tmp_path / "counting_blog.py").write_text(MADE_IN_A_METHOD.format("tags"))
+    (tmp_path / "listing_blog.py").write_text(MADE_IN_A_METHOD.format("model_dump_json()"))
+    load_service("counting_blog")
+    with pytest.raises(ConfigurationError, match=r"the set in Post\.tags"):
+        load_service("listing_blog")

@@ -300,7 +300,7 @@ class Kind:
             self.class_values,
             [one.shape for one in self.types.values()],
         )
-        refuse_sets_without_one_order(self._annotations())
+        refuse_sets_without_one_order([*classes_of(self._annotations()), *self._classes_that_it_may_dump()])
         for target in self.upgrades.keys() - {"", *self.containers}:
             raise TypeError(f"{self.cls.__name__}.{target} is no Map or Log: migrate it in `upgrade(self, old)`")
         for name in self.fields:
@@ -312,6 +312,11 @@ class Kind:
             except TypeError as error:
                 text = error.at(f"{self.cls.__name__}.{name}") if isinstance(error, Misfit) else error
                 raise TypeError(f"the default of {self.cls.__name__}.{name} cannot be stored: {text}") from None
+
+    def _classes_that_it_may_dump(self) -> list[type]:
+        """Those of its own modules, which a method may make without any annotation naming them."""
+        dumps = any(b"dump" in source for source in self.sources.values())
+        return [cls for cls in classes_in(self.names) if dumps and cls.__module__ in self.modules]
 
     def _pretended_default(self, name: str) -> Any:
         with pretend(datetime(2030, 1, 1, tzinfo=UTC)):

@@ -6,53 +6,71 @@ depend on the seed. The author of a loop can sort such a set, but pydantic lists
 
 from __future__ import annotations
 
+import dataclasses
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from collections.abc import Set as AbstractSet
 from types import NoneType
-from typing import get_args
+from typing import Any, get_args
 
 import msgspec
 
-from quorate.objects.hints import Choice, Collection, Record, Type, classes_of, record_of
-from quorate.objects.instances import is_model, is_written_out
+from quorate.objects.hints import Choice, Collection, Record, Type, record_of
+from quorate.objects.instances import is_written_out
 
 
-def refuse_sets_without_one_order(declared: Iterable[Type]) -> None:
-    """Raise TypeError if a model that these annotations name has such a set, at any depth."""
-    for model in filter(is_model, classes_of(declared)):
-        for name, field in record_of(model).fields.items():
-            sets = (one for one in _within(field, lambda _: True) if _is_set(one))
-            for problem in filter(None, (_problem_of(part) for one in sets for part in _within(one, _hashes_fields))):
-                raise TypeError(
-                    f"pydantic would list the set in {model.__name__}.{name} in another order at each replica, as "
-                    f"{problem}: make it a list, or give its elements a `__hash__` of their own"
-                )
+def refuse_sets_without_one_order(classes: Iterable[type]) -> None:
+    """Raise TypeError if one of these classes is pydantic's, and its annotations allow such a set at any depth."""
+    for model in (cls for cls in classes if hasattr(cls, "__pydantic_fields__")):
+        for record in map(record_of, _with_subclasses(model)):
+            for name, field in record.fields.items():
+                sets = filter(_is_set, _within(field, lambda one: one.fields.values()))
+                for problem in filter(None, (_problem_of(part) for one in sets for part in _within(one, _hashed))):
+                    raise TypeError(
+                        f"pydantic would list the set in {record.name}.{name} in another order at each replica, as "
+                        f"{problem}: make it a list"
+                    )
 
 
-def _within(outer: Type, looks_into: Callable[[Record], bool]) -> Iterator[Type]:
+def _with_subclasses(cls: type) -> list[type]:
+    """Those in its own module: which others exist depends on what a process has imported."""
+    found = [cls]
+    for one in found:
+        below: list[type] = one.__subclasses__()
+        found += [sub for sub in below if sub.__module__ == cls.__module__]
+    return found
+
+
+def _within(outer: Type, fields_of: Callable[[Record], Iterable[Type]]) -> Iterator[Type]:
     """An annotation and all that it contains."""
     found = [outer]
     for one in found:
         yield one
-        fields = one.fields.values() if isinstance(one, Record) and looks_into(one) else ()
-        found += [part for part in (*one.parts, *fields) if all(part.hint != known.hint for known in found)]
+        inner = (*fields_of(one), *map(record_of, _with_subclasses(one.cls)[1:])) if isinstance(one, Record) else ()
+        found += [part for part in (*one.parts, *inner) if all(part.hint != known.hint for known in found)]
 
 
 def _is_set(declared: Type) -> bool:
     return isinstance(declared, Collection) and issubclass(declared.cls, AbstractSet)
 
 
-def _hashes_fields(record: Record) -> bool:
-    """Whether its hash is a generated one, and not its author's."""
+def _has_own_hash(record: Record) -> bool:
     function = record.cls.__hash__
-    return not is_written_out(function) or function.__module__.startswith("pydantic.")
+    return is_written_out(function) and not function.__module__.startswith("pydantic.")
+
+
+def _hashed(record: Record) -> list[Type]:
+    """The fields that make up its hash, as far as that is known."""
+    declared = dataclasses.fields(record.cls) if dataclasses.is_dataclass(record.cls) else ()
+    left_out = {one.name for one in declared if not (one.compare if one.hash is None else one.hash)}
+    return [] if _has_own_hash(record) else [field for name, field in record.fields.items() if name not in left_out]
 
 
 def _problem_of(part: Type) -> str | None:
-    may_be_none = part.hint is NoneType or (isinstance(part, Choice) and None in get_args(part.hint))
+    may_be_none = part.hint in (NoneType, Any) or (isinstance(part, Choice) and None in get_args(part.hint))
     if may_be_none and sys.version_info < (3, 12):
-        return "the hash of None is its address before Python 3.12"
-    if isinstance(part, Record) and issubclass(part.cls, msgspec.Struct) and _hashes_fields(part):
-        return f"the hash of a {part.name} follows from the address of its class"
+        return "an element may be or contain None, whose hash is its address before Python 3.12"
+    is_struct = isinstance(part, Record) and issubclass(part.cls, msgspec.Struct) and not _has_own_hash(part)
+    if is_struct or (isinstance(part, Record) and part.cls.__hash__ is object.__hash__):
+        return f"the hash of a {part.name} follows from an address"
     return None
