@@ -9,8 +9,8 @@ from typing import Final
 
 from quorate.errors import PermissionDenied, RequestRefused
 from quorate.files.client import AsyncFiles, R
-from quorate.files.protocol.calls import Caller
-from quorate.files.protocol.operations import Operation, Query
+from quorate.files.protocol.calls import Call, Caller
+from quorate.files.protocol.operations import Operation
 from quorate.files.protocol.results import Result
 
 Steps = Sequence[Operation[Result]]
@@ -38,7 +38,7 @@ class Calls:
         """The same for the few small calls that must not wait behind those of programs.
 
         If replicas close a session, the outcome of its request is unknown. The token makes it safe to ask again."""
-        token = b"" if isinstance(operation, Query) else secrets.token_bytes(16)
+        token = b"" if Call(operation, after=tuple(after)).only_reads else secrets.token_bytes(16)
         tries = 0
         while True:
             try:

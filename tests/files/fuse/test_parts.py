@@ -88,6 +88,21 @@ def test_a_change_whose_answer_is_lost_runs_once(run):
     run(scenario())
 
 
+def test_a_lock_whose_answer_is_lost_is_not_taken_again_after_it_was_given_up(run):
+    async def scenario():
+        client, (_, _, lease, _) = await opened_volume()
+        inode = client.machine.create()
+        client.answers_to_lose = 1
+        locking = asyncio.ensure_future(lease.lock(inode, op.LockRange(1, op.LockKind.EXCLUSIVE), handle=9))
+        while client.answers_to_lose:
+            await asyncio.sleep(0)
+        client.machine.run(op.SetLock(inode, op.LockRange(1, op.LockKind.UNLOCK)), lease=lease.number)
+        await locking
+        assert (await lease.lock(inode, op.LockRange(2, op.LockKind.EXCLUSIVE), handle=9)).inode == inode
+
+    run(scenario())
+
+
 def test_a_lease_without_locks_is_replaced_with_its_holds(run):
     async def scenario():
         client, volume = await opened_volume()

@@ -115,7 +115,8 @@ class Lease:
             if not await self._current():
                 raise refusal(errno.ENOLCK)
             author = Author(MOUNT, self.epoch)
-            file, number = await self._run(op.GetAttributes(inode), author, after=[op.SetLock(inode, lock)])
+            # The file is held already. Unlike a query, `Hold` lets the call have a token.
+            file, number = await self._run(op.Hold(inode), author, after=[op.SetLock(inode, lock)])
             if number == self.number:  # else the lease ended while the answer was on its way
                 self._lockers.setdefault(inode, {})[Locker(lock.owner, lock.is_flock)] = handle
                 return file
