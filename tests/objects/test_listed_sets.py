@@ -3,6 +3,7 @@
 import subprocess
 import sys
 
+import msgspec
 import pytest
 
 import quorate
@@ -38,6 +39,7 @@ SAFE = {
     "datetime.date": "datetime.date(2030, 1, 1)",
     "decimal.Decimal": "decimal.Decimal('1.5')",
     "uuid.UUID": "uuid.UUID(int=5)",
+    "pydantic.AwareDatetime": "datetime.datetime(2030, 1, 1, tzinfo=datetime.UTC)",
     "Model": "Model()",
     "Tree": "Tree()",
     "Own": "Own()",
@@ -45,6 +47,7 @@ SAFE = {
 }
 WITH_NONE = {
     "typing.Any": "None",
+    "typing.Hashable": "None",
     "tuple": "(None,)",
     "Open": "Open()",
     "Tag": "Link()",
@@ -90,20 +93,37 @@ def test_a_set_whose_order_differs_between_processes_is_refused(element, differi
             kind_of(Desk).check()
 
 
+def test_a_computed_field_counts_like_any_other():
+    class Label(msgspec.Struct, frozen=True):
+        note: str
+
+    class Ticket(pydantic.BaseModel, arbitrary_types_allowed=True):
+        @pydantic.computed_field
+        def labels(self) -> set[Label]:
+            return set()
+
+    @quorate.replicated
+    class Desk:
+        tickets: quorate.Log[Ticket] = quorate.Log()
+
+    with pytest.raises(TypeError, match=r"the set in Ticket\.labels"):
+        kind_of(Desk).check()
+
+
 MADE_IN_A_METHOD = """
-import msgspec, pydantic, quorate
+import json, msgspec, pydantic, quorate
 class Tag(msgspec.Struct, frozen=True): note: str
 class Post(pydantic.BaseModel, arbitrary_types_allowed=True): tags: set[Tag] = set()
 @quorate.replicated
 class Blog:
-    def post(self) -> object: return Post().{}
+    def post(self) -> object: return json.dumps(Post().{})
 """
 
 
-def test_a_model_that_no_annotation_names_counts_if_the_service_dumps_anything(tmp_path, monkeypatch):
+def test_a_model_that_no_annotation_names_counts_if_the_service_dumps_a_model(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)
-    (tmp_path / "counting_blog.py").write_text(MADE_IN_A_METHOD.format("tags"))
+    (tmp_path / "counting_blog.py").write_text(MADE_IN_A_METHOD.format("tags == set()"))
     (tmp_path / "listing_blog.py").write_text(MADE_IN_A_METHOD.format("model_dump_json()"))
     load_service("counting_blog")
     with pytest.raises(ConfigurationError, match=r"the set in Post\.tags"):

@@ -282,6 +282,18 @@ def test_the_times_of_pydantic_are_accepted_whenever_they_are_executed():
         assert type_of(cls).fits(codec.read_arguments(codec.write(slot, scope), scope)[0])
 
 
+@pytest.mark.parametrize("given", [{}, {"one": "red", "many": ["red"]}])
+def test_a_model_may_keep_the_values_of_its_enums(given):
+    pydantic = pytest.importorskip("pydantic")
+    colour = Enum("Colour", {"RED": "red"})
+    fields = {"one": (colour, colour.RED), "many": (list[colour] | None, None)}
+    cls = pydantic.create_model("Paint", __config__={"use_enum_values": True}, **fields)
+    paint, scope = cls(**given), OpenScope()
+    arrived = codec.read_arguments(codec.write(paint, scope), scope)[0]
+    type_of(cls).check(arrived)
+    assert repr(type_of(cls).adapt(arrived)) == repr(paint)
+
+
 def test_a_stored_exception_does_not_show_the_order_of_a_set():
     assert codec.write(ValueError("{'a', 'b'} is not in list")) == codec.write(ValueError("{'b', 'a'} is not in list"))
 

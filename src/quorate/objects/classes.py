@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
+import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
@@ -314,8 +315,9 @@ class Kind:
                 raise TypeError(f"the default of {self.cls.__name__}.{name} cannot be stored: {text}") from None
 
     def _classes_that_it_may_dump(self) -> list[type]:
-        """Those of its own modules, which a method may make without any annotation naming them."""
-        dumps = any(b"dump" in source for source in self.sources.values())
+        """The classes of its own modules, if these dump a pydantic model: a method may make one that no annotation
+        names. Other modules stay as they are, as one that ran without diverging has to go on loading."""
+        dumps = any(re.search(rb"model_dump|dump_json|dump_python", source) for source in self.sources.values())
         return [cls for cls in classes_in(self.names) if dumps and cls.__module__ in self.modules]
 
     def _pretended_default(self, name: str) -> Any:

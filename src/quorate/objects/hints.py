@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from copy import deepcopy
 from decimal import Decimal
-from enum import Enum
+from enum import Enum, EnumType
 from fractions import Fraction
 from functools import cache, cached_property, partial
 from types import NoneType, UnionType
@@ -133,6 +133,8 @@ class Type:
 ANY: Final = Type()
 VARIABLE: Final = Type(Any, "Any")
 """A type variable. Its type is known to clients only."""
+PRESENT: Final = Type(Any, "Any")
+"""One of pydantic's own types. Only pydantic can check its values, and None is not among them."""
 
 
 class Scalar(Type):
@@ -332,6 +334,8 @@ class Record(Type):
         cls, hints = self.cls, {}
         if is_model(cls):
             hints = {name: field.annotation for name, field in getattr(cls, "__pydantic_fields__", {}).items()}
+            if cls.model_config.get("use_enum_values"):  # such a field holds a member's value, or a member by default
+                hints = {name: hint for name, hint in hints.items() if not _names_an_enum(hint)}
         else:
             with suppress(NameError, TypeError):  # as for names that only a type checker imports
                 hints = get_type_hints(cls, localns={cls.__name__: cls}, include_extras=True)
@@ -428,6 +432,10 @@ def _check_all(declared: Type, values: Iterable[Any], step: str) -> None:
         raise min(misfits, key=lambda misfit: misfit.args).inside(step)
 
 
+def _names_an_enum(hint: Any) -> bool:
+    return isinstance(hint, EnumType) or any(map(_names_an_enum, get_args(hint)))
+
+
 def _is_typed_dict(cls: type) -> bool:
     return issubclass(cls, dict) and hasattr(cls, "__required_keys__")
 
@@ -456,7 +464,7 @@ def type_of(hint: Any, given: Given | None = None) -> Type:
     if not isinstance(cls, type) or cls in (Any, object) or getattr(cls, "_is_protocol", False):
         return ANY
     if cls.__module__.startswith("pydantic.") and not is_model(cls):  # an `AwareDatetime` is a `datetime`
-        return ANY
+        return ANY if cls.__name__ == "Json" else PRESENT
     return _of_class(hint, cls, tuple(type_of(one, given) for one in arguments if one is not ...))
 
 

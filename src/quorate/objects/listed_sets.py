@@ -8,14 +8,15 @@ from __future__ import annotations
 
 import dataclasses
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from collections.abc import Set as AbstractSet
+from contextlib import suppress
 from types import NoneType
-from typing import Any, get_args
+from typing import Any, get_args, get_type_hints
 
 import msgspec
 
-from quorate.objects.hints import Choice, Collection, Record, Type, record_of
+from quorate.objects.hints import PRESENT, Choice, Collection, Record, Type, record_of, type_of
 from quorate.objects.instances import is_written_out
 
 
@@ -23,13 +24,26 @@ def refuse_sets_without_one_order(classes: Iterable[type]) -> None:
     """Raise TypeError if one of these classes is pydantic's, and its annotations allow such a set at any depth."""
     for model in (cls for cls in classes if hasattr(cls, "__pydantic_fields__")):
         for record in map(record_of, _with_subclasses(model)):
-            for name, field in record.fields.items():
-                sets = filter(_is_set, _within(field, lambda one: one.fields.values()))
+            for name, field in _dumped(record).items():
+                sets = filter(_is_set, _within(field, lambda one: _dumped(one).values()))
                 for problem in filter(None, (_problem_of(part) for one in sets for part in _within(one, _hashed))):
                     raise TypeError(
                         f"pydantic would list the set in {record.name}.{name} in another order at each replica, as "
                         f"{problem}: make it a list"
                     )
+
+
+def _dumped(record: Record) -> dict[str, Type]:
+    """Its fields, with those that pydantic computes for a dump."""
+    computed = getattr(record.cls, "__pydantic_computed_fields__", {})
+    return record.fields | {name: type_of(_result_of(field)) for name, field in computed.items()}
+
+
+def _result_of(computed_field: Any) -> Any:
+    method = computed_field.wrapped_property
+    with suppress(NameError, TypeError):  # as for names that only a type checker imports
+        return get_type_hints(getattr(method, "fget", None) or method.func).get("return", computed_field.return_type)
+    return computed_field.return_type
 
 
 def _with_subclasses(cls: type) -> list[type]:
@@ -67,8 +81,8 @@ def _hashed(record: Record) -> list[Type]:
 
 
 def _problem_of(part: Type) -> str | None:
-    may_be_none = part.hint in (NoneType, Any) or (isinstance(part, Choice) and None in get_args(part.hint))
-    if may_be_none and sys.version_info < (3, 12):
+    may_be_none = part.hint in (NoneType, Any, Hashable) or (isinstance(part, Choice) and None in get_args(part.hint))
+    if may_be_none and part is not PRESENT and sys.version_info < (3, 12):
         return "an element may be or contain None, whose hash is its address before Python 3.12"
     is_struct = isinstance(part, Record) and issubclass(part.cls, msgspec.Struct) and not _has_own_hash(part)
     if is_struct or (isinstance(part, Record) and part.cls.__hash__ is object.__hash__):
