@@ -447,7 +447,8 @@ class ClientAuthenticator:
         self._keys = _Keys(key_pair, configuration)
         self._policy = policy_of(configuration)
         self.forms: Final = RequestForms(self._keys, self._policy[Request] is Scheme.VECTOR, configuration.state_format)
-        """The native mailbox holds this object, and not the authenticator, as the collector would miss that cycle."""
+        """Authenticates requests. It is apart from this object, so that the native mailbox can hold it without a cycle
+        of references, which the garbage collector would miss."""
         self._mailbox: Mailbox | None = None
 
     def learn(self, replica: int, half: bytes | None) -> None:

@@ -101,7 +101,8 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
 @contextmanager
 def _signals_as_ctrl_c() -> Iterator[None]:
     """So that unfinished files are removed. Under `nohup`, SIGHUP stays ignored."""
-    numbers = [signal.SIGTERM, *[signal.SIGHUP] * (signal.getsignal(signal.SIGHUP) != signal.SIG_IGN)]
+    is_under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
+    numbers = [signal.SIGTERM] if is_under_nohup else [signal.SIGTERM, signal.SIGHUP]
     before = {number: signal.signal(number, signal.default_int_handler) for number in numbers}
     try:
         yield

@@ -191,7 +191,8 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def _spelled_out(
         self, source: Any, target: Any, recursive: bool, maxdepth: int | None, is_directory: Callable[[str], bool]
     ) -> tuple[Any, Any]:
-        """Lists of both for a name that only looks like a pattern, as fsspec would choose a pattern's targets."""
+        """The sources and targets of a copy. A name such as `a[1]` becomes lists of both, or fsspec would take it for a
+        pattern when it chooses the targets."""
         if not (isinstance(source, str) and isinstance(target, str | os.PathLike)):
             return source, target
         if not has_magic(source) or self._is_pattern(source):

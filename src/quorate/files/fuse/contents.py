@@ -69,8 +69,10 @@ def _new_handle(job: Job, inode: int, flags: int) -> Handle:
 
 
 async def _hand_over(job: Job, handle: Handle, flags: int) -> bytes:
-    """The kernel's cache would cut appends up, guess where they land, and give readers zeros (see `reading`). But
-    other writes have to go through it, or a page that a mapping has changed would be written back over them."""
+    """The answer to an `open`, which says whether the handle goes around the kernel's cache.
+
+    That cache would cut appends up, guess where they land, and give readers zeros (see `reading`). Other writes have to
+    go through it, or a page that a mapping has changed would be written back over them."""
     if job.is_abandoned:  # the kernel will never release what it has not got
         await job.open_files.remove(handle)
     is_direct = flags & os.O_APPEND or (job.open_files.are_direct and not handle.may_write)

@@ -137,7 +137,8 @@ class OpenFiles:
     async def turn(self, inode: int) -> AsyncIterator[None]:
         """Do something to a file after all that was asked of it before, gathered writes included.
 
-        Reads ask the cluster again afterwards. So they show this mount's changes, and after `open` or a lock all."""
+        The next read asks the cluster again. So it shows this change, and after `open` or a lock those of other mounts.
+        """
         file = self._files.get(inode)
         if file is None:
             yield
