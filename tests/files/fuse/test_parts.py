@@ -12,7 +12,7 @@ from files.machine import Machine
 from quorate.cli.main import cli
 from quorate.errors import RequestRefused
 from quorate.files.client import AsyncFiles
-from quorate.files.fuse import open_files, server, wire
+from quorate.files.fuse import locks, open_files, server, wire
 from quorate.files.fuse.cluster import MOUNT, Cluster
 from quorate.files.fuse.gathering import Author, Gathered
 from quorate.files.fuse.job import Volume
@@ -30,6 +30,7 @@ class Client:
     """It can lose answers, or the quorum."""
 
     connected = ()
+    calls = delay = 0
 
     def __init__(self):
         self.machine, self.answers_to_lose, self.quorum = Machine(), 0, asyncio.Event()
@@ -37,6 +38,8 @@ class Client:
 
     async def invoke(self, operation, timeout):
         await self.quorum.wait()
+        await asyncio.sleep(self.delay)
+        self.calls += 1
         answer = self.machine.service.execute(operation, self.machine.context())
         if self.answers_to_lose:
             self.answers_to_lose -= 1
@@ -182,6 +185,63 @@ def test_a_full_server_refuses_requests_and_still_hears_an_interrupt(run, monkey
     with kernel, device:
         kernel.setblocking(False)
         run(scenario())
+
+
+class Kernel:
+    """Asks a server for the `flock` of one file, as many programs do."""
+
+    def __init__(self, client, volume):
+        self.inode = client.machine.create()
+        self.handle = volume.open_files.add(self.inode, may_write=True).number
+        self.server = server.Server(-1, volume)
+        self.server._send = self._take_reply
+        self.replies = {}
+
+    def _take_reply(self, message):
+        error, unique = struct.unpack_from("=4xiQ", message)
+        if unique:
+            self.replies.pop(unique).set_result(-error)
+
+    def flock(self, owner, kind, opcode=wire.Opcode.SETLKW):
+        self.replies[owner] = reply = asyncio.get_running_loop().create_future()
+        body = struct.pack("=QQQQIII", self.handle, owner, 0, 2**63 - 1, kind, 0, 1)
+        self.server._receive(wire.Request(opcode, owner, self.inode, 0, 0, 0, body))
+        return reply
+
+
+@pytest.mark.parametrize("opcode", [wire.Opcode.SETLKW, wire.Opcode.SETLK])
+def test_the_holder_of_a_lock_does_not_queue_behind_all_who_want_it(run, opcode):
+    async def work(kernel, client, owner):
+        while await kernel.flock(owner, op.LockKind.EXCLUSIVE, opcode):
+            await asyncio.sleep(0.001)
+        before = client.calls
+        assert await kernel.flock(owner, op.LockKind.UNLOCK) == 0
+        return client.calls - before
+
+    async def scenario():
+        client, volume = await opened_volume()
+        client.delay = 0.0002
+        kernel = Kernel(client, volume)
+        assert max(await asyncio.gather(*(work(kernel, client, owner) for owner in range(1, 31)))) <= 4
+
+    run(scenario())
+
+
+def test_those_who_wait_for_a_lock_leave_room_for_its_holder(run, monkeypatch):
+    monkeypatch.setattr(server, "JOBS_MAX", 2)
+    monkeypatch.setattr(locks, "WAITERS_MAX", 3)
+
+    async def scenario():
+        kernel, waiting = Kernel(*await opened_volume()), {}
+        assert await kernel.flock(1, op.LockKind.EXCLUSIVE) == 0
+        for owner in (2, 3, 4):
+            waiting[owner] = kernel.flock(owner, op.LockKind.SHARED)
+            await asyncio.sleep(0)
+        assert await kernel.flock(5, op.LockKind.SHARED) == errno.ENOLCK
+        assert await kernel.flock(1, op.LockKind.UNLOCK) == 0
+        assert await asyncio.gather(*waiting.values()) == [0, 0, 0]
+
+    run(scenario())
 
 
 def test_a_read_shows_a_write_that_was_sent_in_a_turn_that_goes_on(run):

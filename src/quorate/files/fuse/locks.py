@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+from contextlib import suppress
 from struct import Struct
 from typing import Final
 
@@ -16,6 +17,8 @@ from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
 from quorate.files.protocol.operations import GetLock, LockKind, LockRange
 
+WAITERS_MAX: Final = 4096
+"""So many programs may wait for locks. They do not count as jobs, or no room would be left for those who hold them."""
 _LOCK_IN: Final = Struct("=QQQQIII")
 _LOCK_OUT: Final = Struct("=QQII")
 _IS_FLOCK: Final = 1
@@ -34,42 +37,61 @@ async def get_lock(job: Job) -> bytes:
 
 async def set_lock(job: Job) -> bytes:
     handle, lock = _decode(job)
-    locker, opened = Locker(lock.owner, lock.is_flock), job.open_files[handle].file
+    if lock.kind is LockKind.UNLOCK:
+        async with job.open_files.turn(job.inode):
+            await job.lease.unlock(job.inode, Locker(lock.owner, lock.is_flock), lock.first, lock.last)
+    else:
+        async with job.open_files[handle].file.locking:
+            await _take(job)
+    return b""
+
+
+async def wait_for_lock(job: Job) -> bytes:
+    if _decode(job)[1].kind is LockKind.UNLOCK:
+        return await set_lock(job)
+    if job.open_files.waiters >= WAITERS_MAX:
+        raise refusal(errno.ENOLCK)
+    job.open_files.waiters += 1
+    try:
+        with suppress(BlockingIOError):
+            return await set_lock(job)
+        return await _take_when_free(job)
+    finally:
+        job.open_files.waiters -= 1
+
+
+async def _take_when_free(job: Job) -> bytes:
+    """The service keeps no waiters, so ask it again and again. Any signal ends the wait, as on a local disk."""
+    handle, wanted = _decode(job)
+    pause = _FIRST_PAUSE_SECONDS
+    while not job.is_interrupted:
+        async with job.open_files[handle].file.locking:
+            with suppress(BlockingIOError):
+                if not job.is_interrupted and (await job.ask(GetLock(job.inode, wanted))).lock is None:
+                    await _take(job)
+                    return b""
+        await asyncio.sleep(pause)
+        pause = min(2 * pause, _LONGEST_PAUSE_SECONDS)
+    raise refusal(errno.EINTR)
+
+
+async def _take(job: Job) -> None:
+    """Take the lock, or raise EAGAIN."""
+    if job.is_abandoned:  # its file may be closed by now
+        raise refusal(errno.EINTR)
+    handle, lock = _decode(job)
+    opened = job.open_files[handle].file
     async with job.open_files.turn(job.inode):
-        if lock.kind is LockKind.UNLOCK:
-            await job.lease.unlock(job.inode, locker, lock.first, lock.last)
-            return b""
         try:
             file = await job.lease.lock(job.inode, lock, handle)
         except BlockingIOError:
             if lock.is_flock:  # as in Linux; else two who share a lock, and both want it alone, would wait for ever
-                await job.lease.unlock(job.inode, locker)
+                await job.lease.unlock(job.inode, Locker(lock.owner, is_flock=True))
             raise
     job.expire_cache()
     if opened.pages_since != file.ctime:
         await job.drop_pages()  # mappings and `sendfile` use them without asking for the attributes
         opened.pages_since = file.ctime
-    return b""
-
-
-async def wait_for_lock(job: Job) -> bytes:
-    while True:
-        try:
-            return await set_lock(job)
-        except BlockingIOError:
-            await _until_free(job)
-
-
-async def _until_free(job: Job) -> None:
-    """The service keeps no waiters, so ask it again and again. Any signal ends the wait, as on a local disk."""
-    _, wanted = _decode(job)
-    pause, is_taken = _FIRST_PAUSE_SECONDS, True
-    while is_taken:
-        await asyncio.sleep(pause)
-        pause = min(2 * pause, _LONGEST_PAUSE_SECONDS)
-        is_taken = (await job.ask(GetLock(job.inode, wanted))).lock is not None
-        if job.is_interrupted:
-            raise refusal(errno.EINTR)
 
 
 def _decode(job: Job) -> tuple[int, LockRange]:

@@ -34,6 +34,9 @@ class OpenFile:
     turn: asyncio.Lock = field(default_factory=asyncio.Lock)
     """The cluster executes concurrent calls in any order. So whoever changes the file, its hold or its locks takes
     turns."""
+    locking: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Those who want a lock ask one at a time. Otherwise all would find it free, and queue for turns before the writes
+    of the one who got it."""
     seen: Attributes | None = None
     """What the kernel has learnt of it last."""
     may_be_stale: bool = False
@@ -66,6 +69,8 @@ class OpenFiles:
         self.unwritten: Final[dict[int, int]] = {}
         """By inode: the bytes that programs have written and the cluster has not answered."""
         self.failed_bytes = 0
+        self.waiters = 0
+        """How many requests wait for a lock."""
         self.are_direct = False
         """Whether files that are only read go around the kernel's cache. Before Linux 6.6 that forbids mappings."""
 

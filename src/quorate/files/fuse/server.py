@@ -123,10 +123,14 @@ class Server:
                 self._reply(request, wire.welcome(request))
             case opcode if opcode not in HANDLERS:
                 self._reply(request, errno.ENOSYS)
-            case opcode if len(self._jobs) >= JOBS_MAX + (_CLOSING_JOBS_MAX if opcode in _CLOSING else 0):
+            case opcode if not self._has_room(opcode):
                 self._reply(request, errno.ENOMEM)
             case _:
                 self._start(Job(request, self._volume, self._send))
+
+    def _has_room(self, opcode: int) -> bool:
+        jobs = len(self._jobs) - self._volume.open_files.waiters
+        return jobs < JOBS_MAX + (_CLOSING_JOBS_MAX if opcode in _CLOSING else 0)
 
     def _start(self, job: Job) -> None:
         if job.request.opcode not in _CLOSING and job.request.pid in self._let_go:
