@@ -20,7 +20,7 @@ import quorate
 from objects.conftest import Replica
 from quorate.objects import codec
 from quorate.objects.hints import type_of
-from quorate.objects.instances import OpenScope
+from quorate.objects.scopes import OpenScope
 
 MISSING = object()
 

@@ -9,7 +9,7 @@ What users write and hold:
 
 How values are written:
 
-- `codec`, with `forms` for the standard library's types, `instances` for users' classes, and `exceptions`.
+- `codec`, with `forms` for the standard library's types, `instances` and `scopes` for users' classes, and `exceptions`.
 - `hints`: what annotations say about values. `keys`: which keys of a Map are equal.
 - `calls`: how calls and their answers travel.
 

@@ -50,11 +50,12 @@ from quorate.objects.fingerprints import (
     names_of_quorate,
 )
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
-from quorate.objects.instances import OpenScope, classes_in, is_written_out, layout_of, maker_of, module_of
+from quorate.objects.instances import is_written_out, layout_of, maker_of, module_of
 from quorate.objects.listed_sets import refuse_sets_without_one_order
 from quorate.objects.methods import READS, Method
 from quorate.objects.module_values import ModuleValues
 from quorate.objects.outline import module_in
+from quorate.objects.scopes import OpenScope, classes_in
 from quorate.objects.surroundings import is_of_older_format, pretend
 
 _Class = TypeVar("_Class")

@@ -19,20 +19,10 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
-from quorate.objects.instances import (
-    MEMBER,
-    Layout,
-    Parts,
-    Scope,
-    StandIn,
-    has_names,
-    layout_of,
-    parts_of,
-    plain,
-    stand_in,
-)
+from quorate.objects.instances import MEMBER, Layout, Parts, StandIn, has_names, layout_of, parts_of, plain, stand_in
 from quorate.objects.renamed_fields import has_renamed_field
 from quorate.objects.rows import encode
+from quorate.objects.scopes import Scope
 from quorate.objects.validation import validate
 
 DEPTH_MAX: Final = 200

@@ -11,8 +11,9 @@ import msgspec
 
 from quorate.errors import MethodFailed
 from quorate.objects import codec
-from quorate.objects.instances import Parts, Scope, layout_of
+from quorate.objects.instances import Parts, layout_of
 from quorate.objects.messages import equal_everywhere
+from quorate.objects.scopes import Scope
 from quorate.objects.validation_errors import arguments_of, is_validation_error, validation_error
 
 

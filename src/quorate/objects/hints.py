@@ -25,7 +25,8 @@ import msgspec
 
 from quorate.objects import codec
 from quorate.objects.forms import FORMS
-from quorate.objects.instances import MEMBER, Layout, Parts, Scope, StandIn, is_model, layout_of, parts_of
+from quorate.objects.instances import MEMBER, Layout, Parts, StandIn, is_model, layout_of, parts_of
+from quorate.objects.scopes import Scope
 
 _BINARY: Final = (bytes, bytearray, memoryview)
 _NUMBERS: Final[dict[type, tuple[type, ...]]] = {

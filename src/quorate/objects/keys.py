@@ -18,8 +18,9 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.codec import DEPTH_MAX, write
-from quorate.objects.instances import EXTRA, FIELDS_SET, ITEMS, MEMBER, PRIVATE, Renamed, StandIn, parts_of
+from quorate.objects.instances import EXTRA, FIELDS_SET, ITEMS, MEMBER, PRIVATE, StandIn, parts_of
 from quorate.objects.rows import encode
+from quorate.objects.scopes import Renamed
 
 OWN_PLACE: Final = frozenset({str, bytes, int})
 """The place of such a key is its encoding."""

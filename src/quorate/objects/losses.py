@@ -9,10 +9,11 @@ from typing import Any, Final
 
 from quorate.objects import codec, timers
 from quorate.objects.hints import Scalar
-from quorate.objects.instances import Layout, Scope, layout_of
+from quorate.objects.instances import Layout, layout_of
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.rows import Rows
+from quorate.objects.scopes import Scope
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
 

@@ -13,7 +13,7 @@ import msgspec
 from quorate.nesting import call_nested
 from quorate.objects import calls, codec
 from quorate.objects.hints import ANY, Given, Misfit, Type, type_of
-from quorate.objects.instances import Scope
+from quorate.objects.scopes import Scope
 
 READS: Final = "__quorate_reads__"
 """The attribute with which `@quorate.reads` marks a function."""

@@ -21,9 +21,10 @@ from quorate.objects.containers import Map
 from quorate.objects.fingerprints import LABEL, digest_of_code
 from quorate.objects.format_2.classes import shape_of
 from quorate.objects.hints import Either, Type, classes_of, record_of
-from quorate.objects.instances import Homes, Renamed, layout_of
+from quorate.objects.instances import layout_of
 from quorate.objects.moves import homes_after, renamed_after
 from quorate.objects.near_misses import misplaced, near_misses
+from quorate.objects.scopes import Homes, Renamed
 
 CATALOGUE: Final = b"\0classes"
 """The key of its row."""

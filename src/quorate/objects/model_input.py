@@ -12,7 +12,8 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from quorate.objects.hints import record_of
-from quorate.objects.instances import Layout, Parts, Scope, StandIn, layout_of, parts_of
+from quorate.objects.instances import Layout, Parts, StandIn, layout_of, parts_of
+from quorate.objects.scopes import Scope
 
 _VALIDATOR: Final = "__pydantic_validator__"
 """The attribute of a model, or of a dataclass of pydantic, through which all its input goes."""

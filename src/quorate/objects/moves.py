@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Set
 
 from quorate.objects.classes import Kind
-from quorate.objects.instances import Homes, Renamed, layout_of
+from quorate.objects.instances import layout_of
 from quorate.objects.outline import module_in
+from quorate.objects.scopes import Homes, Renamed
 
 
 def homes_after(before: Homes, kinds: Iterable[Kind]) -> tuple[Homes, list[str]]:

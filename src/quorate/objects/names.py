@@ -7,8 +7,8 @@ from typing import Final
 from quorate.objects.containers import Map
 from quorate.objects.containers.base import Contents
 from quorate.objects.hints import ANY, type_of
-from quorate.objects.instances import Scope
 from quorate.objects.rows import Rows, next_number
+from quorate.objects.scopes import Scope
 
 NAMES_MAX: Final = 10_000
 """One call lists so many."""

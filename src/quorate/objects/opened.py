@@ -32,8 +32,8 @@ from quorate.objects.classes import DELETE, EVERY, FIELDS, OF_SERVICE, Kind, kin
 from quorate.objects.exceptions import read_exception
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.hints import classes_of, type_of
-from quorate.objects.instances import OpenScope, Scope
 from quorate.objects.methods import Method
+from quorate.objects.scopes import OpenScope, Scope
 
 _Class = TypeVar("_Class")
 _Parameters = ParamSpec("_Parameters")

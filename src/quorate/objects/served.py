@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from quorate.errors import NotReady
 from quorate.objects.classes import Kind
-from quorate.objects.instances import Scope
 from quorate.objects.migrations import Catalogue, Declared, Migration, history_of_built_in
+from quorate.objects.scopes import Scope
 from quorate.objects.stored import StoredClass
 
 

@@ -25,11 +25,12 @@ from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents
 from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit, check_classes, type_of
-from quorate.objects.instances import Scope, UnknownRecord
+from quorate.objects.instances import UnknownRecord
 from quorate.objects.migrations import Declared, History, Migration
 from quorate.objects.model_input import classes_kept, models_among
 from quorate.objects.outdated import as_one_call
 from quorate.objects.rows import ChangedRows, Entry, Rows, encode
+from quorate.objects.scopes import Scope
 from quorate.objects.surroundings import surround
 
 _ROW: Final = b"\x93"

@@ -10,9 +10,9 @@ import msgspec
 
 from quorate.objects import codec
 from quorate.objects.hints import ANY, Misfit, check_classes
-from quorate.objects.instances import Scope
 from quorate.objects.methods import Method
 from quorate.objects.rows import Rows, encode, next_number
+from quorate.objects.scopes import Scope
 
 TIMERS_MAX: Final = 10_000_000
 _PAUSE_MIN: Final = 1_000_000

@@ -13,7 +13,7 @@ from objects.like_python.programs import Call
 from objects.like_python.worlds import Compiled, Replicated
 from quorate import Log, Map
 from quorate.objects import codec
-from quorate.objects.instances import Scope
+from quorate.objects.scopes import Scope
 
 PARIS = ZoneInfo("Europe/Paris")
 EAST, WEST = timezone(timedelta(hours=1)), timezone(timedelta(hours=-1))

@@ -14,9 +14,9 @@ import msgspec
 
 from quorate.objects import codec
 from quorate.objects.hints import ANY, Misfit, Type, check_classes, classes_of, type_of
-from quorate.objects.instances import OpenScope, Scope
 from quorate.objects.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
+from quorate.objects.scopes import OpenScope, Scope
 
 UNWRITTEN: Final = msgspec.Raw(b"\xc0")
 NEW: Final = (-1, 0)

@@ -1,0 +1,110 @@
+"""How the class of an instance is found by its name. Nothing is ever imported because a value names it."""
+
+from __future__ import annotations
+
+import builtins
+import sys
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from enum import Flag
+from importlib import import_module
+from types import ModuleType
+from typing import Any, Final
+
+from quorate.objects.instances import Layout, defines_equality, layout_of, module_of
+
+
+def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[type]:
+    """The classes among the names of a module, with those inside them and those of the modules that it imports. One
+    whose metaclass defines `==` is left out, as some of `typing` are: to look it up may warn or raise."""
+    for value in list(names.values()):
+        if isinstance(value, type) and defines_equality(type(value)):
+            continue
+        if isinstance(value, type) and (not is_imported or value.__module__ == names.get("__name__")):
+            yield value
+            inside = f"{value.__qualname__}."
+            inner = {name: one for name, one in vars(value).items() if isinstance(one, type)}
+            yield from classes_in({name: one for name, one in inner.items() if one.__qualname__.startswith(inside)})
+        elif isinstance(value, ModuleType) and not is_imported:
+            yield from classes_in(vars(value), is_imported=True)
+
+
+Homes = dict[str, list[list[str]]]
+"""By name, for each class of that name, the modules that it has been in (`objects.moves`)."""
+Renamed = dict[str, list[str]]
+"""For the name of a class that is gone, those that it may have had since, if any (`objects.moves`)."""
+
+
+class Scope:
+    """The classes that values may name. At a replica they follow from the source of the service alone, so all replicas
+    find the same ones."""
+
+    def __init__(
+        self,
+        classes: Iterable[type] = (),
+        *,
+        is_exact: bool = False,
+        homes: Homes | None = None,
+        renamed: Renamed | None = None,
+    ) -> None:
+        self._homes: Final = homes or {}
+        self.renamed: Final = renamed or {}
+        self._is_exact: Final = is_exact
+        """Otherwise a class is also found after it has moved to another module, if no other one has its name."""
+        self._known: Final[dict[str, dict[str, Layout]]] = {}
+        self.flags: Final[set[Layout]] = set()
+        for cls in classes:
+            self.add(cls)
+
+    def add(self, cls: type) -> None:
+        """Know this class too, unless one of its name and module is known."""
+        if (layout := layout_of(cls)) is not None:
+            self._known.setdefault(layout.name, {}).setdefault(layout.module, layout)
+            if issubclass(cls, Flag):
+                self.flags.add(layout)
+
+    def find(self, name: str, module: str) -> Layout | None:
+        """The class of this name."""
+        if module == "builtins":
+            found = getattr(builtins, name, None)
+            return layout_of(found) if isinstance(found, type) else None
+        known = self._known.get(name, {})
+        if module in known or self._is_exact:
+            return known.get(module)
+        if len(known) == 1:
+            return next(iter(known.values()))
+        others = (other for home in self._homes.get(name, ()) if module in home for other in home)
+        return next((known[other] for other in others if other in known), None)
+
+    def admit(self, layout: Layout) -> None:
+        """Raise TypeError unless an instance of this class would be read back as one."""
+        found = self.find(layout.name, layout.module)
+        if found is not layout:
+            raise TypeError(
+                f"the class {layout.name} would not be found again: define or import it at the top of the module, "
+                "under a name of its own"
+            )
+
+
+class OpenScope(Scope):
+    """The classes of a client, which need not be those of any other process: all that it has sent or imported."""
+
+    def find(self, name: str, module: str) -> Layout | None:
+        """The class of this name."""
+        known = self._known.get(name, {}).get(module)
+        if known is not None:
+            return known
+        if module == "quorate.batteries":  # `import quorate` leaves it out, and any method may return a `Grant`
+            import_module(module)
+        for place in (module, "__main__"):
+            with suppress(KeyError, TypeError):
+                found: Any = sys.modules[place]
+                for part in name.split("."):
+                    found = vars(found)[part]
+                if isinstance(found, type) and module_of(found) == module:
+                    return layout_of(found)
+        return super().find(name, module)
+
+    def admit(self, layout: Layout) -> None:
+        """Remember the class."""
+        self._known.setdefault(layout.name, {})[layout.module] = layout
