@@ -294,6 +294,16 @@ def test_a_model_may_keep_the_values_of_its_enums(given):
     assert repr(type_of(cls).adapt(arrived)) == repr(paint)
 
 
+@pytest.mark.parametrize("place", ["self.other = [{}]", "self.entries[1] = {}", "self.items.append({})"])
+@pytest.mark.parametrize("owner", ["self.value", "self.entries[0]"])
+def test_the_attributes_of_a_stored_record_cannot_be_stored_beside_it(box, owner, place):
+    box.do(f"{owner} = Player('a')")
+    with pytest.raises(TypeError, match="a copy"):
+        box.do(place.format(f"vars({owner})"))
+    box.do(place.format(f"dict(vars({owner}))"))
+    box.do(place.format("vars(Player('b'))"))
+
+
 def test_a_stored_exception_does_not_show_the_order_of_a_set():
     assert codec.write(ValueError("{'a', 'b'} is not in list")) == codec.write(ValueError("{'b', 'a'} is not in list"))
 

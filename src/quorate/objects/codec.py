@@ -48,12 +48,20 @@ def write(value: Any, scope: Scope | None = None, owners: Owners | None = None, 
     *owners* it is stored, and is also refused if it would then behave otherwise."""
     written, writer = _write(value, scope, DEPTH_MAX)
     if owners is not None:
-        owners.claim(writer.mutables, title)
+        owners.claim([*_attributes_of(writer.mutables), *writer.mutables], title)
         for mutable in sorted(writer.in_sets, key=lambda one: type(one).__name__):  # each element is written by itself
             owners.claim([mutable], f"a set in {title}")
         for problem in sorted(one for layout, made in writer.with_caches for one in layout.stale_caches(made)):
             raise TypeError(problem)
     return written
+
+
+def _attributes_of(mutables: list[Any]) -> list[Any]:
+    """The `__dict__` of each instance. It is a part of it, so it may be stored nowhere else."""
+    found = [vars(one) for one in mutables if hasattr(one, "__dict__")]
+    if found and len({*map(id, found), *map(id, mutables)}) < len(found) + len(mutables):
+        raise TypeError("`vars` of a stored record is stored too, and would not follow it: store a copy, with `dict`")
+    return found
 
 
 def write_arguments(value: Any, scope: Scope) -> bytes:

@@ -349,7 +349,7 @@ class Record(Type):
         elif type(value) is self.cls:
             for name, field in self.fields.items():
                 part = getattr(value, name, None)
-                if type(part) not in field.exact and not (part is None and name in self._layout.optional):
+                if type(part) not in field.exact and not (part is None and self._may_lack(value, name)):
                     _check_all(field, (part,), f".{name}")
         elif isinstance(value, self.cls):
             record_of(type(value)).check(value)
@@ -357,6 +357,10 @@ class Record(Type):
             raise Misfit(f"Expected `{self.name}`, got `dict`: call the constructor, `{self.name}(...)`")
         else:
             raise self._misfit(value)
+
+    def _may_lack(self, value: Any, name: str) -> bool:
+        """Whether None passes for a field: it has a default, or it is not set, which the codec explains."""
+        return (self._layout is not None and name in self._layout.optional) or not hasattr(value, name)
 
     def _check_typed_dict(self, value: Any) -> None:
         if not isinstance(value, dict):

@@ -106,6 +106,8 @@ class Layout:
         if self._slots:
             found = found | {name: getattr(value, name) for name in self._slots if hasattr(value, name)}
         attributes = {name: found[name] for name in self._attributes if name in found}
+        if len(attributes) != len(self._attributes):
+            self._refuse_unset(value, [name for name in self.fields if name not in found])
         if len(attributes) != len(found):
             attributes |= {name: found[name] for name in sorted(found) if name not in self._left_out}
         if FIELDS_SET in attributes:  # frozen, so that a frozen model has nothing mutable in it
@@ -117,6 +119,13 @@ class Layout:
         if self.base is tuple and self.fields:
             attributes[ITEMS] = " ".join(self.fields)
         return Parts(self.name, self.module, attributes or None, (self._base_of(value),))
+
+    def _refuse_unset(self, value: Any, missing: list[str]) -> None:
+        """A reader takes a missing field for one that the class has gained, and gives it its default. That is right
+        only where the instance shows that default already, as an attribute of its class."""
+        for name in missing:
+            if self.fields[name] is None or not hasattr(value, name):
+                raise TypeError(f"`{self.name}.{name}` is not set: set it, or give the field a default such as None")
 
     def _base_of(self, value: Any) -> Any:
         assert self.base is not None
