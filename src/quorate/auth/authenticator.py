@@ -290,7 +290,10 @@ class ReplicaAuthenticator:
         elif scheme is Scheme.VECTOR:
             return _seal_for_all(payload, self._keys.to_replicas, attachments)
         elif isinstance(message, _TO_CLIENTS):
-            authentication = _mac(self._keys.client_keys(message.client)[1], payload)
+            key = self._keys.client_keys(message.client)[1]
+            if not attachments:
+                return _seal_for_one(payload, key)
+            authentication = _mac(key, payload)
         elif receiver is not None:
             authentication = _mac(self._keys.to_replicas[receiver], payload)
         else:
@@ -300,7 +303,7 @@ class ReplicaAuthenticator:
     def seal_inspection(self, inspection: Inspection, client: bytes) -> bytes:
         """The frame of an answer to INSPECT."""
         payload = encode(inspection)
-        return encode_envelope(Envelope(payload, _mac(self._keys.client_keys(client)[1], payload)))
+        return _seal_for_one(payload, self._keys.client_keys(client)[1])
 
     def open(self, frame: bytes, digest: bytes = b"") -> Opened:
         """Check a frame (see `core.ports.Authenticator`)."""
@@ -411,7 +414,7 @@ class ReplicaAuthenticator:
 
 
 def _matches(key: bytes, envelope: Envelope, mac: bytes) -> bool:
-    return bool(key) and compare_digest(_mac(key, envelope.payload), mac)
+    return _is_authentic(key, envelope.payload, mac)
 
 
 class RequestForms:
@@ -506,8 +509,7 @@ class ClientAuthenticator:
             verifier = self._keys.replica_verifiers[message.replica]
             authentic = verifier.verify(self._keys.domain + envelope.payload, envelope.authentication)
         else:
-            mac = _mac(self._keys.from_replicas[message.replica], envelope.payload)
-            authentic = compare_digest(mac, envelope.authentication)
+            authentic = _matches(self._keys.from_replicas[message.replica], envelope, envelope.authentication)
         if not authentic or (not isinstance(message, Inspection) and message.client != self.client_id):
             raise AuthenticationFailed(f"{type(message).__name__} is not authentic")
         return message
@@ -519,5 +521,15 @@ def _seal_for_all(payload: bytes, keys: list[bytes], attachments: tuple[bytes, .
     return encode_envelope(Envelope(payload, b"".join(macs), attachments))
 
 
-if native.is_used:
+def _seal_for_one(payload: bytes, key: bytes) -> bytes:
+    return encode_envelope(Envelope(payload, _mac(key, payload)))
+
+
+def _is_authentic(key: bytes, payload: bytes, mac: bytes) -> bool:
+    return bool(key) and compare_digest(_mac(key, payload), mac)
+
+
+if native.is_used:  # its BLAKE2b uses vector instructions, which counts for large results
+    from quorate_native import is_authentic as _is_authentic
     from quorate_native import seal as _seal_for_all
+    from quorate_native import seal_for_one as _seal_for_one
