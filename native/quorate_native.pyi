@@ -10,6 +10,7 @@ from quorate.core.ports import Context
 from quorate.errors import RequestFailed
 from quorate.messages.protocol import Reply
 from quorate.messages.reads import ReadReply
+from quorate.net.tls import Records
 from quorate.objects.direct import DirectHost, Plan
 from quorate.state.table import Table as Table
 
@@ -177,7 +178,7 @@ class FrameBuffer:
     def feed(self, data: bytes) -> list[bytes]: ...
 
 class Switchboard:
-    """The sockets of the plain links of one replica or one client. Each link has a number."""
+    """The sockets of the links of one replica or one client. Each link has a number."""
 
     def fileno(self) -> int:
         """A descriptor that can be read when `receive` has something to do."""
@@ -189,13 +190,15 @@ class Switchboard:
         key: bytes,
         limits: tuple[int, int, int],
         rate: tuple[float, float, float],
+        records: Records | None = None,
     ) -> int:
         """Take over a connection to this replica, or to the client with this key. *descriptor* is a copy, which is
         closed here. *limits* are the most bytes of a frame that comes, of one that is sent, and of all that wait to be
-        written. *rate* is a `net.limits.Rate`. Returns the link's number."""
+        written. *rate* is a `net.limits.Rate`, and *records* are those of a connection with TLS. Returns the
+        link's number."""
 
     def put_back(self, link: int, data: bytes) -> None:
-        """Take bytes that were read from the socket before it came here."""
+        """Take bytes that were read from the socket before it came here, and decrypted if there is TLS."""
 
     def receive(self, frames_max: int) -> list[tuple[int, list[bytes]]]:
         """Read all sockets that have something. Returns about so many frames, by link, each link's in their order. A
@@ -207,7 +210,7 @@ class Switchboard:
     def flush(self) -> bool:
         """Write what is queued. Returns whether there are news, or frames that wait for their link's next share."""
 
-    def take_news(self) -> list[tuple[int, float | None, Exception | None]]:
+    def take_news(self) -> list[tuple[int, float | None, BaseException | None]]:
         """Links with what has happened to them. Either the peer sent too fast, and `resume` has to be called after so
         many seconds. Or the link has ended: then there are no seconds, and the exception, if there is one, says why."""
 

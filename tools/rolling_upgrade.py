@@ -102,10 +102,11 @@ class Upgrade:
         self._replicas: dict[int, subprocess.Popen[bytes]] = {}
         self._clients: dict[str, subprocess.Popen[bytes]] = {}
 
-    def run(self) -> None:
+    def run(self, *init_options: str) -> None:
         """All steps. Raises Failed."""
         (self._place / "journal.py").write_text(JOURNAL)
-        self._command(self._old, "init", "shop", "--service", self._service, "--port-base", str(_free_base()))
+        options = ("--service", self._service, "--port-base", str(_free_base()), *init_options)
+        self._command(self._old, "init", "shop", *options)
         for number in range(REPLICAS):
             self._start_replica(self._old, number)
         self._wait("the replicas", lambda: all(row["reachable"] for row in self._rows()))
@@ -199,7 +200,8 @@ def install(commit: str) -> str:
         archive = subprocess.check_output(["git", "archive", name], cwd=ROOT)
         subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
         venv.create(folder / ".venv", with_pip=True)
-        subprocess.run([python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", folder], check=True)
+        pip = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
+        subprocess.run([*pip, f"{folder}[tls]"], check=True)
         subprocess.run(["tools/build_native.sh", ".venv"], cwd=folder, check=True)
         subprocess.run([python, "-c", "import quorate_native"], check=True)
         installed.touch()
@@ -211,6 +213,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--from", dest="commit", default=EARLIER, help=f"the earlier commit; {EARLIER} by default")
     parser.add_argument("--python", help="a Python that has the earlier version installed already")
+    parser.add_argument("--tls", action="store_true", help="upgrade clusters with TLS")
     parser.add_argument("--write", nargs=2, help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.write:
@@ -221,7 +224,8 @@ def main() -> int:
         print(f"service {service}", flush=True)
         try:
             with ExitStack() as stack:
-                Upgrade(service, old, Path(stack.enter_context(tempfile.TemporaryDirectory())), stack).run()
+                upgrade = Upgrade(service, old, Path(stack.enter_context(tempfile.TemporaryDirectory())), stack)
+                upgrade.run(*(["--tls"] if options.tls else []))
         except Failed as error:
             print(f"FAILED: {error}", file=sys.stderr)
             return 1

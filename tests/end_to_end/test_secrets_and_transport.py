@@ -18,6 +18,7 @@ from typing import Any
 import pytest
 
 import quorate
+from quorate import native
 from quorate.auth.certificates import CERTIFICATE_FILE, tls_password
 from quorate.auth.keyfile import PASSPHRASE_FILE_VARIABLE, PASSPHRASE_VARIABLE, read_seed
 from quorate.errors import ConfigurationError
@@ -68,7 +69,7 @@ def secrets_of(cluster: ClusterFolder) -> list[str]:
     return found
 
 
-def test_a_cluster_with_tls_serves_redis_clients(start_cluster: Any) -> None:
+def test_a_cluster_with_tls_serves_redis_clients(start_cluster: Any, helpers: Any) -> None:
     cluster = start_cluster("--tls").wait_until_up()
 
     with cluster.redis() as client:
@@ -78,6 +79,17 @@ def test_a_cluster_with_tls_serves_redis_clients(start_cluster: Any) -> None:
         assert client.get("large") == b"x" * 500_000
     assert load_cluster(cluster.directory).configuration.settings.transport == "tls"
     assert cluster.status()["healthy"]
+
+    def are_most_turns_native() -> bool:
+        before = cluster.status()["replicas"]
+        with cluster.redis() as client:
+            for _ in range(100):
+                client.incr("turns")
+        pairs = zip(before, cluster.status()["replicas"], strict=True)
+        return all(2 * (now["native_turns"] - old["native_turns"]) > now["turns"] - old["turns"] for old, now in pairs)
+
+    if native.is_used:
+        helpers.eventually(are_most_turns_native, "native turns at all replicas")
 
     cluster.kill_replica(0)
     with cluster.redis() as client:

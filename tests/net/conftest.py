@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import NamedTuple
+from pathlib import Path
+from typing import Any, NamedTuple
 
 import pytest
 import uvloop
 
+from net.parties import Party
+from quorate.auth.certificates import Authority, write_certificate
 from quorate.auth.keys import KeyPair
 from quorate.config import FORMAT, ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.net.handshake import Identity
@@ -50,6 +53,24 @@ def make_members() -> Callable[..., Members]:
 @pytest.fixture(scope="session")
 def members() -> Members:
     return members_of()
+
+
+@pytest.fixture
+def authority() -> Authority:
+    return Authority(b"\x07" * 32)
+
+
+@pytest.fixture
+def parties(tmp_path: Path, make_members: Any, authority: Authority) -> list[Party]:
+    """Four replicas and a client."""
+    members = make_members(settings=Settings(transport="tls"))
+    made = []
+    for number, key_pair in enumerate(members.keys[:5]):
+        folder = tmp_path / str(number)
+        folder.mkdir()
+        write_certificate(folder, authority, f"member {number}", "127.0.0.1", key_pair)
+        made.append(Party(folder, key_pair, members.configuration))
+    return made
 
 
 class Recorder:

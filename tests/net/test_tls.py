@@ -6,83 +6,24 @@ import asyncio
 import ssl
 import time
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 import pytest
 
+from net.parties import CLIENT, Party, dial, serve, stop
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, tls_password, write_certificate
 from quorate.auth.keys import KeyPair
-from quorate.config import ClusterConfiguration, Settings
+from quorate.config import Settings
 from quorate.errors import ConfigurationError
 from quorate.net import tls
 from quorate.net.handshake import Refusal, Role
-from quorate.net.links import LINKS_OPENED, Dialer, Identity, Listener, listen
-from quorate.net.tls import Credentials
-
-CLIENT = 4
-
-
-class Party(NamedTuple):
-    """A member of a cluster with TLS, and its folder."""
-
-    folder: Path
-    key_pair: KeyPair
-    configuration: ClusterConfiguration
-
-    @property
-    def identity(self) -> Identity:
-        return Identity(self.key_pair, self.configuration)
-
-    def credentials(self) -> Credentials:
-        return Credentials(self.folder, self.key_pair)
-
-    def context(self, kind: int) -> ssl.SSLContext:
-        """What an attacker makes of this member's stolen or ordinary certificate."""
-        context = ssl.SSLContext(kind)
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
-        context.load_cert_chain(self.folder / CERTIFICATE_FILE, password=tls_password(self.key_pair))
-        return context
-
-
-@pytest.fixture
-def authority() -> Authority:
-    return Authority(b"\x07" * 32)
-
-
-@pytest.fixture
-def parties(tmp_path: Path, make_members: Any, authority: Authority) -> list[Party]:
-    """Four replicas and a client."""
-    members = make_members(settings=Settings(transport="tls"))
-    made = []
-    for number, key_pair in enumerate(members.keys[:5]):
-        folder = tmp_path / str(number)
-        folder.mkdir()
-        write_certificate(folder, authority, f"member {number}", "127.0.0.1", key_pair)
-        made.append(Party(folder, key_pair, members.configuration))
-    return made
-
-
-async def serve(party: Party, handler: Any, **options: Any) -> Listener:
-    return await listen("127.0.0.1", 0, party.identity, handler, credentials=party.credentials(), **options)
-
-
-def dial(party: Party, port: int, handler: Any, expected: Party, **options: Any) -> Dialer:
-    key = expected.key_pair.public_key
-    return Dialer(party.identity, "127.0.0.1", port, key, handler, credentials=party.credentials(), **options)
+from quorate.net.links import LINKS_OPENED, Dialer, Identity, listen
 
 
 def without_tls(party: Party) -> Identity:
     """The same member, with a configuration that says nothing of TLS."""
     return Identity(party.key_pair, msgspec.structs.replace(party.configuration, settings=Settings()))
-
-
-async def stop(*ends: Listener | Dialer) -> None:
-    for end in ends:
-        end.close()
-    for end in ends:
-        await end.wait_closed()
 
 
 async def until_counted(counters: dict[str, int], reason: str) -> None:
@@ -104,56 +45,6 @@ def test_credentials_say_when_their_certificate_ends(parties: list[Party]) -> No
     """`quorate init` signs for two years."""
     days = (parties[0].credentials().expires - time.time()) / (24 * 3600)
     assert 720 < days < 740
-
-
-def test_frames_travel_both_ways_in_order(parties: list[Party], make_recorder: Any, run: Any) -> None:
-    frames = [b"", b"a", b"b" * 1000, b"c" * 1_000_000, b"d", *[b"%d" % number for number in range(1000)]]
-
-    async def scenario() -> None:
-        here, there = make_recorder(), make_recorder()
-        listener = await serve(parties[0], there)
-        dialer = dial(parties[1], listener.port, here, parties[0])
-        link = await there.opened()
-        await here.opened()
-
-        assert all(dialer.send(frame) for frame in frames)
-        assert all(link.send(frame) for frame in reversed(frames))
-        await there.until(lambda recorder: len(recorder.frames) == len(frames))
-        await here.until(lambda recorder: len(recorder.frames) == len(frames))
-
-        assert there.frames == frames
-        assert here.frames == frames[::-1]
-        assert (here.link.peer.replica_id, there.link.peer.replica_id) == (0, 1)
-        await stop(dialer, listener)
-
-    run(scenario())
-
-
-def test_a_link_gets_new_keys_before_the_old_ones_are_used_up(
-    parties: list[Party], make_recorder: Any, run: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """TLS cannot change them here, so the dialer makes a new link, also when it only receives."""
-    monkeypatch.setattr(tls, "_RECORDS_MAX", 20)
-
-    async def scenario() -> None:
-        here, there = make_recorder(), make_recorder()
-        listener = await serve(parties[0], there)
-        dialer = dial(parties[1], listener.port, here, parties[0])
-        for links in (1, 2, 3):
-            await there.opened(links)
-            await here.opened(links)
-            while len(here.reasons) < links:
-                sender = here.link if links == 2 else there.link
-                sender.send(b"x" * 20_000)
-                await asyncio.sleep(0)
-        await here.opened(4)
-
-        assert set(here.reasons) == {"connection lost: its TLS keys are used up; the next connection has new ones"}
-        dialer.send(b"goes on")
-        await there.until(lambda recorder: recorder.frames[-1:] == [b"goes on"])
-        await stop(dialer, listener)
-
-    run(scenario())
 
 
 def test_what_is_sent_cannot_be_read_on_the_way(parties: list[Party], make_recorder: Any, run: Any) -> None:

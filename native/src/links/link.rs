@@ -1,9 +1,10 @@
 //! One connection that carries frames.
 
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
 
 use crate::links::stream::{Input, Output};
+use crate::links::tls::Tls;
 use crate::poller::Poller;
 use crate::wire::Digest;
 
@@ -59,6 +60,7 @@ pub struct Link {
     pub peer: Peer,
     /// None: the link has ended.
     socket: Option<TcpStream>,
+    tls: Option<Tls>,
     limits: Limits,
     input: Input,
     output: Output,
@@ -79,10 +81,11 @@ pub struct Link {
 }
 
 impl Link {
-    pub fn new(peer: Peer, socket: TcpStream, limits: Limits) -> Self {
+    pub fn new(peer: Peer, socket: TcpStream, tls: Option<Tls>, limits: Limits) -> Self {
         Link {
             peer,
             socket: Some(socket),
+            tls,
             limits,
             input: Input::new(limits.frame_bytes_in_max),
             output: Output::new(limits.queue_bytes_max),
@@ -107,7 +110,7 @@ impl Link {
         self.is_open() && (self.is_readable && !self.is_paused || self.input.has_next())
     }
 
-    /// Takes bytes that somebody else has read from the socket.
+    /// Takes bytes that were read from the socket, and decrypted if there is TLS.
     pub fn add(&mut self, data: &[u8]) {
         self.counters.bytes_in += data.len() as u64;
         self.input.add(data);
@@ -128,17 +131,41 @@ impl Link {
         let Some(socket) = self.socket.as_mut().filter(|_| left > 0 && self.is_readable && !self.is_paused) else {
             return Ok(());
         };
+        if self.tls.as_ref().is_some_and(|tls| tls.is_over) {
+            return Err(End::There);
+        }
         match socket.read(buffer) {
             Ok(0) => return Err(End::There),
             Ok(size) => {
                 self.is_readable = self.has_last || size == buffer.len();
-                self.add(&buffer[..size]);
+                self.take_in(&buffer[..size]).map_err(|error| self.fail(error))?;
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => self.is_readable = false,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(End::Failed(error)),
         }
         self.hand_over(left, &mut deliver).map(|_| ())
+    }
+
+    /// Takes bytes as the socket has brought them.
+    fn take_in(&mut self, data: &[u8]) -> io::Result<()> {
+        let Some(tls) = &mut self.tls else {
+            self.add(data);
+            return Ok(());
+        };
+        let plain = tls.open(data)?;
+        self.is_readable |= tls.is_over; // the end is noticed when the frames before it are handed over
+        self.add(&plain);
+        Ok(())
+    }
+
+    /// The link ends with this error. TLS tells the other side first.
+    fn fail(&self, error: io::Error) -> End {
+        End::Failed(self.end_tls().err().unwrap_or(error))
+    }
+
+    fn end_tls(&self) -> io::Result<()> {
+        self.tls.as_ref().zip(self.socket.as_ref()).map_or(Ok(()), |(tls, socket)| tls.end(socket))
     }
 
     /// Returns how many more frames there might have been.
@@ -171,9 +198,13 @@ impl Link {
 
     /// Writes what is queued, as far as the socket takes it. The poller says when there is room for the rest.
     pub fn write(&mut self, poller: &Poller, number: u64) -> Result<(), End> {
-        let Some(socket) = &self.socket else { return Ok(()) };
+        let Some(mut socket) = self.socket.as_ref() else { return Ok(()) };
         let frames = self.output.frames;
-        self.counters.bytes_out += self.output.write(socket).map_err(End::Failed)? as u64;
+        let written = match &mut self.tls {
+            Some(tls) => self.output.write(|data| tls.write(socket, data)),
+            None => self.output.write(|data| socket.write(data)),
+        };
+        self.counters.bytes_out += written.map_err(|error| self.fail(error))? as u64;
         let is_rest = !self.output.is_empty();
         if is_rest != self.waits_for_room {
             self.waits_for_room = is_rest;
@@ -183,7 +214,7 @@ impl Link {
         if !is_rest {
             self.counters.frames_out += frames;
             if self.is_closing {
-                return Err(End::Here);
+                return Err(self.end_tls().map_or_else(End::Failed, |()| End::Here));
             }
         }
         Ok(())
@@ -194,6 +225,7 @@ impl Link {
         self.counters.dropped += self.output.frames;
         self.output = Output::new(0);
         self.input = Input::new(0);
+        self.tls = None;
         self.socket.take()
     }
 }

@@ -1,13 +1,14 @@
-//! The plain TCP links of one replica or one client after the handshake (`net.switchboard`).
+//! The links of one replica or one client after the handshake (`net.switchboard`).
 //!
-//! Other compiled code uses a `Switchboard` without Python: `receive`, then `send`, then `flush`. Handshakes, TLS, timers
-//! and reasons are Python's.
+//! Other compiled code uses a `Switchboard` without Python: `receive`, then `send`, then `flush`. Handshakes, timers and
+//! reasons are Python's.
 
 mod directory;
 mod link;
 mod meter;
 mod python;
 mod stream;
+mod tls;
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -20,6 +21,7 @@ use crate::links::directory::Directory;
 use crate::links::link::{Counters, End, Limits, Link};
 pub use crate::links::link::{Peer, Role};
 use crate::links::meter::Rate;
+use crate::links::tls::Tls;
 use crate::poller::Poller;
 use crate::wire::Digest;
 
@@ -51,10 +53,10 @@ pub struct Switchboard {
 
 impl Switchboard {
     /// Takes over a connected socket that does not block. Returns the number of its link.
-    fn add(&mut self, peer: Peer, socket: TcpStream, limits: Limits, rate: Rate) -> io::Result<u64> {
+    fn add(&mut self, peer: Peer, socket: TcpStream, tls: Option<Tls>, limits: Limits, rate: Rate) -> io::Result<u64> {
         self.last_number += 1;
         self.poller.add(&socket, self.last_number)?;
-        self.links.insert(self.last_number, Link::new(peer, socket, limits));
+        self.links.insert(self.last_number, Link::new(peer, socket, tls, limits));
         self.directory.add(peer, self.last_number, rate);
         Ok(self.last_number)
     }

@@ -8,7 +8,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::framing::FrameTooLarge;
-use crate::links::{Counters, Directory, End, Limits, Link, News, Peer, Rate, Role, Switchboard, READ_BYTES};
+use crate::links::{Counters, Directory, End, Limits, Link, News, Peer, Rate, Role, Switchboard, Tls, READ_BYTES};
 use crate::poller::Poller;
 use crate::wire::Digest;
 
@@ -36,6 +36,7 @@ impl Switchboard {
         self.poller.descriptor()
     }
 
+    #[pyo3(signature = (descriptor, replica, key, limits, rate, records = None))]
     fn admit(
         &mut self,
         descriptor: RawFd,
@@ -43,6 +44,7 @@ impl Switchboard {
         key: Digest,
         limits: (usize, usize, usize),
         rate: (f64, f64, f64),
+        records: Option<Py<PyAny>>,
     ) -> PyResult<u64> {
         if descriptor < 0 {
             return Err(PyOSError::new_err("the socket is closed"));
@@ -54,10 +56,10 @@ impl Switchboard {
         let limits = Limits { frame_bytes_in_max, frame_bytes_out_max, queue_bytes_max };
         let (bytes_per_second, frames_per_second, burst_seconds) = rate;
         let rate = Rate { bytes_per_second, frames_per_second, burst_seconds };
-        Ok(self.add(peer, socket, limits, rate)?)
+        Ok(self.add(peer, socket, records.map(Tls::new), limits, rate)?)
     }
 
-    /// Takes bytes that Python has read from a link's socket.
+    /// Takes bytes that Python has read from a link's socket, and decrypted if there is TLS.
     fn put_back(&mut self, link: u64, data: &[u8]) {
         if let Some(one) = self.links.get_mut(&link) {
             one.add(data);
@@ -156,10 +158,16 @@ impl End {
         let error = match self {
             End::Here | End::There => return Ok(None),
             End::FrameTooLarge(size, limit) => FrameTooLarge::new_err((size, limit)),
-            End::Failed(error) => {
-                let code = error.raw_os_error();
-                PyOSError::new_err((code, py.import("os")?.call_method1("strerror", (code.unwrap_or(0),))?.unbind()))
-            }
+            End::Failed(error) => match error.downcast::<PyErr>() {
+                Ok(of_tls) => of_tls,
+                Err(error) => {
+                    let code = error.raw_os_error();
+                    PyOSError::new_err((
+                        code,
+                        py.import("os")?.call_method1("strerror", (code.unwrap_or(0),))?.unbind(),
+                    ))
+                }
+            },
         };
         Ok(Some(error.into_value(py).into_bound(py).into_any()))
     }

@@ -1,7 +1,6 @@
 //! Frames on the stream of bytes of one link, in each direction.
 
-use std::io::{self, ErrorKind, Write};
-use std::net::TcpStream;
+use std::io::{self, ErrorKind};
 
 use crate::framing::{frame_bytes, PREFIX_BYTES};
 
@@ -81,11 +80,11 @@ impl Output {
         true
     }
 
-    /// Writes as much as the socket takes. Returns how many bytes that was.
-    pub fn write(&mut self, mut socket: &TcpStream) -> io::Result<usize> {
+    /// Writes as much as `write` takes. Returns how many bytes that was.
+    pub fn write(&mut self, mut write: impl FnMut(&[u8]) -> io::Result<usize>) -> io::Result<usize> {
         let before = self.written;
         while self.written < self.data.len() {
-            match socket.write(&self.data[self.written..]) {
+            match write(&self.data[self.written..]) {
                 Ok(size) => self.written += size,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,

@@ -81,7 +81,7 @@ class Replicas:
         """The replicas that did not know this client when it connected last."""
         self._enough = quorums_of(configuration.replica_count).quorum
         identity = Identity(key_pair, configuration)
-        self.switchboard: Final = None if credentials is not None else switchboard_if_compiled()
+        self.switchboard: Final = switchboard_if_compiled()
         """The links, if they are compiled."""
         self._dialers = [
             Dialer(

@@ -201,7 +201,7 @@ def _why(error: Exception) -> str:
 
 
 class StreamLink(Link, asyncio.Protocol):
-    """A link on a transport of the event loop: with TLS, and without the compiled parts."""
+    """A link on a transport of the event loop, for those that the compiled parts do not take."""
 
     def __init__(
         self,

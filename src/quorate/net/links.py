@@ -108,7 +108,7 @@ class _Opener:
                 "the cluster's transport is tls, and no certificate was given: open the member by its folder"
             )
         self._credentials = credentials
-        self._switchboard = None if credentials is not None else switchboard or switchboard_if_compiled()
+        self._switchboard = switchboard or switchboard_if_compiled()
         self._tell = tell
         self.identity: Final = identity
         self.handler: Final = handler

@@ -1,4 +1,4 @@
-"""The links whose sockets compiled code reads and writes: plain TCP, after the handshake.
+"""The links whose sockets compiled code reads and writes, after the handshake.
 
 All such links of one replica or one client are on one `Switchboard`. When anything has come, the event loop calls it
 once. It reads all sockets, lets its owner work on what came, and writes what that led to. Without it, each link costs
@@ -10,12 +10,14 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from quorate import native
 from quorate.net.connection import FrameBytesMax, Link, LinkCounters, LinkHandler
 from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits
+from quorate.net.tls import RECORDS
 
 if TYPE_CHECKING or native.is_used:
     from quorate_native import Switchboard as Sockets
@@ -58,9 +60,10 @@ class Switchboard:
             return None
         rate = limits.client_rate if peer.replica_id is None else limits.replica_rate
         bounds = (*sizes, limits.queue_bytes_max)
+        records = transport.get_extra_info(RECORDS)
         try:
             descriptor = os.dup(transport.get_extra_info("socket").fileno())
-            number = self.sockets.admit(descriptor, peer.replica_id, peer.public_key, bounds, rate)
+            number = self.sockets.admit(descriptor, peer.replica_id, peer.public_key, bounds, rate, records)
         except OSError:  # there are too many open files, or the connection is closed already
             self.has_strays = True
             return None
@@ -68,7 +71,7 @@ class Switchboard:
         transport.abort()  # it closes its own descriptor only
         if not self._links:
             asyncio.get_running_loop().add_reader(self.sockets.fileno(), self._on_readable)
-        link = self._links[number] = CompiledLink(peer, handler, on_gone, self, number)
+        link = self._links[number] = CompiledLink(peer, handler, on_gone, self, number, descriptor)
         return link
 
     def use(self, on_readable: Callable[[], None]) -> None:
@@ -128,7 +131,7 @@ class Switchboard:
             if pause_seconds is not None:
                 loop.call_later(pause_seconds, self._resume, number)
             elif number in self._links:
-                loop.call_soon(self._links[number].connection_lost, error)
+                loop.call_soon(self._links[number].ended, error)
         self.wake_soon()
 
     def _resume(self, number: int) -> None:
@@ -153,11 +156,14 @@ class CompiledLink(Link):
         on_gone: Callable[[Link, str], None],
         switchboard: Switchboard,
         number: int,
+        descriptor: int,
     ) -> None:
         super().__init__(peer, handler, on_gone)
         self._switchboard = switchboard
         self._sockets = switchboard.sockets
         self._number = number
+        self._descriptor = descriptor
+        self._socket_status = os.fstat(descriptor)
         self._final_counters: LinkCounters | None = None
         """What it has counted; None: it is still counting."""
 
@@ -187,6 +193,15 @@ class CompiledLink(Link):
             asyncio.get_running_loop().call_exception_handler(context)
             self.connection_lost(error)
 
+    def ended(self, error: BaseException | None) -> None:
+        """The compiled part has closed the connection. `ssl` runs the handlers of signals, so *error* may be one such
+        as KeyboardInterrupt, which is meant for the program."""
+        if error is None or isinstance(error, Exception):
+            self.connection_lost(error)
+        else:
+            self.connection_lost(InterruptedError("a signal has interrupted TLS"))
+            raise error
+
     def data_received(self, data: bytes) -> None:
         """These bytes came with the end of the handshake."""
         self._sockets.put_back(self._number, data)
@@ -198,7 +213,14 @@ class CompiledLink(Link):
 
     def let_go(self) -> None:
         """Close the copy of the connection in a process that was forked."""
-        self._sockets.let_go(self._number)
+        try:
+            self._sockets.let_go(self._number)
+        except RuntimeError:
+            # `ssl` lets other threads run. One of them forked then, so here the compiled part is in use for ever. If it
+            # had just closed the socket, the descriptor may be another file's by now.
+            with suppress(OSError):
+                if os.path.samestat(os.fstat(self._descriptor), self._socket_status):
+                    os.close(self._descriptor)
 
     def _finish(self) -> None:
         self._sockets.close(self._number)

@@ -5,6 +5,7 @@ covers the certificates that both sides see: `CHANNEL`.
 
 `ssl` is driven by hand here, and not by the event loop. So a connection that begins without TLS can be told why it
 is refused, in words that it understands, and a link reads and writes in the same way as without TLS.
+After the handshake compiled code may take over the socket, and with it the connection's `Records` (`net.switchboard`).
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ from quorate.net.handshake import MAGIC, TLS_HANDSHAKE, HandshakeRefused, Refusa
 
 CHANNEL: Final = "quorate_channel"
 """The extra information of a transport that names the connection. It is equal at both ends."""
+RECORDS: Final = "quorate_records"
+"""The extra information of a transport that is its `Records`."""
 _ALERT: Final = b"\x15"
 _RECORD_BYTES: Final = 16 << 10
 """The most that one TLS record holds, and that one read returns."""
@@ -33,6 +36,7 @@ _RECORDS_MAX: Final = 1 << 24
 """After so many records, both directions together, a connection is replaced. RFC 8446 (5.5) allows AES-GCM 2^24.5
 records in each direction under one key. Python cannot ask OpenSSL for new keys, so the side that connected makes a
 new connection."""
+_USED_UP: Final = "its TLS keys are used up; the next connection has new ones"
 _RENEW: Final = "`quorate init DIR --renew-certificates` makes new ones; docs/operations/cluster.md tells of your own"
 _COPY: Final = "copy it from another member: all have the same"
 _Look = tuple[int, int, int]
@@ -142,6 +146,56 @@ def credentials_of(folder: Path, key_pair: KeyPair, configuration: ClusterConfig
     return Credentials(folder, key_pair) if configuration.settings.transport == "tls" else None
 
 
+class Records:
+    """Encrypts and decrypts for one connection, once TLS stands. It touches no socket.
+
+    `seal` and `open` raise ConnectionAbortedError at the side that connected when the keys are used up."""
+
+    __slots__ = ("_count", "_incoming", "_outgoing", "_role", "_tls")
+
+    def __init__(self, tls: ssl.SSLObject, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, role: Role) -> None:
+        self._tls = tls
+        self._incoming, self._outgoing = incoming, outgoing
+        self._role = role
+        self._count = 0
+        """How many records were written and read."""
+
+    def seal(self, data: bytes | bytearray | memoryview) -> bytes:
+        """The records that carry *data*."""
+        if self._count >= _RECORDS_MAX and self._role is Role.DIALER:
+            raise ConnectionAbortedError(_USED_UP)
+        self._count += -(-len(data) // _RECORD_BYTES)
+        self._tls.write(data)
+        return self._outgoing.read()
+
+    def open(self, data: bytes) -> tuple[bytes, bool]:
+        """What the records carry that *data* completes, and whether the other side has said that nothing more comes.
+        Raises HandshakeRefused if TLS fails."""
+        if self._count >= _RECORDS_MAX and self._role is Role.DIALER:
+            raise ConnectionAbortedError(_USED_UP)
+        incoming = self._incoming
+        incoming.write(data)
+        pieces: list[bytes] = []
+        is_over = False
+        try:
+            # OpenSSL takes one record at a time. To read on until it raises would cost more than a small record does.
+            while incoming.pending and not is_over:
+                pieces.append(piece := self._tls.read(_RECORD_BYTES))
+                is_over = not piece
+        except ssl.SSLWantReadError:
+            pass
+        except ssl.SSLError as error:
+            raise _refusal_of(error) from None
+        self._count += len(pieces)
+        return b"".join(pieces), is_over
+
+    def end(self) -> bytes:
+        """The last bytes to send: that this is the end, or why TLS has failed."""
+        with suppress(ssl.SSLError):
+            self._tls.unwrap()  # the other side's end is not waited for
+        return self._outgoing.read()
+
+
 class _SecureTransport(asyncio.Transport, asyncio.Protocol):
     """The protocol of a connection, and at the same time the transport of whoever uses it."""
 
@@ -160,8 +214,7 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         self._has_begun = False
         """Whether anything was received."""
         self._error: Exception | None = None
-        self._records = 0
-        """How many records were written and read."""
+        self._records = Records(self._tls, self._incoming, self._outgoing, role)
 
     # ------------------------------------------------------------------------------- as the transport
 
@@ -172,16 +225,17 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         if not self._channel:
             self._unsent.append(bytes(data))
             return
-        self._tls.write(data)
-        self._raw.write(self._outgoing.read())
-        self._count(-(-len(data) // _RECORD_BYTES))
+        try:
+            sealed = self._records.seal(data)
+        except ConnectionAbortedError as error:
+            self._fail(error)
+            return
+        self._raw.write(sealed)
 
     def close(self) -> None:
         """Say that this is the end, and close."""
         if self._channel and self._error is None and not self._raw.is_closing():
-            with suppress(ssl.SSLError):
-                self._tls.unwrap()  # the other side's end is not waited for
-            self._flush()
+            self._raw.write(self._records.end())
         self._raw.close()
 
     def abort(self) -> None:
@@ -204,12 +258,18 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         """When `pause_writing` is called."""
         self._raw.set_write_buffer_limits(high, low)
 
+    def get_write_buffer_size(self) -> int:
+        """How many bytes the socket has not taken yet."""
+        return self._raw.get_write_buffer_size()
+
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
         """Who is told of what comes from now on."""
         self._protocol = cast(asyncio.Protocol, protocol)
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """What names this connection, or what the connection beneath says."""
+        """What names this connection, its records, or what the connection beneath says."""
+        if name == RECORDS:
+            return self._records
         return self._channel if name == CHANNEL else self._raw.get_extra_info(name, default)
 
     # ----------------------------------------------------------------------- called by the event loop
@@ -230,11 +290,12 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
             if data[:1] not in (TLS_HANDSHAKE, _ALERT):
                 self._refuse_plain(data)
                 return
-        self._incoming.write(data)
         if not self._channel:
+            self._incoming.write(data)
+            data = b""
             self._shake_hands()
         if self._channel:
-            self._read()
+            self._read(data)
 
     def pause_writing(self) -> None:
         """The connection's buffer is full."""
@@ -269,30 +330,16 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         self._unsent.clear()
         self._flush()
 
-    def _read(self) -> None:
-        pieces: list[bytes] = []
-        is_over = False
+    def _read(self, data: bytes) -> None:
         try:
-            while piece := self._tls.read(_RECORD_BYTES):
-                pieces.append(piece)
-            is_over = True
-        except ssl.SSLWantReadError:
-            pass
-        except ssl.SSLError as error:
-            self._fail(_refusal_of(error))
+            plain, is_over = self._records.open(data)
+        except (HandshakeRefused, ConnectionAbortedError) as error:
+            self._fail(error)
             return
-        if pieces:
-            self._protocol.data_received(pieces[0] if len(pieces) == 1 else b"".join(pieces))
-            self._count(len(pieces))
+        if plain:
+            self._protocol.data_received(plain)
         if is_over:
             self._raw.close()
-
-    def _count(self, records: int) -> None:
-        """So many records went over the connection. The side that connected closes it in time, and connects again."""
-        self._records += records
-        if self._records >= _RECORDS_MAX and self._role is Role.DIALER and self._error is None:
-            self.close()
-            self._error = ConnectionAbortedError("its TLS keys are used up; the next connection has new ones")
 
     def _refuse_plain(self, data: bytes) -> None:
         """The other side does not speak TLS. Tell it so in the words of `net.handshake`."""
@@ -302,11 +349,11 @@ class _SecureTransport(asyncio.Transport, asyncio.Protocol):
         else:
             self._fail(HandshakeRefused(Refusal.NOT_QUORATE))
 
-    def _fail(self, error: HandshakeRefused) -> None:
+    def _fail(self, error: Exception) -> None:
         """The connection ends with *error*. TLS tells the other side first."""
-        self._error = error
         self._flush()
-        self._raw.close()
+        self.close()
+        self._error = error
 
     def _flush(self) -> None:
         if self._outgoing.pending:
