@@ -80,6 +80,8 @@ class Greeting(asyncio.Protocol):
             for level, option, value in _KEEPALIVE:
                 connected.setsockopt(level, option, value)
         self._timer = asyncio.get_running_loop().call_later(self._timeout_seconds, self.refuse, Refusal.SILENCE)
+        # Otherwise uvloop 0.21 keeps our PROOF until the turn ends, and the switchboard cannot take the connection.
+        self._transport.set_write_buffer_limits(0)
         self._transport.write(self._handshake.hello)
 
     def data_received(self, data: bytes) -> None:
