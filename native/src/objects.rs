@@ -62,8 +62,11 @@ impl Plan {
         reader.is_at_end().then_some(())
     }
 
-    /// The row of an object. None: its fields are not simple, or not all there.
+    /// The row of an object. None: its fields are not simple, not all there, or not all that it has.
     fn write_fields(&self, fields: &Bound<'_, PyDict>) -> Option<Vec<u8>> {
+        if fields.len() != self.fields.len() {
+            return None;
+        }
         let mut row = Vec::with_capacity(self.header.len() + 64);
         row.extend_from_slice(&self.header);
         msgpack::write_short_map(&mut row, self.fields.len());

@@ -1,8 +1,10 @@
-"""A value of a class that is no field is never changed, even if it cannot be stored or compared."""
+"""A value of the class itself is never changed, even if it cannot be stored or compared."""
 
 import pytest
 
+import quorate
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
+from quorate.objects.classes import kind_of
 
 HELPERS = """
 import itertools, logging, random, re, sys, types, typing
@@ -51,3 +53,63 @@ def test_one_that_stays_as_it_is_may_be_used(bank_of, value):  # noqa: F811
     bank = bank_with(bank_of, value)
     bank["a"].do("self.n += self.x is not None")
     assert bank["a"].show("self.n") == "1"
+
+
+THROUGH_THE_CLASS = [
+    ("int = 0", "Account.x += 1"),
+    ("int = 0", "type(self).x += 1"),
+    ("int = 0", "self.__class__.x = 5"),
+    ("int = 0", "self._next()"),
+    ("int = 0", "del Account.x"),
+    ("list[int] = []", "Account.x.append(1)"),
+    ("list[int] = []", "type(self).x += [1]"),
+    ("dict[str, list[int]] = {'a': []}", "held = Account.x['a']; held.append(1)"),
+]
+
+
+@pytest.mark.parametrize("is_inherited", [False, True])
+@pytest.mark.parametrize(("field", "change"), THROUGH_THE_CLASS)
+def test_a_field_cannot_be_changed_through_its_class(bank_of, field, change, is_inherited):  # noqa: F811
+    if is_inherited and change.startswith("del"):
+        change = "del Base.x"
+    methods = f"def change(self): {change}"
+    methods += "\n@classmethod\ndef _next(cls): cls.x += 1" if "_next" in change else ""
+    head = HEAD.replace(
+        "@quorate.replicated\nclass Account:", f"class Base:\n    x: {field}\n@quorate.replicated\nclass Account(Base):"
+    )
+    bank = bank_of(f"x: {field}\ndef change(self): pass")
+    bank.switch(*((methods, head) if is_inherited else (f"x: {field}\n{methods}",)))
+    for name in "ab":
+        with pytest.raises(TypeError, match=r"Account\.x is only the default.*`self\.x`"):
+            bank[name].change()
+    assert bank["c"].show("self.x, Account.x") == repr((eval(field.split(" = ")[1]),) * 2)  # noqa: S307
+
+
+def test_a_class_that_changes_its_fields_through_self_is_not_watched():
+    @quorate.replicated
+    class Account:
+        balance: int = 0
+        limit: int = 5
+        notes: list[str] = []  # noqa: RUF012 - the default of a field
+
+        def pay(self, to: str, amount: int) -> int:
+            self.balance -= amount
+            self.balance, self.limit = self.limit, self.balance
+            self.notes.append(to)
+            return quorate.open_object(Account, to).balance + Account.limit
+
+    assert not kind_of(Account).class_values
+
+
+@pytest.mark.parametrize(
+    "field", ["Map[str, int] = Counter()", "Map[str, list] = defaultdict(list)", "Log[int] = deque(maxlen=2)"]
+)
+def test_a_container_is_not_taken_for_a_default_with_ways_of_its_own(bank_of, field):  # noqa: F811
+    with pytest.raises(TypeError, match=r"Account\.x would not behave like a"):
+        bank_of(f"x: quorate.{field}")["a"].do("pass")
+
+
+@pytest.mark.parametrize("field", ["n: int = 0", "n: list[int] = []"])
+def test_an_attribute_that_is_no_field_cannot_be_slipped_in(bank_of, field):  # noqa: F811
+    with pytest.raises(AttributeError, match="Account has no field 'nick'"):
+        bank_of(field)["a"].do("self.__dict__.update(nick=1)")

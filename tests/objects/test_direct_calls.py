@@ -98,6 +98,9 @@ class Counter:
     def grow(self) -> None:
         self.number *= 3
 
+    def slip_in(self) -> None:
+        vars(self).update(number=3, colour="red")
+
     def lose(self) -> None:
         del self.data
 
@@ -129,7 +132,15 @@ CALLS: list[tuple[str, tuple[object, ...]]] = [
     *(("tag", ("a",)), ("write", ("straße",)), ("write", (7,)), ("draw", ()), ("fail", ()), ("invent", ())),
     *(("give", ()), ("named", ("x",)), ("look", ()), ("lie", ()), ("spoil", ()), ("nothing", ())),
     *(("add", (-40,)), ("add", (True,)), ("add", (2.0,)), ("add", (2**64 - 1,)), ("describe", ("x" * 40, b"y" * 300))),
-    *(("describe", ("x", "y")), ("describe", ("x",)), ("mix_up", ()), ("tell", ()), ("grow", ()), ("lose", ())),
+    *(
+        ("describe", ("x", "y")),
+        ("describe", ("x",)),
+        ("mix_up", ()),
+        ("tell", ()),
+        ("grow", ()),
+        ("lose", ()),
+        ("slip_in", ()),
+    ),
     *((DELETE, ()), (FIELDS, ())),
 ]
 

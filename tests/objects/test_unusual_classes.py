@@ -304,6 +304,15 @@ def test_the_attributes_of_a_stored_record_cannot_be_stored_beside_it(box, owner
     box.do(place.format("vars(Player('b'))"))
 
 
+@pytest.mark.parametrize(
+    "make", ["set({})", "frozenset({})", "dict.fromkeys({})", "Counter({})", "{{(one,) for one in {}}}"]
+)
+def test_keys_cannot_be_changed_until_they_are_equal(box, make):
+    keys = make.format("both")
+    with pytest.raises(TypeError, match="have become equal"):
+        box.do(f"both = [Player('a'), Player('b')]; self.value = {keys}; both[1].name = 'a'")
+
+
 def test_a_stored_exception_does_not_show_the_order_of_a_set():
     assert codec.write(ValueError("{'a', 'b'} is not in list")) == codec.write(ValueError("{'b', 'a'} is not in list"))
 

@@ -1,4 +1,5 @@
-"""The values of a replicated class that are no fields. No replica stores them, so a call must not change them."""
+"""The values of a replicated class itself, the defaults of its fields included. No replica stores them, so a call must
+not change them."""
 
 from __future__ import annotations
 
@@ -11,7 +12,7 @@ from types import SimpleNamespace
 from typing import Any, Final, NamedTuple
 
 from quorate.objects import codec
-from quorate.objects.assignments import assigned_attributes
+from quorate.objects.assignments import attributes_in
 from quorate.objects.instances import layout_of
 
 _HAS_STATE: Final = (
@@ -22,6 +23,11 @@ _IS_DATA: Final = (
     "{cls}.{name} is no field, and would not be stored: annotate it, `{name}: {type} = ...`, without `ClassVar`, and "
     "use it as `self.{name}`"
 )
+_IS_DEFAULT: Final = (
+    "{cls}.{name} is only the default of a field, and would not be stored: use `self.{name}`, or keep what all objects "
+    "share in an object of its own (`quorate.open_object`)"
+)
+_DELETED: Final = object()
 
 
 class _Watched(NamedTuple):
@@ -30,33 +36,48 @@ class _Watched(NamedTuple):
     copy: Any
     state: Any
     """That of the copy."""
+    heirs: list[type]
+    """The classes that inherit it. An assignment to one of them would hide it."""
 
 
 class ClassValues:
     """Those that a method could change. Watching them takes time, so a number or text counts only if the module, whose
-    *names* these are, assigns to an attribute of its name. *modules* are the user's own."""
+    *names* these are, assigns to an attribute of its name. A default counts only if the module reaches such an
+    attribute by something other than `self`. *modules* are the user's own."""
 
     def __init__(self, cls: type, fields: Collection[str], names: dict[str, Any], modules: Collection[str]) -> None:
-        self._cls, self._modules = cls, modules
+        self._cls, self._fields, self._modules = cls, fields, modules
         self._watched: Final[list[_Watched]] = []
-        assigned = assigned_attributes([*cls.__mro__, *names.values()], cls.__module__)
+        found = attributes_in([*cls.__mro__, *names.values()], modules)
         for base in cls.__mro__:
             for name, value in vars(base).items():
-                if name not in fields and not name.startswith("__"):
+                if not name.startswith("__") and (name not in fields or name in found.used_elsewhere):
+                    assigned = found.assigned_elsewhere if name in fields else found.assigned
                     with suppress(Exception):  # its parts are any objects of the user's
                         self._watch(base, name, value, is_assigned=name in assigned)
 
     def __bool__(self) -> bool:
         return bool(self._watched)
 
+    def copies_of_defaults(self) -> dict[str, Any]:
+        """By name the defaults that a method could change in place, as they are before any does."""
+        own = (one for one in self._watched if one.name in self._fields and codec.may_change(one.copy))
+        return {one.name: one.copy for one in own if getattr(self._cls, one.name) is vars(one.owner)[one.name]}
+
     def refuse_changes(self) -> None:
         """If a method has changed one, put it back and raise TypeError."""
-        changed = [one for one in self._watched if not self._is_in(one.state, vars(one.owner).get(one.name))]
+        changed = [one for one in self._watched if self._has_changed(one)]
         for one in changed:
             setattr(one.owner, one.name, self._copy_of(one.copy))
+            for heir in (heir for heir in one.heirs if one.name in vars(heir)):
+                delattr(heir, one.name)
         for one in changed:
-            text = _IS_DATA if one.state is one.copy else _HAS_STATE
+            text = _IS_DEFAULT if one.name in self._fields else _IS_DATA if one.state is one.copy else _HAS_STATE
             raise TypeError(text.format(cls=self._cls.__name__, name=one.name, type=type(one.copy).__name__))
+
+    def _has_changed(self, one: _Watched) -> bool:
+        is_hidden = any(one.name in vars(heir) for heir in one.heirs)
+        return is_hidden or not self._is_in(one.state, vars(one.owner).get(one.name, _DELETED))
 
     def _watch(self, owner: type, name: str, value: Any, *, is_assigned: bool) -> None:
         has_state = self._state_of(value) is not value
@@ -64,7 +85,10 @@ class ClassValues:
             copy = self._copy_of(value)
             state = self._state_of(copy)
             if (has_state and copy is value) or self._is_in(state, value):
-                self._watched.append(_Watched(owner, name, copy, state))
+                heirs = self._cls.__mro__[: self._cls.__mro__.index(owner)]
+                self._watched.append(
+                    _Watched(owner, name, copy, state, [one for one in heirs if name not in vars(one)])
+                )
 
     def _is_in(self, state: Any, value: Any) -> bool:
         return bool(self._state_of(value) == state)

@@ -20,8 +20,9 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from copy import deepcopy
 from datetime import UTC, datetime
-from functools import cached_property
+from functools import cached_property, partial
 from reprlib import recursive_repr
 from types import ModuleType
 from typing import (
@@ -264,8 +265,10 @@ class Kind:
 
     @cached_property
     def class_values(self) -> ClassValues:
-        """Its values that are no fields."""
-        return ClassValues(self.cls, self.fields, self.names, self.modules)
+        """The values of the class itself that a method could change. New objects must not see such a change."""
+        values = ClassValues(self.cls, self.fields, self.names, self.modules)
+        self.defaults.update((name, partial(deepcopy, one)) for name, one in values.copies_of_defaults().items())
+        return values
 
     @property
     def modules(self) -> set[str]:
@@ -388,6 +391,11 @@ def _initialise(self: Any, **fields: Any) -> None:
         setattr(self, name, value)
 
 
+def no_field(cls: type, name: str) -> AttributeError:
+    """The refusal of an attribute that would not be stored."""
+    return AttributeError(f"{cls.__name__} has no field {name!r}: declare it in the class, `{name}: int = 0`")
+
+
 def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
     """What sets a field of an object. It runs whenever a method changes something, so it is short."""
     cls, fields = kind.cls, kind.defaults
@@ -400,7 +408,7 @@ def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
         elif isinstance(getattr(cls, name, None), property):
             object.__setattr__(self, name, value)
         else:
-            raise AttributeError(f"{cls.__name__} has no field {name!r}: declare it in the class, `{name}: int = 0`")
+            raise no_field(cls, name)
 
     def set_by_its_own(self: Any, name: str, value: Any) -> None:
         if is_of_older_format():  # they never called it

@@ -11,7 +11,7 @@ written once, and is one again when it is read.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from math import nan
 from typing import Any, Final
 
@@ -200,6 +200,7 @@ class _Writer:
         if (form := FORMS.get(kind)) is not None:
             if isinstance(value, dict) and getattr(value, "__dict__", {}).keys() - {"__orig_class__"}:
                 raise TypeError(f"a {kind.__name__} cannot travel with attributes; make a subclass, or a dataclass")
+            _refuse_equal_keys(value if isinstance(value, dict) else ())
             return [_TAGS[form.tag], *self._all(list(form.parts(value)), room)], form.is_mutable
         parts = parts_of(value)
         if parts is None:
@@ -228,9 +229,10 @@ class _Writer:
             values = value.values()
             lowered = self._all(values, room)
             return value if lowered is values else dict(zip(value, lowered, strict=True))
+        _refuse_equal_keys(value)
         return [_TAGS[FORMS[dict].tag], *self._all(list(pairs_in_a_row(value)), room)]
 
-    def _sorted(self, elements: Iterable[Any], room: int) -> list[msgspec.Raw]:
+    def _sorted(self, elements: Collection[Any], room: int) -> list[msgspec.Raw]:
         """The elements of a set. Not even an error may depend on their order."""
         written, errors = [], []
         for element in elements:
@@ -240,6 +242,7 @@ class _Writer:
                 errors.append(str(error))
         if errors:
             raise TypeError(min(errors))
+        _refuse_equal_keys(elements)
         return [msgspec.Raw(one) for one in sorted(written)]
 
     def _element(self, element: Any, room: int) -> bytes:
@@ -252,6 +255,12 @@ class _Writer:
         self.in_sets += writer.mutables + writer.in_sets
         self.with_caches += writer.with_caches
         return written
+
+
+def _refuse_equal_keys(keys: Collection[Any]) -> None:
+    """A set or a dictionary does not notice that its keys are changed, but a reader would merge them."""
+    if not ATOMS.issuperset(map(type, keys)) and len(set(iter(keys))) < len(keys):
+        raise TypeError("two keys of a set or a dictionary have become equal: take a key out before you change it")
 
 
 def _fits(value: Any) -> bool:

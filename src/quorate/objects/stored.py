@@ -20,7 +20,7 @@ import msgspec
 from quorate.errors import NotReady
 from quorate.nesting import call_nested
 from quorate.objects import codec
-from quorate.objects.classes import Kind
+from quorate.objects.classes import Kind, no_field
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents
 from quorate.objects.format_2.classes import SHAPE
@@ -87,6 +87,9 @@ class Loaded:
         """Its row. Unless that *is_stored*, it has the entries of a container that has replaced the field's own."""
         stored, own = self.stored, self.instance.__dict__
         values = {name: own[name] for name in stored.kind.fields if name in own}
+        if owners is not None and len(own) > len(values):  # a `cached_property` has its name in the class
+            for name in (name for name in own if not hasattr(stored.kind.cls, name)):
+                raise no_field(stored.kind.cls, name)
         values |= {name: None for name, one in self.attached.items() if is_stored or own.get(name) is one}
         return stored.write(values, self.lost, owners)
 
@@ -96,18 +99,9 @@ class Loaded:
         own, taken = self.instance.__dict__, {}
         for name, container in self.attached.items():
             if (value := own.get(name, ())) is not container:
-                self._refuse_own_ways(name, value)
+                self.stored.refuse_own_ways(name, value)
                 taken[name] = list(dict(value).items()) if isinstance(container, Map) else self._items(name, value)
         return taken
-
-    def _refuse_own_ways(self, name: str, value: Any) -> None:
-        stored = self.stored
-        has_own_ways = hasattr(value, "__missing__") or getattr(value, "maxlen", None) is not None
-        if has_own_ways and not (stored.is_lenient or stored.is_migrating):
-            raise TypeError(
-                f"{stored.kind.cls.__name__}.{name} would not behave like a {type(value).__name__}: assign a plain "
-                "`dict` or `list`"
-            )
 
     def _items(self, name: str, value: Any) -> list[Any]:
         stored = self.stored
@@ -213,9 +207,19 @@ class StoredClass:
         if len(values) < len(kind.fields):
             values = values | self._new_fields(name for name in kind.fields if name not in values)
         for name, cls in kind.containers.items():
+            self.refuse_own_ways(name, values[name])
             attached[name] = self.container(rows, key, name)
             values[name] = cls(values[name]) if values[name] else attached[name]
         return Loaded(self, key, kind.make(values), dict(attached), fields.lost)
+
+    def refuse_own_ways(self, name: str, value: Any) -> None:
+        """Raise TypeError if a container would behave otherwise than *value*, whose entries it is to take."""
+        has_own_ways = hasattr(value, "__missing__") or getattr(value, "maxlen", None) is not None
+        if has_own_ways and not (self.is_lenient or self.is_migrating):
+            raise TypeError(
+                f"{self.kind.cls.__name__}.{name} would not behave like a {type(value).__name__}: assign a plain "
+                "`dict` or `list`"
+            )
 
     def _new_fields(self, names: Iterable[str]) -> dict[str, Any]:
         return {name: self._converted(name, value) for name, value in self.kind.new_fields(names).items()}
