@@ -354,6 +354,29 @@ def test_what_another_mount_has_moved_aside_is_not_overwritten(a, b, moved):
     assert (a / "rotated/log").read_text() == "new"
 
 
+def replace_it(path):
+    new = path.with_name(f"new-{threading.get_ident()}")
+    new.write_bytes(b"whole")
+    new.rename(path)
+
+
+def use_as_lock_file(path):
+    with path.open("wb"), suppress(FileNotFoundError):
+        path.unlink()
+
+
+@pytest.mark.parametrize(("busy", "use"), [(replace_it, Path.read_bytes), (use_as_lock_file, use_as_lock_file)])
+def test_a_name_that_changes_all_the_time_can_be_opened(a, b, busy, use):
+    def repeat(action, folder):
+        while next(rounds) < 60:
+            assert action(folder / "name") in (None, b"whole")
+
+    rounds = count()
+    replace_it(a / "name")
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(repeat, [busy] * 4 + [use] * 4, [a] * 4 + [b] * 4))
+
+
 def test_ranges_are_locked_until_their_file_is_closed(a, b):
     layout = struct.Struct("hhqqi4x")
     with (b / "ranges").open("wb") as other:

@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import os
 import socket
 import struct
 
@@ -188,25 +189,69 @@ def test_a_full_server_refuses_requests_and_still_hears_an_interrupt(run, monkey
 
 
 class Kernel:
-    """Asks a server for the `flock` of one file, as many programs do."""
+    """Sends a server the requests of many threads. It has one file open."""
 
     def __init__(self, client, volume):
         self.inode = client.machine.create()
         self.handle = volume.open_files.add(self.inode, may_write=True).number
         self.server = server.Server(-1, volume)
         self.server._send = self._take_reply
-        self.replies = {}
+        self.replies, self.result = {}, b""
 
     def _take_reply(self, message):
         error, unique = struct.unpack_from("=4xiQ", message)
         if unique:
+            self.result = message[16:]
             self.replies.pop(unique).set_result(-error)
 
-    def flock(self, owner, kind, opcode=wire.Opcode.SETLKW):
-        self.replies[owner] = reply = asyncio.get_running_loop().create_future()
-        body = struct.pack("=QQQQIII", self.handle, owner, 0, 2**63 - 1, kind, 0, 1)
-        self.server._receive(wire.Request(opcode, owner, self.inode, 0, 0, 0, body))
+    def ask(self, thread, opcode, node, body):
+        self.replies[thread] = reply = asyncio.get_running_loop().create_future()
+        self.server._receive(wire.Request(opcode, thread, node, 0, 0, thread, body))
         return reply
+
+    def flock(self, owner, kind, opcode=wire.Opcode.SETLKW):
+        return self.ask(
+            owner, opcode, self.inode, struct.pack("=QQQQIII", self.handle, owner, 0, 2**63 - 1, kind, 0, 1)
+        )
+
+
+def test_the_second_try_opens_a_file_that_is_replaced_after_its_lookup(run):
+    async def try_to_open(kernel, machine):
+        assert await kernel.ask(7, wire.Opcode.LOOKUP, wire.ROOT_NODE, b"name\0") == 0
+        machine.create(b"new")
+        machine.run(op.Rename(op.ROOT, b"new", op.ROOT, b"name"))
+        return await kernel.ask(7, wire.Opcode.OPEN, struct.unpack_from("=Q", kernel.result)[0], bytes(8))
+
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        client.machine.create(b"name")
+        assert [await try_to_open(kernel, client.machine) for _ in range(4)] == [errno.ESTALE, 0] * 2
+
+    run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("flags", "changed", "outcome", "size"),
+    [
+        (0, {}, 0, 3),
+        (os.O_TRUNC, {}, 0, 0),
+        (os.O_EXCL, {}, errno.EEXIST, 3),
+        (os.O_TRUNC, {"uid": 5}, errno.ESTALE, 3),
+        (os.O_TRUNC, {"mode": 0o400}, errno.ESTALE, 3),
+    ],
+)
+def test_the_second_try_to_create_opens_only_a_file_that_needs_no_check(run, flags, changed, outcome, size):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel, inode = Kernel(client, volume), client.machine.create(b"name")
+        client.machine.run(op.SetAttributes(inode, size=3, **changed))
+        body = struct.pack("=II8x", os.O_WRONLY | flags, 0o644) + b"name\0"
+        assert await kernel.ask(7, wire.Opcode.CREATE, wire.ROOT_NODE, body) in (errno.ESTALE, errno.EEXIST)
+        assert await kernel.ask(7, wire.Opcode.CREATE, wire.ROOT_NODE, body) == outcome
+        assert client.machine.run(op.GetAttributes(inode)).size == size
+
+    run(scenario())
 
 
 @pytest.mark.parametrize("opcode", [wire.Opcode.SETLKW, wire.Opcode.SETLK])

@@ -1,14 +1,11 @@
-"""Requests that open, read, write and close regular files.
-
-After ESTALE the kernel forgets the names on the path, and tries once more. That is how `open` gets past a name that
-another mount has changed.
-"""
+"""Requests that open, read, write and close regular files."""
 
 from __future__ import annotations
 
 import errno
 import os
-from stat import S_IMODE
+from contextlib import suppress
+from stat import S_IMODE, S_IRUSR, S_ISREG, S_IWUSR
 from struct import Struct
 from typing import Final
 
@@ -17,8 +14,9 @@ from quorate.files.fuse import wire
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
 from quorate.files.fuse.open_files import Handle
+from quorate.files.fuse.opening import TRIES, new_handle, open_inode, open_name
 from quorate.files.protocol import operations as op
-from quorate.files.protocol.results import Data
+from quorate.files.protocol.results import Attributes, Data
 
 _OPEN: Final = Struct("=I")
 _CREATE: Final = Struct("=II8x")
@@ -34,16 +32,7 @@ _PUNCH_HOLE_AND_KEEP_SIZE: Final = 3
 
 async def open_file(job: Job) -> bytes:
     [flags] = _OPEN.unpack_from(job.request.body)
-    job.open_files.need_room()
-    handle = _new_handle(job, job.inode, flags)
-    try:
-        async with job.open_files.turn(job.inode):
-            file = await job.lease.hold(job.inode)
-        if not file.links and len(handle.file.handles) == 1:  # else it may be opened again through /proc
-            raise refusal(errno.ESTALE)
-    except OSError:
-        await job.open_files.remove(handle)
-        raise
+    handle, file = await open_inode(job, job.inode, flags)
     handle.file.seen = handle.file.seen or file
     handle.file.pages_since = file.ctime  # the kernel drops them when it has this answer
     job.expire_cache()
@@ -53,19 +42,41 @@ async def open_file(job: Job) -> bytes:
 async def create(job: Job) -> bytes:
     (flags, mode), [name] = _CREATE.unpack_from(job.request.body), job.request.names(_CREATE.size)
     job.open_files.need_room()
-    # Always exclusive: the kernel checks no permission on a file that it takes for new.
-    creation = op.Create(job.inode, name, S_IMODE(mode), is_exclusive=True)
-    try:
-        file = await job.lease.hold_after([creation], op.FOUND, job.author)
-    except FileExistsError:
-        raise refusal(errno.EEXIST if flags & os.O_EXCL else errno.ESTALE) from None
-    handle = _new_handle(job, file.inode, flags)
+    handle, file = await _create(job, name, S_IMODE(mode), flags)
+    job.end_second_try()
     handle.file.seen = file
     return wire.entry(file) + await _hand_over(job, handle, flags)
 
 
-def _new_handle(job: Job, inode: int, flags: int) -> Handle:
-    return job.open_files.add(inode, may_write=flags & os.O_ACCMODE != os.O_RDONLY)
+async def _create(job: Job, name: bytes, mode: int, flags: int) -> tuple[Handle, Attributes]:
+    """The creation is always exclusive: the kernel checks no permission on a file that it takes for new."""
+    creation = op.Create(job.inode, name, mode, is_exclusive=True)
+    for _ in range(TRIES):
+        try:
+            file = await job.lease.hold_after([creation], op.FOUND, job.author)
+        except FileExistsError:
+            if flags & os.O_EXCL or not job.is_second_try:
+                raise refusal(errno.EEXIST if flags & os.O_EXCL else errno.ESTALE) from None
+        else:
+            return new_handle(job, file.inode, flags), file
+        with suppress(FileNotFoundError):
+            return await _open_as_if_new(job, name, flags)
+    raise refusal(errno.ESTALE)
+
+
+async def _open_as_if_new(job: Job, name: bytes, flags: int) -> tuple[Handle, Attributes]:
+    """Open what another program has just made, if that needs no check by the kernel: the user's own plain file."""
+    handle, file = await open_name(job, name, flags)
+    try:
+        if not S_ISREG(file.mode) or file.uid != job.request.uid or ~file.mode & (S_IRUSR | S_IWUSR):
+            raise refusal(errno.ESTALE)
+        if flags & os.O_TRUNC:
+            async with job.open_files.turn(file.inode):
+                file = (await job.change(op.SetAttributes(file.inode, size=0, opened=op.Opened.YES))).after
+    except OSError:
+        await job.open_files.remove(handle)
+        raise
+    return handle, file
 
 
 async def _hand_over(job: Job, handle: Handle, flags: int) -> bytes:

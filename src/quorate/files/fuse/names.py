@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import errno
-from stat import S_IFMT, S_IMODE, S_ISREG
+import os
+from stat import S_IFMT, S_IMODE, S_ISDIR, S_ISLNK, S_ISREG
 from struct import Struct
 from typing import Final
 
 from quorate.files.client import refusal
 from quorate.files.fuse import wire
 from quorate.files.fuse.job import Job
+from quorate.files.fuse.opening import open_name
 from quorate.files.protocol import operations as op
 
 _MKNOD: Final = Struct("=II8x")
@@ -23,7 +25,12 @@ async def lookup(job: Job) -> bytes:
     [name] = job.request.names()
     unwritten = set(job.open_files.unwritten)
     file = (await job.ask(op.Lookup(job.inode, name))).file
-    if file.inode in unwritten:  # the kernel would take the old size for a truncation
+    if job.is_second_try and not S_ISDIR(file.mode):
+        handle, file = await open_name(job, name, os.O_RDONLY)
+        job.open_files.remove_later(handle)
+        if not S_ISLNK(file.mode):
+            job.end_second_try()
+    elif file.inode in unwritten:  # the kernel would take the old size for a truncation
         await job.open_files.flush(file.inode)
         file = await job.ask(op.GetAttributes(file.inode))
     return wire.entry(file, cache_seconds=0 if job.open_files.with_stale_cache(file) else wire.CACHE_SECONDS)

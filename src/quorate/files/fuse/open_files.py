@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+from collections import deque
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -21,6 +22,9 @@ from quorate.files.protocol.results import Attributes
 HANDLES_MAX: Final = 65_536
 GATHERED_BYTES_MAX: Final = 32 << 20
 """Above this, in all files together, each write waits for the cluster."""
+_SECOND_TRIES_MAX: Final = 1024
+_KEPT_SECONDS: Final = 5.0
+"""So long a file is held after a lookup, for the `open` that may follow."""
 
 
 @dataclass(eq=False)
@@ -69,6 +73,9 @@ class OpenFiles:
         self.unwritten: Final[dict[int, int]] = {}
         """By inode: the bytes that programs have written and the cluster has not answered."""
         self.failed_bytes = 0
+        self.second_tries: Final[deque[int]] = deque(maxlen=_SECOND_TRIES_MAX)
+        """The threads that have got ESTALE."""
+        self._removing: set[asyncio.Task[None]] = set()
         self.waiters = 0
         """How many requests wait for a lock."""
         self.are_direct = False
@@ -106,6 +113,16 @@ class OpenFiles:
                 if not file.handles:
                     del self._files[file.inode]
                     file.cache.clear()
+
+    def remove_later(self, handle: Handle) -> None:
+        """End a handle that the kernel does not know."""
+
+        async def remove() -> None:
+            await asyncio.sleep(_KEPT_SECONDS)
+            await self.remove(handle)
+
+        self._removing.add(task := asyncio.create_task(remove()))
+        task.add_done_callback(self._removing.discard)
 
     def with_stale_cache(self, now: Attributes) -> OpenFile | None:
         """The kernel is about to learn these attributes. Returns the open file if its cached contents have to go.

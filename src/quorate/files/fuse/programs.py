@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
-from signal import SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM
+from signal import SIGINT, SIGKILL, SIGQUIT, SIGTERM
 from typing import Final
 
 from quorate.files.protocol.limits import GROUPS_MAX
 
-_ENDING_SIGNALS: Final = sum(1 << (number - 1) for number in (SIGHUP, SIGINT, SIGQUIT, SIGKILL, SIGTERM))
-"""Any other signal that is fatal shows as SIGKILL."""
+_ENDING_SIGNALS: Final = sum(1 << (number - 1) for number in (SIGINT, SIGQUIT, SIGKILL, SIGTERM))
+"""Any other signal that is fatal shows as SIGKILL. A program that handles SIGHUP usually goes on, and would repeat
+its call."""
 _PF_SIGNALED: Final = 0x400
 
 

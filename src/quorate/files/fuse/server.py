@@ -146,6 +146,8 @@ class Server:
             outcome = await HANDLERS[job.request.opcode](job)
         except OSError as error:
             outcome = error.errno or errno.EIO
+            if outcome == errno.ESTALE:
+                job.begin_second_try()
         except Exception:  # noqa: BLE001 (a defect must not leave a program waiting)
             log.exception("request-failed")
         finally:

@@ -1,0 +1,52 @@
+"""Opens files whose names other programs may be changing.
+
+The kernel looks a name up, and then opens the inode. If that is gone meanwhile it gets ESTALE, and tries the whole path
+once more, but only once. So the second try must not lose the same race: its file is held from the lookup on.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from typing import Final
+
+from quorate.files.client import refusal
+from quorate.files.fuse.job import Job
+from quorate.files.fuse.open_files import Handle
+from quorate.files.protocol import operations as op
+from quorate.files.protocol.results import Attributes
+
+TRIES: Final = 64
+"""So often the mount itself tries again. Each try that fails is another program's success."""
+
+
+def new_handle(job: Job, inode: int, flags: int) -> Handle:
+    """One for the flags of `open`."""
+    return job.open_files.add(inode, may_write=flags & os.O_ACCMODE != os.O_RDONLY)
+
+
+async def open_inode(job: Job, inode: int, flags: int) -> tuple[Handle, Attributes]:
+    """A handle of a file that is held. Raises ESTALE if it is gone."""
+    job.open_files.need_room()
+    handle = new_handle(job, inode, flags)
+    try:
+        async with job.open_files.turn(inode):
+            file = await job.lease.hold(inode)
+        if not file.links and len(handle.file.handles) == 1:  # else it may be opened again through /proc
+            raise refusal(errno.ESTALE)
+    except OSError:
+        await job.open_files.remove(handle)
+        raise
+    return handle, file
+
+
+async def open_name(job: Job, name: bytes, flags: int) -> tuple[Handle, Attributes]:
+    """The same for whatever has this name in the job's directory."""
+    for _ in range(TRIES):
+        inode = (await job.ask(op.Lookup(job.inode, name))).file.inode
+        try:
+            return await open_inode(job, inode, flags)
+        except OSError as error:
+            if error.errno != errno.ESTALE:
+                raise
+    raise refusal(errno.ESTALE)
