@@ -101,6 +101,10 @@ class Counter:
     def slip_in(self) -> None:
         vars(self).update(number=3, colour="red")
 
+    def count_all(self) -> int:
+        Counter.number += 1
+        return Counter.number
+
     def lose(self) -> None:
         del self.data
 
@@ -140,6 +144,7 @@ CALLS: list[tuple[str, tuple[object, ...]]] = [
         ("grow", ()),
         ("lose", ()),
         ("slip_in", ()),
+        ("count_all", ()),
     ),
     *((DELETE, ()), (FIELDS, ())),
 ]

@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 from quorate.nesting import call_nested
 from quorate.objects.calls import Call
+from quorate.objects.class_values import ClassValues
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.hints import Scalar, Type
 from quorate.objects.served import Served
@@ -58,9 +59,7 @@ class DirectHost:
 
 def plans_of(served: Served) -> dict[str, dict[str, Plan]]:
     """By the names of their classes and their own, the methods that can be called directly."""
-    simple = (
-        one for one in served.classes.values() if _are_simple(one.kind.types.values()) and not one.kind.class_values
-    )
+    simple = (one for one in served.classes.values() if _are_simple(one.kind.types.values()))
     return {one.kind.name: _plans(one) for one in simple if served.is_the_only_one(one)}
 
 
@@ -80,8 +79,17 @@ def _plans(stored: StoredClass) -> dict[str, Plan]:
             parameters = [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
             row = stored.kind.cls, f"{stored.name}/", stored.header, fields
             function = partial(call_nested, method.function)
+            if stored.kind.class_values and not stored.is_lenient:
+                function = partial(_call_watched, stored.kind.class_values, function)
             plans[name] = Plan(*row, function, parameters, method.write_result, method.only_reads)
     return plans
+
+
+def _call_watched(values: ClassValues, function: Callable[..., Any], *arguments: Any) -> Any:
+    try:
+        return function(*arguments)
+    finally:
+        values.refuse_changes()
 
 
 def _are_simple(types: Iterable[Type]) -> bool:
