@@ -12,6 +12,7 @@ written once, and is one again when it is read.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from copy import deepcopy
 from math import nan
 from typing import Any, Final
 
@@ -89,6 +90,8 @@ def _write(value: Any, scope: Scope | None, room: int) -> tuple[bytes, _Writer]:
     if _NEGATIVE_NAN in written:  # these cases are rare, so numbers and text are looked at only now
         writer = _Writer(scope, _ALWAYS_FIT)
         written = encode(writer.lower(value, room))
+    if writer.may_have_changed_keys:
+        writer.refuse_equal_keys()
     return written, writer
 
 
@@ -173,6 +176,16 @@ class _Writer:
         self.in_sets: list[Any] = []
         """The mutable parts of elements."""
         self.with_caches: list[tuple[Layout, Any]] = []
+        self._keyed: list[Collection[Any]] = []
+        self.may_have_changed_keys = False
+        """Whether it has met an instance that can be changed, and is hashed by its value."""
+
+    def refuse_equal_keys(self) -> None:
+        """A set or a dictionary does not notice that its keys are changed, but a reader would merge them. The keys are
+        copied, as a tuple remembers its hash since Python 3.14."""
+        compound = (keys for keys in self._keyed if not ATOMS.issuperset(map(type, keys)))
+        if any(len(set(deepcopy(list(keys)))) < len(keys) for keys in compound):
+            raise TypeError("two keys of a set or a dictionary have become equal: take a key out before you change it")
 
     def lower(self, value: Any, room: int) -> Any:
         kind = type(value)
@@ -200,7 +213,7 @@ class _Writer:
         if (form := FORMS.get(kind)) is not None:
             if isinstance(value, dict) and getattr(value, "__dict__", {}).keys() - {"__orig_class__"}:
                 raise TypeError(f"a {kind.__name__} cannot travel with attributes; make a subclass, or a dataclass")
-            _refuse_equal_keys(value if isinstance(value, dict) else ())
+            self._keyed += [value] if isinstance(value, dict) else []
             return [_TAGS[form.tag], *self._all(list(form.parts(value)), room)], form.is_mutable
         parts = parts_of(value)
         if parts is None:
@@ -210,10 +223,12 @@ class _Writer:
             self._scope.admit(layout)
         if layout is not None and layout.caches:
             self.with_caches.append((layout, value))
-        room -= 1
+        room, before = room - 1, len(self.mutables)
         attributes = parts.attributes and self._dictionary(parts.attributes, room)
         is_mutable = value.is_mutable if isinstance(value, StandIn) else layout is not None and layout.is_mutable
         lowered = [_TAGS[INSTANCE], parts.name, parts.module, is_mutable, attributes, *self._all(parts.base, room)]
+        if layout is not None and (is_mutable or len(self.mutables) > before):
+            self.may_have_changed_keys |= layout.cls.__hash__ not in (None, object.__hash__)
         return lowered, is_mutable
 
     def _all(self, values: Any, room: int) -> Any:
@@ -229,7 +244,7 @@ class _Writer:
             values = value.values()
             lowered = self._all(values, room)
             return value if lowered is values else dict(zip(value, lowered, strict=True))
-        _refuse_equal_keys(value)
+        self._keyed.append(value)
         return [_TAGS[FORMS[dict].tag], *self._all(list(pairs_in_a_row(value)), room)]
 
     def _sorted(self, elements: Collection[Any], room: int) -> list[msgspec.Raw]:
@@ -242,7 +257,7 @@ class _Writer:
                 errors.append(str(error))
         if errors:
             raise TypeError(min(errors))
-        _refuse_equal_keys(elements)
+        self._keyed.append(elements)
         return [msgspec.Raw(one) for one in sorted(written)]
 
     def _element(self, element: Any, room: int) -> bytes:
@@ -254,13 +269,8 @@ class _Writer:
         written, writer = _write(element, self._scope, room)
         self.in_sets += writer.mutables + writer.in_sets
         self.with_caches += writer.with_caches
+        self.may_have_changed_keys |= writer.may_have_changed_keys
         return written
-
-
-def _refuse_equal_keys(keys: Collection[Any]) -> None:
-    """A set or a dictionary does not notice that its keys are changed, but a reader would merge them."""
-    if not ATOMS.issuperset(map(type, keys)) and len(set(iter(keys))) < len(keys):
-        raise TypeError("two keys of a set or a dictionary have become equal: take a key out before you change it")
 
 
 def _fits(value: Any) -> bool:
