@@ -228,7 +228,8 @@ class _Writer:
         is_mutable = value.is_mutable if isinstance(value, StandIn) else layout is not None and layout.is_mutable
         lowered = [_TAGS[INSTANCE], parts.name, parts.module, is_mutable, attributes, *self._all(parts.base, room)]
         if layout is not None and (is_mutable or len(self.mutables) > before):
-            self.may_have_changed_keys |= layout.cls.__hash__ not in (None, object.__hash__)
+            hashed_by: Any = kind.__hash__
+            self.may_have_changed_keys |= hashed_by not in (None, object.__hash__)
         return lowered, is_mutable
 
     def _all(self, values: Any, room: int) -> Any:
