@@ -184,7 +184,7 @@ class _Writer:
         """A set or a dictionary does not notice that its keys are changed, but a reader would merge them. The keys are
         copied, as a tuple remembers its hash since Python 3.14."""
         compound = (keys for keys in self._keyed if not ATOMS.issuperset(map(type, keys)))
-        if any(len(set(deepcopy(list(keys)))) < len(keys) for keys in compound):
+        if any(len(set(map(_copy_of, keys))) < len(keys) for keys in compound):
             raise TypeError("two keys of a set or a dictionary have become equal: take a key out before you change it")
 
     def lower(self, value: Any, room: int) -> Any:
@@ -272,6 +272,13 @@ class _Writer:
         self.with_caches += writer.with_caches
         self.may_have_changed_keys |= writer.may_have_changed_keys
         return written
+
+
+def _copy_of(key: Any) -> Any:
+    try:
+        return deepcopy(key)
+    except TypeError:  # as for a `memoryview`
+        return key
 
 
 def _fits(value: Any) -> bool:
