@@ -217,9 +217,10 @@ class Kernel:
 
 def test_the_second_try_opens_a_file_that_is_replaced_after_its_lookup(run):
     async def try_to_open(kernel, machine):
-        assert await kernel.ask(7, wire.Opcode.LOOKUP, wire.ROOT_NODE, b"name\0") == 0
-        machine.create(b"new")
-        machine.run(op.Rename(op.ROOT, b"new", op.ROOT, b"name"))
+        for _ in range(2):  # the kernel looks a name up anew if it has found another inode than it knew
+            assert await kernel.ask(7, wire.Opcode.LOOKUP, wire.ROOT_NODE, b"name\0") == 0
+            machine.create(b"new")
+            machine.run(op.Rename(op.ROOT, b"new", op.ROOT, b"name"))
         return await kernel.ask(7, wire.Opcode.OPEN, struct.unpack_from("=Q", kernel.result)[0], bytes(8))
 
     async def scenario():

@@ -43,7 +43,6 @@ async def create(job: Job) -> bytes:
     (flags, mode), [name] = _CREATE.unpack_from(job.request.body), job.request.names(_CREATE.size)
     job.open_files.need_room()
     handle, file = await _create(job, name, S_IMODE(mode), flags)
-    job.end_second_try()
     handle.file.seen = file
     return wire.entry(file) + await _hand_over(job, handle, flags)
 
@@ -51,11 +50,12 @@ async def create(job: Job) -> bytes:
 async def _create(job: Job, name: bytes, mode: int, flags: int) -> tuple[Handle, Attributes]:
     """The creation is always exclusive: the kernel checks no permission on a file that it takes for new."""
     creation = op.Create(job.inode, name, mode, is_exclusive=True)
+    is_last_try = job.second_tries.count(job.request.pid)
     for _ in range(TRIES):
         try:
             file = await job.lease.hold_after([creation], op.FOUND, job.author)
         except FileExistsError:
-            if flags & os.O_EXCL or not job.is_second_try:
+            if flags & os.O_EXCL or not is_last_try:
                 raise refusal(errno.EEXIST if flags & os.O_EXCL else errno.ESTALE) from None
         else:
             return new_handle(job, file.inode, flags), file
@@ -84,6 +84,7 @@ async def _hand_over(job: Job, handle: Handle, flags: int) -> bytes:
 
     That cache would cut appends up, guess where they land, and give readers zeros (see `reading`). Other writes have to
     go through it, or a page that a mapping has changed would be written back over them."""
+    job.second_tries.end(job.request.pid)
     if job.is_abandoned:  # the kernel will never release what it has not got
         await job.open_files.remove(handle)
     is_direct = flags & os.O_APPEND or (job.open_files.are_direct and not handle.may_write)

@@ -38,6 +38,7 @@ class Job:
         self.root: Final = volume.root
         self.lease: Final = volume.lease
         self.open_files: Final = volume.open_files
+        self.second_tries: Final = volume.open_files.second_tries
         self._cluster = volume.cluster
         self._notify = notify
         self._epoch = volume.lease.epoch
@@ -62,21 +63,6 @@ class Job:
         request = self.request
         groups = programs.groups_of(request.pid) if request.uid else ()
         return Author(Caller(request.uid, request.gid, groups), self._epoch)
-
-    @property
-    def is_second_try(self) -> bool:
-        """Whether its thread has got ESTALE, so that the kernel goes through the path for the last time (`opening`)."""
-        return self.request.pid in self.open_files.second_tries
-
-    def begin_second_try(self) -> None:
-        """Note that its thread gets ESTALE."""
-        if not self.is_second_try:
-            self.open_files.second_tries.append(self.request.pid)
-
-    def end_second_try(self) -> None:
-        """Note that its thread has reached the end of the path."""
-        if self.is_second_try:
-            self.open_files.second_tries.remove(self.request.pid)
 
     async def ask(self, query: Query[R]) -> R:
         """The result of a query."""

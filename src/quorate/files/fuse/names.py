@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
-from stat import S_IFMT, S_IMODE, S_ISDIR, S_ISLNK, S_ISREG
+from stat import S_IFMT, S_IMODE, S_ISDIR, S_ISREG
 from struct import Struct
 from typing import Final
 
@@ -25,11 +25,9 @@ async def lookup(job: Job) -> bytes:
     [name] = job.request.names()
     unwritten = set(job.open_files.unwritten)
     file = (await job.ask(op.Lookup(job.inode, name))).file
-    if job.is_second_try and not S_ISDIR(file.mode):
+    if not S_ISDIR(file.mode) and job.second_tries.count(job.request.pid):
         handle, file = await open_name(job, name, os.O_RDONLY)
         job.open_files.remove_later(handle)
-        if not S_ISLNK(file.mode):
-            job.end_second_try()
     elif file.inode in unwritten:  # the kernel would take the old size for a truncation
         await job.open_files.flush(file.inode)
         file = await job.ask(op.GetAttributes(file.inode))

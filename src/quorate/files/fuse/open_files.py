@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import errno
-from collections import deque
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
@@ -16,13 +15,13 @@ from quorate.files.fuse.cluster import log
 from quorate.files.fuse.gathering import Author, Batch, Gathered
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.reading import Cache, Extents
+from quorate.files.fuse.second_tries import SecondTries
 from quorate.files.protocol.operations import Opened, Write
 from quorate.files.protocol.results import Attributes
 
 HANDLES_MAX: Final = 65_536
 GATHERED_BYTES_MAX: Final = 32 << 20
 """Above this, in all files together, each write waits for the cluster."""
-_SECOND_TRIES_MAX: Final = 1024
 _KEPT_SECONDS: Final = 5.0
 """So long a file is held after a lookup, for the `open` that may follow."""
 
@@ -73,8 +72,7 @@ class OpenFiles:
         self.unwritten: Final[dict[int, int]] = {}
         """By inode: the bytes that programs have written and the cluster has not answered."""
         self.failed_bytes = 0
-        self.second_tries: Final[deque[int]] = deque(maxlen=_SECOND_TRIES_MAX)
-        """The threads that have got ESTALE."""
+        self.second_tries: Final = SecondTries()
         self._removing: set[asyncio.Task[None]] = set()
         self.waiters = 0
         """How many requests wait for a lock."""

@@ -147,7 +147,7 @@ class Server:
         except OSError as error:
             outcome = error.errno or errno.EIO
             if outcome == errno.ESTALE:
-                job.begin_second_try()
+                job.second_tries.begin(job.request.pid)
         except Exception:  # noqa: BLE001 (a defect must not leave a program waiting)
             log.exception("request-failed")
         finally:
