@@ -44,9 +44,9 @@ class _Transport:
         """Nothing of the handshake is left to write."""
         return 0
 
-    def get_extra_info(self, name: str) -> socket.socket:
-        """The socket."""
-        return self._end
+    def get_extra_info(self, name: str) -> socket.socket | None:
+        """The socket; there is no TLS."""
+        return self._end if name == "socket" else None
 
     def set_protocol(self, protocol: asyncio.BaseProtocol) -> None:
         """Nothing comes by the transport any more."""
