@@ -89,8 +89,11 @@ class Turns:
     def take(self) -> None:
         """Take a turn, if something has come. The event loop calls it whenever a link can be read."""
 
+    def ring(self) -> bool:
+        """Take a turn, as the alarm has rung, and set that again. False: Python has to."""
+
     def take_another(self) -> None:
-        """The same, when `take` has asked the event loop to call it once more."""
+        """`take`, when it has asked the event loop to call it once more."""
 
     def written(self) -> None:
         """The disk has news. The event loop calls it."""
@@ -111,8 +114,8 @@ class Turns:
         """How many turns were taken, and how many of them needed none of Python's rules."""
 
     def begin(self, left_out: int, on_time: int, alarm: int) -> None:
-        """Take the turns from now on. The clock leaves out so many microseconds. Until *on_time* nobody is late. Python
-        takes a turn at *alarm* at the latest."""
+        """Take the turns from now on. The clock leaves out so many microseconds. Until *on_time* nobody is late. The
+        alarm rings at *alarm*."""
 
     def end(self) -> int | None:
         """Python takes the next turn. Returns until when nobody was late; None: Python took the last one too."""

@@ -54,6 +54,20 @@ def test_most_turns_need_no_python(tmp_path: Path) -> None:
     assert seat.failures == []
 
 
+def test_a_timer_needs_no_turn_of_python(tmp_path: Path) -> None:
+    seat = Seat(tmp_path, status_interval_ms=2)
+
+    async def script() -> None:
+        await seat.open_session()
+        peer = seat.replicas[0]
+        before, heard = seat.turns_of_python, len(peer.heard(Status))
+        await eventually(lambda: len(peer.heard(Status)) >= heard + 20)
+        assert seat.turns_of_python - before < 10
+
+    seat.play(script)
+    assert seat.failures == []
+
+
 @pytest.mark.parametrize("durability", ["async", "sync"])
 def test_turns_of_both_kinds_keep_their_order_while_the_disk_is_slow(tmp_path: Path, durability: str) -> None:
     seat = Seat(tmp_path, durability=durability, batches_in_flight=12)

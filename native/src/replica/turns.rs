@@ -60,7 +60,7 @@ struct Calm {
     left_out: i64,
     /// Until then nobody was late.
     on_time: i64,
-    /// Python takes a turn at this time at the latest.
+    /// The alarm rings at this time at the latest.
     alarm: i64,
 }
 
@@ -89,28 +89,25 @@ impl Turns {
     fn take(slf: &Bound<'_, Self>) -> PyResult<()> {
         let (py, this) = (slf.py(), slf.get());
         let began = clocks::monotonic();
-        let calm = this.desk().calm.filter(|calm| began - calm.left_out - calm.on_time <= STANDSTILL);
-        let Some(calm) = calm else { return this.call(py, "wake") };
+        let Some(calm) = this.calm_at(began) else { return this.call(py, "wake") };
         if this.is_behind() {
             let mut sockets = this.sockets.try_borrow_mut(py)?;
             sockets.poll();
             sockets.flush(); // a socket may have room for the rest of something large
             return Ok(());
         }
-        match this.take_turn(py, calm, began) {
-            Ok(None) => this.send(slf),
-            Ok(Some(left)) => {
-                let arguments = (left.frames, left.users, began);
-                this.driver.bind(py).call_method1(intern!(py, "go_on"), arguments).map(|_| ())
-            }
-            Err(error) => {
-                this.call(py, "stop")?; // nothing may be concluded from a state in which a rule is broken
-                Err(error)
-            }
-        }
+        this.take_whole_turn(slf, calm, began, false)
     }
 
-    /// The same, as `take` has wanted to be called once more.
+    /// Takes a turn, as the alarm has rung. False: Python has to take it.
+    fn ring(slf: &Bound<'_, Self>) -> PyResult<bool> {
+        let (this, began) = (slf.get(), clocks::monotonic());
+        let Some(calm) = this.calm_at(began).filter(|_| !this.is_behind()) else { return Ok(false) };
+        let calm = Calm { alarm: i64::MAX, ..calm };
+        this.take_whole_turn(slf, calm, began, true).map(|()| true)
+    }
+
+    /// `take`, which has wanted to be called once more.
     fn take_another(slf: &Bound<'_, Self>) -> PyResult<()> {
         slf.get().desk().is_called = false;
         Turns::take(slf)
@@ -193,8 +190,29 @@ impl Turns {
         self.driver.bind(py).call_method0(method).map(|_| ())
     }
 
+    /// None: Python takes the turns, or has to see that the process stood still.
+    fn calm_at(&self, time: i64) -> Option<Calm> {
+        self.desk().calm.filter(|calm| time - calm.left_out - calm.on_time <= STANDSTILL)
+    }
+
+    /// Takes a turn if something has come or it `is_due`, and has Python do what is left of it.
+    fn take_whole_turn(&self, slf: &Bound<'_, Self>, calm: Calm, began: i64, is_due: bool) -> PyResult<()> {
+        let py = slf.py();
+        match self.take_turn(py, calm, began, is_due) {
+            Ok(None) => self.send(slf),
+            Ok(Some(left)) => {
+                let arguments = (left.frames, left.users, began);
+                self.driver.bind(py).call_method1(intern!(py, "go_on"), arguments).map(|_| ())
+            }
+            Err(error) => {
+                self.call(py, "stop")?; // nothing may be concluded from a state in which a rule is broken
+                Err(error)
+            }
+        }
+    }
+
     /// Returns what is left to Python. None: nothing.
-    fn take_turn<'py>(&self, py: Python<'py>, calm: Calm, began: i64) -> PyResult<Option<Left<'py>>> {
+    fn take_turn<'py>(&self, py: Python<'py>, calm: Calm, began: i64, is_due: bool) -> PyResult<Option<Left<'py>>> {
         let (now, wall) = (began - calm.left_out, clocks::wall());
         let rules = self.rules.get();
         let asked = rules.replica()?.asked;
@@ -203,7 +221,7 @@ impl Turns {
         if !frames.is_empty() || !users.is_empty() {
             return Ok(Some(Left { frames, users }));
         }
-        if !has_come {
+        if !has_come && !is_due {
             return Ok(None);
         }
         let (effects, deadline) = {

@@ -77,7 +77,7 @@ class Node:
         self._colleagues = Colleagues()
         self._newcomers: set[int] = set()
         """The replicas to which a link has opened since the last turn."""
-        self._alarm = Alarm(self._schedule, self._clock.now)
+        self._alarm = Alarm(self._ring, self._clock.now)
         self._deadline: int | None = None
         self._switchboard = switchboard
         """The compiled links. With them a turn follows at once on the reading, and what it sends leaves at its end."""
@@ -149,6 +149,10 @@ class Node:
     def set_alarm(self, deadline: int) -> None:
         """Take a turn at this time at the latest."""
         self._alarm.set(deadline)
+
+    def _ring(self) -> None:
+        if not (isinstance(self._driver, CompiledDriver) and self._driver.turns.ring()):
+            self._schedule()
 
     def _schedule(self) -> None:
         if self._call_soon is not None and not self._is_turn_due:
