@@ -81,6 +81,12 @@ class _Service(ObjectsService):
         self._served = None
         self._note_force(0)
 
+    def allow_patches(self) -> None:
+        """What has changed in a class between two calls is the test's doing, and no reason to refuse the next one."""
+        for kind in self._kinds.values():
+            if kind.class_values and kind.class_values.have_changed():
+                kind.class_values.note()
+
 
 class _Replica:
     """What all clients of a `LocalCluster` share: the state and the clock."""
@@ -100,6 +106,7 @@ class _Replica:
 
     def ask(self, client: bytes, operation: bytes, only_reads: bool) -> bytes:
         """The answer to an operation."""
+        self.service.allow_patches()
         context = Context(client, 0, b"", 0, state_format=self.state_format)
         answer = self.service.query(operation, context) if only_reads else None
         return self.service.execute(operation, self._next_context(client)) if answer is None else answer
@@ -144,6 +151,7 @@ class _Replica:
         return True
 
     def _tick(self) -> None:
+        self.service.allow_patches()
         self.service.tick(self._next_context(b""))
         failures, self._failures[:] = self._failures[:], []
         for title, error in failures:

@@ -1,10 +1,15 @@
 """A value of the class itself is never changed, even if it cannot be stored or compared."""
 
+import sys
+
 import pytest
 
 import quorate
+from objects.conftest import Replica
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
 from quorate.objects.classes import kind_of
+from quorate.services.loading import load_service
+from quorate.testing import LocalCluster
 
 HELPERS = """
 import itertools, logging, random, re, sys, types, typing
@@ -61,6 +66,7 @@ THROUGH_THE_CLASS = [
     ("int = 0", "self.__class__.x = 5"),
     ("int = 0", "self._next()"),
     ("int = 0", "del Account.x"),
+    ("int = 0", "setattr(Account, 'x', 1)"),
     ("list[int] = []", "Account.x.append(1)"),
     ("list[int] = []", "type(self).x += [1]"),
     ("dict[str, list[int]] = {'a': []}", "held = Account.x['a']; held.append(1)"),
@@ -98,7 +104,7 @@ def test_a_class_that_changes_its_fields_through_self_is_not_watched():
             self.notes.append(to)
             return quorate.open_object(Account, to).balance + Account.limit
 
-    assert not kind_of(Account).class_values
+    assert kind_of(Account).class_values._watched == []
 
 
 @pytest.mark.parametrize(
@@ -113,3 +119,87 @@ def test_a_container_is_not_taken_for_a_default_with_ways_of_its_own(bank_of, fi
 def test_an_attribute_that_is_no_field_cannot_be_slipped_in(bank_of, field):  # noqa: F811
     with pytest.raises(AttributeError, match="Account has no field 'nick'"):
         bank_of(field)["a"].do("self.__dict__.update(nick=1)")
+
+
+SHOP = """
+import quorate
+@quorate.replicated
+class Shop:
+    RULES = {{}}
+    total: int = 0
+    def look(self) -> int:
+        return len(Shop.RULES) + hasattr(Shop, "last")
+    def change(self) -> None:
+        {0}
+@quorate.replicated
+class Other:
+    def change(self) -> None:
+        {0}
+"""
+
+
+@pytest.mark.parametrize("caller", ["Shop", "Other"])
+@pytest.mark.parametrize(
+    "change", ["import rules", "from plugins import rules", "Shop.RULES[1] = 1", "Shop.last = getattr(Shop, 'last', 0)"]
+)
+def test_a_refusal_does_not_depend_on_what_the_process_has_done_before(tmp_path, monkeypatch, caller, change):
+    """Or a replica that has restarted would answer otherwise than the others."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    (tmp_path / "plugins").mkdir()
+    (tmp_path / "plugins" / "__init__.py").touch()
+    for folder in (tmp_path, tmp_path / "plugins"):
+        (folder / "rules.py").write_text("from rule_shop import Shop\nShop.RULES['tax'] = 20")
+    (tmp_path / "rule_shop.py").write_text("import plugins" + SHOP.format(change))
+    replica = Replica()
+    try:
+        vars(replica).update(service=load_service("rule_shop"))
+        shop = sys.modules["rule_shop"]
+        for _ in range(2):
+            with pytest.raises(TypeError, match=r"Shop\.\w+ is no field"):
+                replica.open(getattr(shop, caller), "a").change()
+            assert replica.open(shop.Shop, "a").look() == 0
+    finally:
+        for name in ("rule_shop", "rules", "plugins", "plugins.rules"):
+            sys.modules.pop(name, None)
+
+
+def test_a_default_may_be_set_below_the_class(bank_of):  # noqa: F811
+    bank = bank_of("fee: int = 0")
+    bank.switch(
+        "fee: int = 0",
+        HEAD.replace("@quorate.replicated", "@lambda cls: setattr(cls, 'fee', 4) or cls\n@quorate.replicated"),
+    )
+    assert bank["a"].show("self.fee") == "4"
+
+
+def test_opening_an_object_makes_no_subclass_that_the_program_hears_of():
+    class Money:
+        def __init_subclass__(cls, code):
+            cls.code = code
+
+    @quorate.replicated
+    class Euros(Money, code="EUR"):
+        amount: int = 0
+
+    assert Replica(Euros).open(Euros, "a").code == "EUR"
+
+
+def test_a_test_may_patch_a_constant_of_the_class(monkeypatch):
+    @quorate.replicated
+    class Till:
+        FEES = {"card": 1}  # noqa: RUF012 - a constant
+
+        def fee(self, *, changes: bool = False) -> int:
+            self.FEES["card"] += changes
+            return self.FEES["card"]
+
+    with LocalCluster(Till) as cluster:
+        till = cluster.open(Till, "a")
+        assert till.fee() == 1
+        with monkeypatch.context() as patched:
+            patched.setitem(Till.FEES, "card", 2)
+            assert till.fee() == 2
+        assert till.fee() == 1
+        with pytest.raises(TypeError, match="is no field"):
+            till.fee(changes=True)

@@ -11,6 +11,7 @@ from types import CodeType, FunctionType
 from typing import Any, Final, NamedTuple
 
 _CHANGING: Final = ("STORE_ATTR", "DELETE_ATTR")
+_ANY: Final = "*"
 _READING: Final = ("LOAD_ATTR", "LOAD_METHOD")
 
 
@@ -23,6 +24,10 @@ class Attributes(NamedTuple):
     """As in `x.name = ...` and `x.name += ...`."""
     used_elsewhere: frozenset[str]
     """Also as in `x.name`."""
+
+    def may_assign_any(self) -> bool:
+        """Whether the code assigns to names that it computes."""
+        return _ANY in self.assigned
 
 
 def attributes_in(definitions: Iterable[Any], modules: Collection[str]) -> Attributes:
@@ -54,6 +59,8 @@ def _attributes_of(code: CodeType) -> Attributes:
             used_elsewhere.add(step.argval)
             if is_updated or step.opname in _CHANGING:
                 assigned_elsewhere.add(step.argval)
+    if not {"setattr", "delattr"}.isdisjoint(code.co_names):
+        assigned.add(_ANY)
     return Attributes(frozenset(assigned), frozenset(assigned_elsewhere), frozenset(used_elsewhere))
 
 

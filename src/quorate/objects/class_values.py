@@ -3,8 +3,9 @@ not change them."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
-from contextlib import suppress
+import sys
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import ExitStack, suppress
 from copy import deepcopy
 from io import IOBase
 from random import Random
@@ -21,7 +22,7 @@ _HAS_STATE: Final = (
 )
 _IS_DATA: Final = (
     "{cls}.{name} is no field, and would not be stored: annotate it, `{name}: {type} = ...`, without `ClassVar`, and "
-    "use it as `self.{name}`"
+    "use it as `self.{name}`; or, if an import changes it, move that to the top of the module"
 )
 _IS_DEFAULT: Final = (
     "{cls}.{name} is only the default of a field, and would not be stored: use `self.{name}`, or keep what all objects "
@@ -47,33 +48,69 @@ class ClassValues:
 
     def __init__(self, cls: type, fields: Collection[str], names: dict[str, Any], modules: Collection[str]) -> None:
         self._cls, self._fields, self._modules = cls, fields, modules
-        self._watched: Final[list[_Watched]] = []
-        found = attributes_in([*cls.__mro__, *names.values()], modules)
-        for base in cls.__mro__:
+        self._unimported: Final = [name for name in modules if name not in sys.modules]
+        self._found: Final = attributes_in([*cls.__mro__, *names.values()], modules)
+        self.note()
+
+    def note(self) -> None:
+        """Take the values as they are now for those that have to stay."""
+        found, may_assign_any = self._found, self._found.may_assign_any()
+        self._watched: list[_Watched] = []
+        self._names = set(vars(self._cls))
+        for base in self._cls.__mro__:
             for name, value in vars(base).items():
-                if not name.startswith("__") and (name not in fields or name in found.used_elsewhere):
-                    assigned = found.assigned_elsewhere if name in fields else found.assigned
+                is_field = name in self._fields
+                if not name.startswith("__") and (not is_field or may_assign_any or name in found.used_elsewhere):
+                    is_assigned = may_assign_any or name in (found.assigned_elsewhere if is_field else found.assigned)
                     with suppress(Exception):  # its parts are any objects of the user's
-                        self._watch(base, name, value, is_assigned=name in assigned)
+                        self._watch(base, name, value, is_assigned=is_assigned)
 
     def __bool__(self) -> bool:
-        return bool(self._watched)
+        return bool(self._watched or self._found.assigned_elsewhere or self._found.may_assign_any())
 
     def copies_of_defaults(self) -> dict[str, Any]:
         """By name the defaults that a method could change in place, as they are before any does."""
         own = (one for one in self._watched if one.name in self._fields and codec.may_change(one.copy))
         return {one.name: one.copy for one in own if getattr(self._cls, one.name) is vars(one.owner)[one.name]}
 
+    def have_changed(self) -> bool:
+        """Whether a method has changed or added one."""
+        return bool(self._added()) or any(map(self._has_changed, self._watched))
+
     def refuse_changes(self) -> None:
-        """If a method has changed one, put it back and raise TypeError."""
+        """If so, put it back and raise TypeError."""
         changed = [one for one in self._watched if self._has_changed(one)]
+        added = self._added()
+        if not changed and not added:
+            return
+        self._put_back(changed, added)
+        if changed:
+            name, value = changed[0].name, changed[0].copy
+            text = _IS_DEFAULT if name in self._fields else _IS_DATA if changed[0].state is value else _HAS_STATE
+        else:
+            (name, value), text = next(iter(added.items())), _IS_DATA
+        raise TypeError(text.format(cls=self._cls.__name__, name=name, type=type(value).__name__))
+
+    def _added(self) -> dict[str, Any]:
+        own = vars(self._cls)
+        if len(own) == len(self._names):
+            return {}
+        return {name: own[name] for name in sorted(own.keys() - self._names) if not name.startswith("__")}
+
+    def _put_back(self, changed: list[_Watched], added: Collection[str]) -> None:
+        """The change may be the work of a module that a method has imported. That has to run again next time, as it
+        would at a replica that has restarted."""
         for one in changed:
             setattr(one.owner, one.name, self._copy_of(one.copy))
             for heir in (heir for heir in one.heirs if one.name in vars(heir)):
                 delattr(heir, one.name)
-        for one in changed:
-            text = _IS_DEFAULT if one.name in self._fields else _IS_DATA if one.state is one.copy else _HAS_STATE
-            raise TypeError(text.format(cls=self._cls.__name__, name=one.name, type=type(one.copy).__name__))
+        for name in (name for name in added if name in vars(self._cls)):
+            delattr(self._cls, name)
+        for name in self._unimported:
+            package, _, last = name.rpartition(".")
+            module = sys.modules.pop(name, None)
+            if module is not None and getattr(sys.modules.get(package), "__dict__", {}).get(last) is module:
+                delattr(sys.modules[package], last)
 
     def _has_changed(self, one: _Watched) -> bool:
         is_hidden = any(one.name in vars(heir) for heir in one.heirs)
@@ -109,6 +146,14 @@ class ClassValues:
         if is_plain and hasattr(value, "__dict__") and not callable(value) and _is_data(value):
             return cls, {name: self._state_of(part) for name, part in vars(value).items()}
         return value
+
+
+def refuse_changes(of_classes: Sequence[ClassValues]) -> None:
+    """`ClassValues.refuse_changes` for all classes of a service, as a method may change another class than its own."""
+    if any(map(ClassValues.have_changed, of_classes)):
+        with ExitStack() as each:  # all are put back, also after one has raised
+            for values in of_classes:
+                each.callback(values.refuse_changes)
 
 
 def _is_data(value: Any) -> bool:

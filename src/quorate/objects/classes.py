@@ -171,8 +171,8 @@ class Kind:
     def __init__(self, cls: type) -> None:
         self.cls: Final = cls
         self.fields: Final = _fields_of(cls)
-        self.defaults: Final = {name: _default_of(cls, name) for name in self.fields}
-        """What makes the default of each field."""
+        for name in self.fields:
+            _default_of(cls, name)  # one that is missing shows at the class statement
         self.is_built_in: Final = cls.__module__ == "quorate.batteries"
         self.name: Final = f"quorate.{cls.__name__}" if self.is_built_in else cls.__name__
         """How calls name the class. Those that come with Quorate do not clash with the user's."""
@@ -184,6 +184,11 @@ class Kind:
         """Its migrations: under "" that of the object, and under a field's name that of its entries."""
         self.names: Final[dict[str, Any]] = getattr(sys.modules.get(cls.__module__), "__dict__", {})
         """Those of its module."""
+
+    @cached_property
+    def defaults(self) -> dict[str, Callable[[], Any]]:
+        """What makes the default of each field. The module may have set it below the class."""
+        return {name: _default_of(self.cls, name) for name in self.fields}
 
     @cached_property
     def hints(self) -> dict[str, Any]:
@@ -398,7 +403,7 @@ def no_field(cls: type, name: str) -> AttributeError:
 
 def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
     """What sets a field of an object. It runs whenever a method changes something, so it is short."""
-    cls, fields = kind.cls, kind.defaults
+    cls, fields = kind.cls, frozenset(kind.fields)
 
     def set_field(self: Any, name: str, value: Any) -> None:
         if name in (fields if type(self) is cls else kind_of(type(self)).defaults):

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 from quorate.nesting import call_nested
 from quorate.objects.calls import Call
-from quorate.objects.class_values import ClassValues
+from quorate.objects.class_values import ClassValues, refuse_changes
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.hints import Scalar, Type
 from quorate.objects.served import Served
@@ -60,7 +60,7 @@ class DirectHost:
 def plans_of(served: Served) -> dict[str, dict[str, Plan]]:
     """By the names of their classes and their own, the methods that can be called directly."""
     simple = (one for one in served.classes.values() if _are_simple(one.kind.types.values()))
-    return {one.kind.name: _plans(one) for one in simple if served.is_the_only_one(one)}
+    return {one.kind.name: _plans(one, served.class_values) for one in simple if served.is_the_only_one(one)}
 
 
 def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
@@ -69,7 +69,7 @@ def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
     return is_one_method and _are_simple(served.named(calls[0].kind).kind.types.values())
 
 
-def _plans(stored: StoredClass) -> dict[str, Plan]:
+def _plans(stored: StoredClass, watched: Sequence[ClassValues]) -> dict[str, Plan]:
     fields, plans = [(name, one.hint) for name, one in stored.kind.types.items()], {}
     for name, method in stored.kind.methods.items():
         if _are_simple(method.types.values()) and not (
@@ -79,17 +79,17 @@ def _plans(stored: StoredClass) -> dict[str, Plan]:
             parameters = [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
             row = stored.kind.cls, f"{stored.name}/", stored.header, fields
             function = partial(call_nested, method.function)
-            if stored.kind.class_values and not stored.is_lenient:
-                function = partial(_call_watched, stored.kind.class_values, function)
+            if watched and not stored.kind.is_built_in:
+                function = partial(_call_watched, watched, function)
             plans[name] = Plan(*row, function, parameters, method.write_result, method.only_reads)
     return plans
 
 
-def _call_watched(values: ClassValues, function: Callable[..., Any], *arguments: Any) -> Any:
+def _call_watched(watched: Sequence[ClassValues], function: Callable[..., Any], *arguments: Any) -> Any:
     try:
         return function(*arguments)
     finally:
-        values.refuse_changes()
+        refuse_changes(watched)
 
 
 def _are_simple(types: Iterable[Type]) -> bool:

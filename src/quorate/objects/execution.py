@@ -7,14 +7,14 @@ raises changes nothing, and what a method keeps elsewhere is no part of the stat
 from __future__ import annotations
 
 import inspect
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 from quorate.core.ports import Context
-from quorate.objects import calls, codec, timers
+from quorate.objects import calls, class_values, codec, timers
 from quorate.objects.calls import Call
-from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, Kind, unassigned
+from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.hints import ANY
 from quorate.objects.methods import Method
@@ -85,7 +85,6 @@ class Execution:
         self._changes = 0
         """How many changes the rows would have if the method had made none."""
         self._is_migrating = False
-        self._with_class_values: list[Kind] = []
         self._timer_arguments: list[dict[str, Any]] = []
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
 
@@ -147,8 +146,8 @@ class Execution:
         finally:
             if len(self._used) > 1:
                 self._note_assignments()
-            if self._with_class_values:
-                self._refuse_changed_class_values()
+            if self._served.class_values and not stored.kind.is_built_in:
+                class_values.refuse_changes(self._served.class_values)
         if method.only_reads:
             if self._has_changed():
                 self._refuse_changed_module_values(stored, None)
@@ -176,16 +175,9 @@ class Execution:
             used.is_unassigned &= id(used.loaded.instance) in unassigned
             unassigned.discard(id(used.loaded.instance))
 
-    def _refuse_changed_class_values(self) -> None:
-        with ExitStack() as each:  # all are put back, also after one has raised
-            for kind in self._with_class_values:
-                each.callback(kind.class_values.refuse_changes)
-
     def _use(self, stored: StoredClass, name: str, *, is_stored: bool = False) -> Any:
         key, rows = stored.key_of(name), self._rows
         if key not in self._used:
-            if stored.kind.class_values and not stored.is_lenient and stored.kind not in self._with_class_values:
-                self._with_class_values.append(stored.kind)
             row = rows.get(key)
             loaded = stored.load(rows, key, None) if row is None else self._up_to_date(stored, key, row)
             for field in stored.kind.tokens if row is None else ():

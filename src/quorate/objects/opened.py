@@ -324,7 +324,16 @@ def _class_of(cls: type[Any], types: tuple[Any, ...]) -> tuple[type[Any], Kind, 
     names |= {"__repr__": _describe, "__str__": _describe, "__eq__": _is_the_same, "__hash__": _hash}
     names["__setattr__"] = _setter_of(cls, remote)
     scope = OpenScope([*with_their_fields(classes_of(given.values())), *kind.classes]) if given else kind.scope
-    return type(cls.__name__, (cls,), names), kind, scope
+    return type(cls.__name__, (_Unannounced, cls), names), kind, scope
+
+
+class _Unannounced:
+    """Keeps the user's `__init_subclass__` from running for the subclass that stands for an object in a cluster."""
+
+    __slots__ = ()
+
+    def __init_subclass__(cls) -> None:
+        pass
 
 
 def _remote(method: Method) -> Callable[..., Any]:

@@ -41,6 +41,9 @@ class Served:
                 history = catalogue.classes[name]
                 stored = StoredClass(kind, name, history, history.level, self.scope, self._in_version, is_lenient)
             self.classes[name] = stored
+        own = (kind.class_values for kind in kinds.values() if not (kind.is_built_in or is_lenient))
+        self.class_values: Final = [values for values in own if values]
+        """Those that have to be looked at after each method of the user's."""
         self._by_class: Final = {
             one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
         }
