@@ -38,7 +38,7 @@ def attributes_in(definitions: Iterable[Any], modules: Collection[str]) -> Attri
     members = [one.__func__ if type(one) in (staticmethod, classmethod) else one for one in members]
     members += [part for one in members if type(one) is property for part in (one.fget, one.fset)]
     functions = [inspect.unwrap(one) for one in (*own, *members) if type(one) is FunctionType]
-    codes = [one.__code__ for one in functions if type(one) is FunctionType]
+    codes = [one.__code__ for one in functions if type(one) is FunctionType and one.__module__ in modules]
     for code in codes:
         codes += [one for one in code.co_consts if isinstance(one, CodeType)]
     found = [_attributes_of(code) for code in codes]
