@@ -505,3 +505,11 @@ def _answers(fs):
     with suppress(RequestFailed):
         return fs.exists("/")
     return False
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-32", "utf-8-sig"])
+def test_text_has_one_byte_order_mark(fs, encoding):
+    for mode in "wa":
+        with fs.open("/marked", mode, encoding=encoding) as file:
+            file.write("x")
+    assert fs.cat_file("/marked") == "xx".encode(encoding)

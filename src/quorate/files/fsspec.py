@@ -439,6 +439,11 @@ class _Writer(AbstractBufferedFile):  # type: ignore[misc]
             self.discard()
         self.close()
 
+    def seekable(self) -> bool:
+        """Only `tell` works. But unless this says yes, Python's text layer does not ask where the file begins: it
+        leaves out the byte order mark of UTF-16, and repeats that of UTF-8 in an append."""
+        return True
+
     def write(self, data: Any) -> int:
         view = memoryview(data)
         view = view.cast("B") if view.c_contiguous and view.nbytes else memoryview(view.tobytes())
