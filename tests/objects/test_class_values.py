@@ -22,6 +22,7 @@ CHANGED = {
     "(n for n in range(9))": "next(self.x)",
     "random.Random(1)": "self.x.random()",
     "types.SimpleNamespace(last=0)": "self.x.last += 1",
+    "{'a': 1, 'b': 2}": "self.x['a'] = self.x.pop('a')",
     "Ids(0)": "self.x.last += 1",
     "Ids([])": "self.x.last.append(1)",
     "Ids(Ids(0))": "self.x.last.last = 1",
@@ -123,12 +124,14 @@ def test_an_attribute_that_is_no_field_cannot_be_slipped_in(bank_of, field):  # 
 
 SHOP = """
 import quorate
+SHARED = {{}}
 @quorate.replicated
 class Shop:
-    RULES = {{}}
+    RULES = SHARED
+    LAST = 0
     total: int = 0
     def look(self) -> int:
-        return len(Shop.RULES) + hasattr(Shop, "last")
+        return len(Shop.RULES) + hasattr(Shop, "last") + Shop.LAST
     def change(self) -> None:
         {0}
 @quorate.replicated
@@ -140,7 +143,15 @@ class Other:
 
 @pytest.mark.parametrize("caller", ["Shop", "Other"])
 @pytest.mark.parametrize(
-    "change", ["import rules", "from plugins import rules", "Shop.RULES[1] = 1", "Shop.last = getattr(Shop, 'last', 0)"]
+    "change",
+    [
+        "import rules",
+        "import shared_rules",
+        "import rule_ids; rule_ids.count(Shop)",
+        "from plugins import rules",
+        "Shop.RULES[1] = 1",
+        "Shop.last = getattr(Shop, 'last', 0)",
+    ],
 )
 def test_a_refusal_does_not_depend_on_what_the_process_has_done_before(tmp_path, monkeypatch, caller, change):
     """Or a replica that has restarted would answer otherwise than the others."""
@@ -150,6 +161,8 @@ def test_a_refusal_does_not_depend_on_what_the_process_has_done_before(tmp_path,
     (tmp_path / "plugins" / "__init__.py").touch()
     for folder in (tmp_path, tmp_path / "plugins"):
         (folder / "rules.py").write_text("from rule_shop import Shop\nShop.RULES['tax'] = 20")
+    (tmp_path / "shared_rules.py").write_text("import rule_shop\nrule_shop.SHARED['tax'] = 20")
+    (tmp_path / "rule_ids.py").write_text("def count(cls): cls.LAST += 1")
     (tmp_path / "rule_shop.py").write_text("import plugins" + SHOP.format(change))
     replica = Replica()
     try:
@@ -160,7 +173,7 @@ def test_a_refusal_does_not_depend_on_what_the_process_has_done_before(tmp_path,
                 replica.open(getattr(shop, caller), "a").change()
             assert replica.open(shop.Shop, "a").look() == 0
     finally:
-        for name in ("rule_shop", "rules", "plugins", "plugins.rules"):
+        for name in ("rule_shop", "rule_ids", "shared_rules", "rules", "plugins", "plugins.rules"):
             sys.modules.pop(name, None)
 
 
@@ -203,3 +216,15 @@ def test_a_test_may_patch_a_constant_of_the_class(monkeypatch):
         assert till.fee() == 1
         with pytest.raises(TypeError, match="is no field"):
             till.fee(changes=True)
+
+
+def test_a_class_may_hold_an_object_of_itself():
+    @quorate.replicated
+    class Money:
+        cents: int = 0
+
+        def is_zero(self) -> bool:
+            return self.cents == Money.ZERO.cents
+
+    Money.ZERO = Money()
+    assert Replica(Money).open(Money, "a").is_zero()

@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 from quorate.objects import codec
 from quorate.objects.assignments import attributes_in
 from quorate.objects.instances import layout_of
+from quorate.objects.module_values import Snapshot
 
 _HAS_STATE: Final = (
     "{cls}.{name} is no field, and its state would not be stored: keep that in a field, such as `last_id: int = 0`, "
@@ -34,6 +35,9 @@ _DELETED: Final = object()
 class _Watched(NamedTuple):
     owner: type
     name: str
+    value: Any
+    parts: Snapshot
+    """The module may refer to them too, so a copy in their place would not do."""
     copy: Any
     state: Any
     """That of the copy."""
@@ -48,17 +52,19 @@ class ClassValues:
 
     def __init__(self, cls: type, fields: Collection[str], names: dict[str, Any], modules: Collection[str]) -> None:
         self._cls, self._fields, self._modules = cls, fields, modules
-        self._unimported: Final = [name for name in modules if name not in sys.modules]
+        self._unimported = [name for name in modules if name not in sys.modules]
         self._found: Final = attributes_in([*cls.__mro__, *names.values()], modules)
+        self._may_assign_any: Final = self._found.may_assign_any() or bool(self._unimported)
+        """What a module does is not known until a method has imported it."""
         self.note()
 
     def note(self) -> None:
         """Take the values as they are now for those that have to stay."""
-        found, may_assign_any = self._found, self._found.may_assign_any()
+        found, may_assign_any = self._found, self._may_assign_any
         self._watched: list[_Watched] = []
         self._names = set(vars(self._cls))
         for base in self._cls.__mro__:
-            for name, value in vars(base).items():
+            for name, value in list(vars(base).items()):
                 is_field = name in self._fields
                 if not name.startswith("__") and (not is_field or may_assign_any or name in found.used_elsewhere):
                     is_assigned = may_assign_any or name in (found.assigned_elsewhere if is_field else found.assigned)
@@ -66,7 +72,7 @@ class ClassValues:
                         self._watch(base, name, value, is_assigned=is_assigned)
 
     def __bool__(self) -> bool:
-        return bool(self._watched or self._found.assigned_elsewhere or self._found.may_assign_any())
+        return bool(self._watched or self._found.assigned_elsewhere or self._may_assign_any)
 
     def copies_of_defaults(self) -> dict[str, Any]:
         """By name the defaults that a method could change in place, as they are before any does."""
@@ -77,8 +83,13 @@ class ClassValues:
         """Whether a method has changed or added one."""
         return bool(self._added()) or any(map(self._has_changed, self._watched))
 
+    def keep_imports(self) -> None:
+        """The modules that methods have imported so far have changed no class, and need never run again."""
+        if self._unimported:
+            self._unimported = [name for name in self._unimported if name not in sys.modules]
+
     def refuse_changes(self) -> None:
-        """If so, put it back and raise TypeError."""
+        """If one has changed, put it back and raise TypeError."""
         changed = [one for one in self._watched if self._has_changed(one)]
         added = self._added()
         if not changed and not added:
@@ -101,7 +112,8 @@ class ClassValues:
         """The change may be the work of a module that a method has imported. That has to run again next time, as it
         would at a replica that has restarted."""
         for one in changed:
-            setattr(one.owner, one.name, self._copy_of(one.copy))
+            one.parts.put_back()
+            setattr(one.owner, one.name, one.value if self._is_in(one.state, one.value) else self._copy_of(one.copy))
             for heir in (heir for heir in one.heirs if one.name in vars(heir)):
                 delattr(heir, one.name)
         for name in (name for name in added if name in vars(self._cls)):
@@ -122,13 +134,12 @@ class ClassValues:
             copy = self._copy_of(value)
             state = self._state_of(copy)
             if (has_state and copy is value) or self._is_in(state, value):
-                heirs = self._cls.__mro__[: self._cls.__mro__.index(owner)]
-                self._watched.append(
-                    _Watched(owner, name, copy, state, [one for one in heirs if name not in vars(one)])
-                )
+                heirs = [one for one in self._cls.__mro__[: self._cls.__mro__.index(owner)] if name not in vars(one)]
+                self._watched.append(_Watched(owner, name, value, _parts_of(value), copy, state, heirs))
 
     def _is_in(self, state: Any, value: Any) -> bool:
-        return bool(self._state_of(value) == state)
+        is_reordered = type(value) is dict and type(state) is dict and list(value) != list(state)
+        return not is_reordered and bool(self._state_of(value) == state)
 
     def _copy_of(self, value: Any) -> Any:
         """An iterator cannot be copied, and counts as changed anyway."""
@@ -154,6 +165,16 @@ def refuse_changes(of_classes: Sequence[ClassValues]) -> None:
         with ExitStack() as each:  # all are put back, also after one has raised
             for values in of_classes:
                 each.callback(values.refuse_changes)
+    for values in of_classes:
+        values.keep_imports()
+
+
+def _parts_of(value: Any) -> Snapshot:
+    """All that `deepcopy` would copy of it."""
+    copied: dict[int, Any] = {}
+    with suppress(TypeError):  # as for a generator
+        deepcopy(value, copied)
+    return Snapshot(copied.get(id(copied), ()))
 
 
 def _is_data(value: Any) -> bool:

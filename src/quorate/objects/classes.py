@@ -427,6 +427,8 @@ def _setter_of(kind: Kind) -> Callable[[Any, str, Any], None]:
     found = (vars(base).get(_OWN_SETTER) or vars(base).get("__setattr__") for base in cls.__mro__[:-1])
     own: Any = next((one for one in found if one is not None and one.__module__ != __name__), None)
     setattr(cls, _OWN_SETTER, own)
+    if own is None and any(inspect.isdatadescriptor(inspect.getattr_static(cls, name)) for name in fields):
+        own = object.__setattr__  # it asks the descriptor
     return set_field if own is None else set_by_its_own
 
 

@@ -12,7 +12,7 @@ from copy import deepcopy
 from decimal import Decimal
 from enum import Enum, Flag
 from functools import cache, cached_property, partial, reduce
-from inspect import isbuiltin
+from inspect import isbuiltin, isdatadescriptor
 from operator import or_
 from pathlib import PurePath
 from types import MemberDescriptorType
@@ -93,7 +93,10 @@ class Layout:
             *self._slots,
             *self.fields,
         }
-        self._attributes: Final = {} if base is tuple else self.fields | (_OF_PYDANTIC if is_model(cls) else {})
+        managed = {name for name in own - {*self._slots} if isdatadescriptor(members[name])}
+        self.plain_fields: Final = {name: make for name, make in self.fields.items() if name not in managed}
+        """Not those of a descriptor or a property, which may keep them under any name."""
+        self._attributes: Final = {} if base is tuple else self.plain_fields | (_OF_PYDANTIC if is_model(cls) else {})
 
     def take_apart(self, value: Any) -> Parts:
         """The parts of an instance. Equal ones have their attributes in equal order."""
@@ -107,7 +110,7 @@ class Layout:
             found = found | {name: getattr(value, name) for name in self._slots if hasattr(value, name)}
         attributes = {name: found[name] for name in self._attributes if name in found}
         if len(attributes) != len(self._attributes):
-            self._refuse_unset(value, [name for name in self.fields if name not in found])
+            self._refuse_unset(value, [name for name in self.plain_fields if name not in found])
         if len(attributes) != len(found):
             attributes |= {name: found[name] for name in sorted(found) if name not in self._left_out}
         if FIELDS_SET in attributes:  # frozen, so that a frozen model has nothing mutable in it

@@ -44,6 +44,22 @@ def _has_changed(value: Any, parts: list[Any]) -> bool:
     return now != parts if isinstance(value, set) else len(now) != len(parts) or any(map(operator.is_not, now, parts))
 
 
+class Snapshot:
+    """Some mutable values as they are now. They can be put back in place, where all who refer to them see it."""
+
+    def __init__(self, values: Iterable[Any]) -> None:
+        self._parts: list[tuple[Any, list[Any]]] = []
+        for value in values:
+            with suppress(TypeError):  # it has slots, or is immutable
+                self._parts.append((value, _parts_of(value)))
+
+    def put_back(self) -> None:
+        """Undo all changes since."""
+        for value, parts in self._parts:
+            if _has_changed(value, parts):
+                _put_back(value, parts)
+
+
 class ModuleValues:
     """The mutable values among the names of some modules, at any depth, as they were when this was made."""
 
