@@ -177,6 +177,15 @@ def test_wrong_options_name_the_remedy(rig):
         fsspec.filesystem("quorate", client=rig.client, volume="none").ls("/")
 
 
+def test_a_directory_that_another_upload_has_just_made_is_merged(fs):
+    directory, file = fs._volume.locate_new(b"/directory"), fs._volume.locate_new(b"/file")
+    fs.mkdir("directory")
+    fs.touch("file")
+    assert directory.make_directory().is_directory
+    with pytest.raises(FileExistsError):
+        file.make_directory()
+
+
 def test_threads_append_and_make_the_same_directories(fs):
     def work(number):
         for line in range(3):

@@ -195,7 +195,14 @@ class Remote:
 
     def make_directory(self) -> Self:
         if self.file is None:
-            return self.make_new_directory(S_IRWXU)
+            try:
+                return self.make_new_directory(S_IRWXU)
+            except FileExistsError:  # another program may have made it meanwhile
+                with about(self.path):
+                    made = replace(self, file=_find(self.connection, self.directory, self.name))
+                if not made.is_directory:
+                    raise
+                return made.make_directory()
         if self.file.mode & S_IRWXU != S_IRWXU:
             self.change(op.SetAttributes(FOUND, mode=S_IMODE(self.file.mode) | S_IRWXU))
         return self
