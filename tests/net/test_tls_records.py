@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import os
 import ssl
 import warnings
@@ -299,6 +300,7 @@ def files_closed_in_a_child_by(action: Callable[[], None]) -> int:
         child = os.fork()
     if child == 0:
         closed = 0
+        gc.disable()  # it would close files that other tests have left
         try:
             before = len(list(Path("/proc/self/fd").iterdir()))
             action()

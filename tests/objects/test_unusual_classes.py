@@ -1,5 +1,6 @@
 """Classes and methods that are written in less usual ways behave as in plain Python, or are refused."""
 
+import gc
 import os
 import random
 import sys
@@ -11,6 +12,7 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from enum import Enum
 from functools import cached_property, wraps
+from types import SimpleNamespace
 from typing import Any
 from uuid import uuid4
 
@@ -21,6 +23,7 @@ from objects.conftest import Replica
 from quorate.objects import codec
 from quorate.objects.hints import type_of
 from quorate.objects.scopes import OpenScope
+from quorate.objects.validation import validate
 
 MISSING = object()
 
@@ -272,6 +275,28 @@ def test_a_check_is_repeated_as_far_as_all_replicas_agree_on_it(source):
     with pytest.raises(ValueError, match="no time is negative"):
         desk.book(booking)
     assert sys.getprofile() is None
+
+
+def test_a_collection_of_garbage_is_not_taken_for_a_part_of_a_check():
+    """Its callbacks and finalizers may read the clock, and it runs at another moment at each replica."""
+
+    def look_at_the_clock(*_):
+        time.monotonic()
+
+    def check(_):
+        kept = [[] for _ in range(1000)]
+        time.time()
+        raise ValueError(f"it went on after the clock, with {len(kept)} lists")
+
+    thresholds = gc.get_threshold()
+    gc.callbacks.append(look_at_the_clock)
+    gc.set_threshold(1)
+    try:
+        validate(SimpleNamespace(validate=check), None)
+    finally:
+        gc.set_threshold(*thresholds)
+        gc.callbacks.remove(look_at_the_clock)
+    assert gc.isenabled()
 
 
 def test_the_times_of_pydantic_are_accepted_whenever_they_are_executed():

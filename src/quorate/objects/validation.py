@@ -6,6 +6,7 @@ from that of the others, or of a replay. So a check ends, and counts as passed, 
 
 from __future__ import annotations
 
+import gc
 import sys
 from collections.abc import Callable
 from contextlib import suppress
@@ -43,13 +44,16 @@ def validate(layout: Layout, made: Any) -> None:
 
 
 def _run_while_deterministic(check: Callable[[Any], object], made: Any) -> None:
-    before = sys.getprofile()
+    before, was_collecting = sys.getprofile(), gc.isenabled()
+    gc.disable()  # its callbacks and finalizers may read the clock, and at another moment at each replica
     with suppress(_WouldDiffer):
         sys.setprofile(_watch)
         try:
             check(made)
         finally:
             sys.setprofile(before if callable(before) else None)
+            if was_collecting:
+                gc.enable()
 
 
 def _watch(frame: Any, event: str, function: Any) -> None:
