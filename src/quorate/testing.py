@@ -83,9 +83,8 @@ class _Service(ObjectsService):
 
     def allow_patches(self) -> None:
         """What has changed in a class between two calls is the test's doing, and no reason to refuse the next one."""
-        for kind in self._kinds.values():
-            if kind.class_values and kind.class_values.have_changed():
-                kind.class_values.note()
+        if self._served is not None:
+            self._served[1].class_values.accept_changes()
 
 
 class _Replica:

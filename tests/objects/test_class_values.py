@@ -7,13 +7,17 @@ import pytest
 import quorate
 from objects.conftest import Replica
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
-from quorate.objects.classes import kind_of
 from quorate.services.loading import load_service
-from quorate.testing import LocalCluster
+from quorate.testing import LocalCluster, TimerFailed
 
 HELPERS = """
-import itertools, logging, random, re, sys, types, typing
+import collections, functools, itertools, logging, random, re, sys, types, typing
 class Ids:
+    def __init__(self, last): self.last = last
+    @functools.cached_property
+    def following(self): return [self.last]
+class Slotted:
+    __slots__ = ("last", "first")
     def __init__(self, last): self.last = last
 """
 CHANGED = {
@@ -26,6 +30,16 @@ CHANGED = {
     "Ids(0)": "self.x.last += 1",
     "Ids([])": "self.x.last.append(1)",
     "Ids(Ids(0))": "self.x.last.last = 1",
+    "Slotted(0)": "self.x.last += 1",
+    "Slotted([])": "self.x.first = 1",
+    "(1, [])": "self.x[1].append(1)",
+    "{1, 2}": "self.x.add(3)",
+    "bytearray(2)": "self.x[0] = 1",
+    "collections.OrderedDict(a=1, b=2)": "self.x.move_to_end('a')",
+    "collections.deque([1, 2])": "self.x.rotate()",
+    "collections.UserDict()": "self.x['a'] = 1",
+    "quorate.Map()": "self.x['a'] = 1",
+    "quorate.Log([[]])": "self.x[0].append(1)",
     "Ids(itertools.count())": "next(self.x.last)",
 }
 CONSTANT = [
@@ -35,6 +49,9 @@ CONSTANT = [
     "logging.getLogger()",
     "sys.stderr",
     "random.Random(1)",
+    "random.SystemRandom()",
+    "quorate.Map(a=[1])",
+    "Slotted({1})",
 ]
 
 
@@ -57,7 +74,7 @@ def test_a_change_is_refused_each_time(bank_of, value):  # noqa: F811
 @pytest.mark.parametrize("value", CONSTANT)
 def test_one_that_stays_as_it_is_may_be_used(bank_of, value):  # noqa: F811
     bank = bank_with(bank_of, value)
-    bank["a"].do("self.n += self.x is not None")
+    bank["a"].do("self.n += self.x is not None; repr(self.x), getattr(self.x, 'following', None)")
     assert bank["a"].show("self.n") == "1"
 
 
@@ -92,20 +109,55 @@ def test_a_field_cannot_be_changed_through_its_class(bank_of, field, change, is_
     assert bank["c"].show("self.x, Account.x") == repr((eval(field.split(" = ")[1]),) * 2)  # noqa: S307
 
 
-def test_a_class_that_changes_its_fields_through_self_is_not_watched():
+MEMBERS = "def fee(self): return 1\ndef __len__(self): return 1\nRATE = 1"
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "Account.fee = lambda self: 2",
+        "del Account.fee",
+        "Account.__len__ = lambda self: 2",
+        "Account.RATE = True",
+        "type.__setattr__(Account, 'RATE', 2)",
+        "Account.RATE = 2; raise KeyError",
+    ],
+)
+def test_no_member_of_the_class_can_be_replaced(bank_of, change):  # noqa: F811
+    bank = bank_of(MEMBERS)
+    for _ in range(2):
+        with pytest.raises(TypeError, match=r"Account\.\w+.* would not be stored"):
+            bank["a"].do(change)
+        assert bank["a"].show("self.fee(), len(self), self.RATE") == "(1, 1, 1)"
+
+
+def test_a_change_that_the_call_undoes_is_none(bank_of):  # noqa: F811
+    bank = bank_of("RATES = [1000.5]\nRATE = 1000.5")
+    bank["a"].do("self.RATES[0] += 1; self.RATES[0] -= 1; Account.RATE += 1; Account.RATE -= 1")
+    bank["a"].do("import copy; copy.deepcopy(self)")  # it notes `__slotnames__` in the class
+    assert bank["a"].show("self.RATES, self.RATE") == "([1000.5], 1000.5)"
+
+
+def test_a_timer_cannot_change_the_class():
     @quorate.replicated
-    class Account:
-        balance: int = 0
-        limit: int = 5
-        notes: list[str] = []  # noqa: RUF012 - the default of a field
+    class Shop:
+        ORDERS = 0
 
-        def pay(self, to: str, amount: int) -> int:
-            self.balance -= amount
-            self.balance, self.limit = self.limit, self.balance
-            self.notes.append(to)
-            return quorate.open_object(Account, to).balance + Account.limit
+        def orders(self) -> int:
+            return Shop.ORDERS
 
-    assert kind_of(Account).class_values._watched == []
+        def later(self) -> None:
+            quorate.call_later(1, self._count)
+
+        def _count(self) -> None:
+            Shop.ORDERS += 1
+
+    with LocalCluster(Shop) as cluster:
+        shop = cluster.open(Shop, "a")
+        shop.later()
+        with pytest.raises(TimerFailed, match="ORDERS is no field"):
+            cluster.advance(2)
+        assert shop.orders() == 0
 
 
 @pytest.mark.parametrize(

@@ -1,11 +1,13 @@
 """A field may be managed by a descriptor or a property, in a replicated class and in a record."""
 
 from dataclasses import dataclass
+from itertools import permutations
 
 import pytest
 
 import quorate
 from objects.conftest import Replica
+from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
 
 
 class Positive:
@@ -43,7 +45,6 @@ class Shelf:
 class Stock:
     records: list[Item | Shelf] = []  # noqa: RUF012 - the default of a field
     own: int = Positive("own")
-    hidden: int = Positive("_hidden")
 
     def keep(self, record: Item | Shelf) -> list[Item | Shelf]:
         self.records.append(record)
@@ -55,13 +56,11 @@ class Stock:
         return Item(getattr(self, name))
 
 
-def test_a_descriptor_of_a_field_runs_or_is_refused():
+def test_a_descriptor_of_a_field_runs():
     stock = Replica(Stock).open(Stock, "a")
     assert [stock.add("own", 5), stock.add("own", 5)] == [Item(5), Item(10)]
     with pytest.raises(ValueError, match="negative"):
         stock.add("own", -50)
-    with pytest.raises(AttributeError, match="no field '_hidden'"):
-        stock.add("hidden", 5)
 
 
 @pytest.mark.parametrize("record", [Item, Shelf])
@@ -69,3 +68,112 @@ def test_a_record_with_such_a_field_is_stored_changed_and_returned(record):
     stock = Replica(Stock).open(Stock, "a")
     stock.keep(record(1))
     assert stock.keep(record(7)) == [record(3), record(7)]
+
+
+DESCRIPTORS = """
+import msgspec, pydantic, weakref
+from dataclasses import dataclass
+class Under:
+    def __init__(self, key, default=int): self.key, self.default = key, default
+    def __get__(self, holder, cls): return 0 if holder is None else vars(holder).get(self.key, self.default())
+    def __set__(self, holder, value): vars(holder)[self.key] = value
+class Shared:
+    value = 0
+    def __get__(self, holder, cls): return self.value
+    def __set__(self, holder, value): self.value = value
+class Outside:
+    def __init__(self, values, key): self.values, self.key = values, key
+    def __get__(self, holder, cls): return 0 if holder is None else self.values.get(self.key(holder), 0)
+    def __set__(self, holder, value): self.values[self.key(holder)] = value
+"""
+PROPERTY = """
+    @property
+    def count(self): return self._count
+    @count.setter
+    def count(self, count): self._count = count
+"""
+LINES = {
+    "plain": "@dataclass\nclass Line:\n    count: int = 0",
+    "own name": "@dataclass\nclass Line:\n    count: int = Under('count')",
+    "other name": "@dataclass\nclass Line:\n    count: int = Under('_n')",
+    "property": "@dataclass\nclass Line:\n    count: int" + PROPERTY,
+    "model": "class Line(pydantic.BaseModel):\n    count: int = 0",
+}
+
+
+def with_line(bank_of, line):  # noqa: F811
+    bank = bank_of("")
+    bank.switch("lines: list[Line] = []", DESCRIPTORS + line + HEAD)
+    return bank
+
+
+@pytest.mark.parametrize(("before", "after"), list(permutations(LINES, 2)))
+def test_an_upgrade_may_add_change_or_remove_the_descriptor_of_a_record(bank_of, before, after):  # noqa: F811
+    bank = with_line(bank_of, LINES[before])
+    bank["a"].do("self.lines.append(Line(count=5))")
+    for expected, line in ((6, after), (7, before)):
+        bank.switch("lines: list[Line] = []", DESCRIPTORS + LINES[line] + HEAD)
+        bank["a"].do("self.lines[0].count += 1")
+        bank.restart()
+        assert bank["a"].show("self.lines[0].count") == str(expected)
+
+
+@pytest.mark.parametrize("line", LINES)
+def test_a_migration_reads_and_sets_such_a_field_by_its_name(bank_of, line):  # noqa: F811
+    bank = with_line(bank_of, LINES[line])
+    bank["a"].do("self.lines.append(Line(count=5))")
+    upgrade = "def upgrade(self, old): old['lines'][0]['count'] *= 100; self.lines = old['lines']"
+    bank.switch(f"lines: list[Line] = []\n{upgrade}", DESCRIPTORS + LINES[line] + HEAD)
+    assert bank["a"].show("self.lines[0].count") == "500"
+
+
+def test_a_new_descriptor_gets_a_list_that_equals_its_default(bank_of):  # noqa: F811
+    bank = with_line(bank_of, "@dataclass\nclass Line:\n    tags: list")
+    bank["a"].do("self.lines.append(Line([]))")
+    line = "@dataclass\nclass Line:\n    tags: list = Under('_tags', list)"
+    bank.switch("lines: list[Line] = []", DESCRIPTORS + line + HEAD)
+    bank["a"].do("self.lines[0].tags.append(1)")
+    assert bank["a"].show("self.lines[0].tags") == "[1]"
+
+
+def test_reading_a_record_runs_no_setter(bank_of):  # noqa: F811
+    counting = PROPERTY.replace("self._count = count", "self._count = count; self.sets += 1")
+    bank = with_line(bank_of, "@dataclass\nclass Line:\n    sets = 0\n    count: int" + counting)
+    bank["a"].do("self.lines.append(Line(5))")
+    bank["a"].do("self.lines[0].count += 1")
+    assert bank["a"].show("vars(self.lines[0])") == "{'_count': 6, 'sets': 2}"
+
+
+def test_a_record_that_becomes_a_model_was_given_its_fields(bank_of):  # noqa: F811
+    bank = with_line(bank_of, LINES["plain"])
+    bank["a"].do("self.lines.append(Line(5))")
+    line = "class Line(pydantic.BaseModel, extra='allow'):\n    count: int\n    note: str = ''"
+    bank.switch("lines: list[Line] = []", DESCRIPTORS + line + HEAD)
+    bank["a"].do("self.lines[0].more = 1")
+    assert bank["a"].show("self.lines[0].model_dump(exclude_unset=True)") == "{'count': 5, 'more': 1}"
+
+
+ELSEWHERE = ["Shared()", "Outside({}, id)", "Outside(weakref.WeakKeyDictionary(), lambda holder: holder)"]
+NOT_READ_BACK = {
+    **{one: f"@dataclass(eq=False)\nclass Line:\n    count: int = {one}" for one in ELSEWHERE},
+    "attribute under a property": "@dataclass\nclass Line:\n    n: int\n    count = Under('count')",
+    "struct": "class Line(msgspec.Struct):\n    count: int\n    def __post_init__(self): assert self.count == 0",
+}
+
+
+@pytest.mark.parametrize("line", NOT_READ_BACK)
+def test_a_record_that_would_not_be_read_back_is_not_stored(bank_of, line):  # noqa: F811
+    bank = with_line(bank_of, NOT_READ_BACK[line])
+    with pytest.raises(TypeError, match=r"would not be (read back|stored)|rename one"):
+        bank["a"].do("self.lines.append(Line(0)); self.lines[0].count = 5")
+    assert bank["a"].show("self.lines") == "[]"
+
+
+@pytest.mark.parametrize("descriptor", [*ELSEWHERE, "Under('_count')"])
+def test_a_descriptor_that_would_hide_a_field_of_the_object_is_refused(bank_of, descriptor):  # noqa: F811
+    bank = bank_of("count: int = 0")
+    bank["a"].do("self.count = 5")
+    with pytest.raises(Exception, match=r"Account\.count would not show what is stored"):
+        bank.switch(f"count: int = {descriptor}", DESCRIPTORS + HEAD)
+    bank.switch("count: int = Under('count')", DESCRIPTORS + HEAD)
+    assert bank["a"].show("self.count") == "5"

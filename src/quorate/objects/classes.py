@@ -20,9 +20,8 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from copy import deepcopy
 from datetime import UTC, datetime
-from functools import cached_property, partial
+from functools import cached_property
 from reprlib import recursive_repr
 from types import ModuleType
 from typing import (
@@ -40,8 +39,8 @@ from typing import (
 from warnings import warn
 
 from quorate.objects import codec
-from quorate.objects.class_values import ClassValues
 from quorate.objects.containers import Log, Map
+from quorate.objects.descriptors import shows
 from quorate.objects.fingerprints import (
     LABEL,
     digests_with_helpers,
@@ -269,11 +268,19 @@ class Kind:
         return OpenScope(self.classes)
 
     @cached_property
-    def class_values(self) -> ClassValues:
-        """The values of the class itself that a method could change. New objects must not see such a change."""
-        values = ClassValues(self.cls, self.fields, self.names, self.modules)
-        self.defaults.update((name, partial(deepcopy, one)) for name, one in values.copies_of_defaults().items())
-        return values
+    def unimported(self) -> list[str]:
+        """The modules of its version that only a method imports, until a call has done so (`objects.class_values`)."""
+        return sorted(self.modules - sys.modules.keys())
+
+    @cached_property
+    def descriptor_problem(self) -> str:
+        """Empty, unless a field has a descriptor that would not show what is stored."""
+        for name in self.fields:
+            is_managed = inspect.isdatadescriptor(inspect.getattr_static(self.cls, name))
+            if is_managed and not shows(self.make({name: (probe := object())}), name, probe):
+                remedy = f"let it keep the value unchanged in `__dict__[{name!r}]`"
+                return f"the descriptor {self.cls.__name__}.{name} would not show what is stored: {remedy}"
+        return ""
 
     @property
     def modules(self) -> set[str]:
@@ -307,7 +314,8 @@ class Kind:
             self.used_by_migrations,
             self.upgrades_without_result,
             self.containers,
-            self.class_values,
+            self.unimported,
+            self.descriptor_problem,
             [one.shape for one in self.types.values()],
         )
         refuse_sets_without_one_order([*classes_of(self._annotations()), *self._classes_that_it_may_dump()])

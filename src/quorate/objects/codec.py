@@ -221,6 +221,8 @@ class _Writer:
         layout = None if isinstance(value, StandIn) else layout_of(kind)
         if layout is not None and self._scope is not None:
             self._scope.admit(layout)
+        if layout is not None and layout.may_not_read_back:
+            layout.refuse_unreadable(parts)
         if layout is not None and layout.caches:
             self.with_caches.append((layout, value))
         room, before = room - 1, len(self.mutables)

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 from quorate.nesting import call_nested
 from quorate.objects.calls import Call
-from quorate.objects.class_values import ClassValues, refuse_changes
+from quorate.objects.class_values import ClassValues
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.hints import Scalar, Type
 from quorate.objects.served import Served
@@ -69,7 +69,7 @@ def may_be_direct(served: Served, calls: Sequence[Call]) -> bool:
     return is_one_method and _are_simple(served.named(calls[0].kind).kind.types.values())
 
 
-def _plans(stored: StoredClass, watched: Sequence[ClassValues]) -> dict[str, Plan]:
+def _plans(stored: StoredClass, watched: ClassValues) -> dict[str, Plan]:
     fields, plans = [(name, one.hint) for name, one in stored.kind.types.items()], {}
     for name, method in stored.kind.methods.items():
         if _are_simple(method.types.values()) and not (
@@ -78,18 +78,17 @@ def _plans(stored: StoredClass, watched: Sequence[ClassValues]) -> dict[str, Pla
             defaults = {name: value for name, value in method.defaults.items() if type(value) in _SIMPLE}
             parameters = [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
             row = stored.kind.cls, f"{stored.name}/", stored.header, fields
-            function = partial(call_nested, method.function)
-            if watched and not stored.kind.is_built_in:
-                function = partial(_call_watched, watched, function)
+            is_watched = not (stored.kind.is_built_in or stored.is_lenient)
+            function = partial(partial(_call_watched, watched) if is_watched else call_nested, method.function)
             plans[name] = Plan(*row, function, parameters, method.write_result, method.only_reads)
     return plans
 
 
-def _call_watched(watched: Sequence[ClassValues], function: Callable[..., Any], *arguments: Any) -> Any:
+def _call_watched(watched: ClassValues, function: Callable[..., Any], *arguments: Any) -> Any:
     try:
-        return function(*arguments)
+        return call_nested(function, *arguments)
     finally:
-        refuse_changes(watched)
+        watched.refuse_changes()
 
 
 def _are_simple(types: Iterable[Type]) -> bool:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 from quorate.core.ports import Context
-from quorate.objects import calls, class_values, codec, timers
+from quorate.objects import calls, codec, timers
 from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
 from quorate.objects.format_2.classes import in_format_2
@@ -90,6 +90,12 @@ class Execution:
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
         """The written result of one call."""
+        try:
+            return self._call(call, has_types)
+        finally:  # checks of arguments and migrations run the user's code too
+            self._served.class_values.refuse_changes()
+
+    def _call(self, call: Call, has_types: bool) -> bytes:
         stored, method = method_of(self._served, call)
         prefixes = self._context.prefixes
         if prefixes and not stored.key_of(call.name).startswith(prefixes):
@@ -115,8 +121,13 @@ class Execution:
 
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""
-        if not self._has_its_object(timer):
-            return
+        if self._has_its_object(timer):
+            try:
+                self._fire(timer)
+            finally:
+                self._served.class_values.refuse_changes()
+
+    def _fire(self, timer: Timer) -> None:
         try:
             stored = self._served.classes.get(timer.kind)
             if timers.is_suspended(self._rows, timer):
@@ -146,8 +157,6 @@ class Execution:
         finally:
             if len(self._used) > 1:
                 self._note_assignments()
-            if self._served.class_values and not stored.kind.is_built_in:
-                class_values.refuse_changes(self._served.class_values)
         if method.only_reads:
             if self._has_changed():
                 self._refuse_changed_module_values(stored, None)

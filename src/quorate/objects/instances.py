@@ -20,6 +20,7 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 import msgspec
 
+from quorate.objects import descriptors
 from quorate.objects.messages import equal_everywhere
 from quorate.objects.outdated import mark_outdated
 
@@ -93,10 +94,13 @@ class Layout:
             *self._slots,
             *self.fields,
         }
-        managed = {name for name in own - {*self._slots} if isdatadescriptor(members[name])}
-        self.plain_fields: Final = {name: make for name, make in self.fields.items() if name not in managed}
-        """Not those of a descriptor or a property, which may keep them under any name."""
-        self._attributes: Final = {} if base is tuple else self.plain_fields | (_OF_PYDANTIC if is_model(cls) else {})
+        self._attributes: Final = {} if base is tuple else self.fields | (_OF_PYDANTIC if is_model(cls) else {})
+        managed = () if is_model(cls) else (name for name in self._attributes if name in own - {*self._slots})
+        self.descriptors: Final = {name: members[name] for name in managed if isdatadescriptor(members[name])}
+        """Those of fields, properties included (`objects.descriptors`)."""
+        is_constructed = issubclass(cls, msgspec.Struct) and hasattr(cls, "__post_init__")
+        self.may_not_read_back: Final = bool(self.descriptors) or is_constructed
+        """Whether the user's code runs when an instance is put together."""
 
     def take_apart(self, value: Any) -> Parts:
         """The parts of an instance. Equal ones have their attributes in equal order."""
@@ -108,11 +112,15 @@ class Layout:
             raise TypeError(f"a {self.name} is its own `__dict__`, and cannot travel: give it a `__getattr__` instead")
         if self._slots:
             found = found | {name: getattr(value, name) for name in self._slots if hasattr(value, name)}
+        if self.descriptors:
+            found = found | {name: getattr(value, name) for name in self.descriptors if hasattr(value, name)}
         attributes = {name: found[name] for name in self._attributes if name in found}
         if len(attributes) != len(self._attributes):
-            self._refuse_unset(value, [name for name in self.plain_fields if name not in found])
+            self._refuse_unset(value, [name for name in self.fields if name not in found])
         if len(attributes) != len(found):
             attributes |= {name: found[name] for name in sorted(found) if name not in self._left_out}
+            for name in sorted(self._methods.intersection(attributes)):
+                raise TypeError(f"a {self.name} has both a method or property and an attribute `{name}`: rename one")
         if FIELDS_SET in attributes:  # frozen, so that a frozen model has nothing mutable in it
             attributes[FIELDS_SET] = frozenset(attributes[FIELDS_SET])
         if _CACHED_HASH in attributes:
@@ -122,6 +130,18 @@ class Layout:
         if self.base is tuple and self.fields:
             attributes[ITEMS] = " ".join(self.fields)
         return Parts(self.name, self.module, attributes or None, (self._base_of(value),))
+
+    def refuse_unreadable(self, parts: Parts) -> None:
+        """Raise TypeError if the instance of these parts, which are this version's own, would not be read as itself."""
+        if not self.descriptors and self.try_to_put_together(parts) is None:
+            raise TypeError(f"a {self.name} would not be read back, as its `__post_init__` refuses its present values")
+        twin, attributes = self.descriptors and self._assemble(parts), parts.attributes or {}
+        for name in self.descriptors:
+            if not descriptors.restore(twin, name, attributes[name], self.fields):
+                raise TypeError(
+                    f"`{self.name}.{name}` would not be read back: let its descriptor or property keep the value in an "
+                    f"attribute of the instance, such as `_{name}`"
+                )
 
     def _refuse_unset(self, value: Any, missing: list[str]) -> None:
         """A reader takes a missing field for one that the class has gained, and gives it its default. That is right
@@ -181,6 +201,17 @@ class Layout:
             return None
 
     def _put_together(self, parts: Parts) -> Any:
+        made, attributes = self._assemble(parts), parts.attributes or {}
+        for name in self.descriptors:
+            if name not in attributes:
+                if not hasattr(made, name):
+                    descriptors.assign(made, name, self._defaults([name])[name])
+            elif not descriptors.restore(made, name, attributes[name], self.fields):
+                descriptors.assign(made, name, attributes[name])
+        return made
+
+    def _assemble(self, parts: Parts) -> Any:
+        """The instance, without the fields that have descriptors."""
         if (self.base is None) != (not parts.base):
             raise TypeError
         if self.base is Enum:
@@ -192,8 +223,9 @@ class Layout:
         if not self._methods.isdisjoint(attributes):
             raise TypeError
         if not attributes.keys() >= self._attributes.keys():
-            attributes = self._with_extras_as_fields(attributes)
-            attributes = attributes | self._defaults(name for name in self._attributes if name not in attributes)
+            attributes = self._completed(self._with_extras_as_fields(attributes))
+        if self.descriptors:
+            attributes = {name: value for name, value in attributes.items() if name not in self.descriptors}
         if gained := self._private.keys() - (attributes.get(PRIVATE) or {}).keys():
             defaults = {name: make() for name, make in self._private.items() if name in gained}
             attributes = attributes | {PRIVATE: (attributes[PRIVATE] or {}) | defaults}
@@ -208,6 +240,16 @@ class Layout:
             else:
                 vars(made)[name] = value  # without a `__dict__` this raises: the attribute would be lost
         return made
+
+    def _completed(self, attributes: dict[str, Any]) -> dict[str, Any]:
+        """With the defaults of what is missing. A record that has become a model was given all that it has."""
+        missing = (name for name in self._attributes if name not in attributes and name not in self.descriptors)
+        defaults = self._defaults(missing)
+        if FIELDS_SET in defaults:
+            defaults[FIELDS_SET] = self.fields.keys() & attributes.keys()
+        if EXTRA in defaults and self.cls.model_config.get("extra") == "allow":
+            defaults[EXTRA] = {}
+        return attributes | defaults
 
     def _with_extras_as_fields(self, attributes: dict[str, Any]) -> dict[str, Any]:
         """A model may have gained a field for what was one of its extras."""

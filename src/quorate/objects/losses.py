@@ -27,6 +27,7 @@ def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str
     """What would be lost if the classes *after* were put into force."""
     yield from _renamed_classes(rows, before, after)
     yield from _hidden_constants(before, after)
+    yield from filter(None, (one.kind.descriptor_problem for one in after.classes.values()))
     if before.began_in_format_2:
         yield from _reordered_tuples(before, after)
     yield from _stranded_timers(rows, before, after)

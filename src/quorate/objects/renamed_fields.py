@@ -10,7 +10,7 @@ from quorate.objects.instances import EXTRA, FIELDS_SET, PRIVATE, Layout, Parts
 def has_renamed_field(layout: Layout, parts: Parts) -> bool:
     """Whether a record lacks a field of this class, and has an attribute that the class knows nothing of."""
     names = (parts.attributes or {}).keys()
-    if layout.base is not None or names >= layout.plain_fields.keys():
+    if layout.base is not None or names >= layout.fields.keys():
         return False
     return bool(names - layout.fields.keys() - {EXTRA, FIELDS_SET, PRIVATE} - _names_in_methods(layout))
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from quorate.errors import NotReady
+from quorate.objects.class_values import ClassValues
 from quorate.objects.classes import Kind
 from quorate.objects.migrations import Catalogue, Declared, Migration, history_of_built_in
 from quorate.objects.scopes import Scope
@@ -41,9 +42,7 @@ class Served:
                 history = catalogue.classes[name]
                 stored = StoredClass(kind, name, history, history.level, self.scope, self._in_version, is_lenient)
             self.classes[name] = stored
-        own = (kind.class_values for kind in kinds.values() if not (kind.is_built_in or is_lenient))
-        self.class_values: Final = [values for values in own if values]
-        """Those that have to be looked at after each method of the user's."""
+        self.class_values: Final = ClassValues([one for one in kinds.values() if not (one.is_built_in or is_lenient)])
         self._by_class: Final = {
             one.kind.cls: replace(one, is_neutral=False) if one.is_neutral else one for one in self.classes.values()
         }

@@ -99,7 +99,7 @@ class Loaded:
         own, taken = self.instance.__dict__, {}
         for name, container in self.attached.items():
             if (value := own.get(name, ())) is not container:
-                self.stored.refuse_own_ways(name, value)
+                self.stored.refuse_other_behaviour(name, value)
                 taken[name] = list(dict(value).items()) if isinstance(container, Map) else self._items(name, value)
         return taken
 
@@ -204,18 +204,20 @@ class StoredClass:
     def assemble(self, rows: Rows, key: bytes, fields: Fields) -> Loaded:
         """The object with these fields. Those that are missing have their defaults."""
         kind, values, attached = self.kind, fields.values, {}
+        if kind.descriptor_problem and not self.is_lenient:
+            raise TypeError(kind.descriptor_problem)
         if len(values) < len(kind.fields):
             values = values | self._new_fields(name for name in kind.fields if name not in values)
         for name, cls in kind.containers.items():
-            self.refuse_own_ways(name, values[name])
+            self.refuse_other_behaviour(name, values[name])
             attached[name] = self.container(rows, key, name)
             values[name] = cls(values[name]) if values[name] else attached[name]
         return Loaded(self, key, kind.make(values), dict(attached), fields.lost)
 
-    def refuse_own_ways(self, name: str, value: Any) -> None:
+    def refuse_other_behaviour(self, name: str, value: Any) -> None:
         """Raise TypeError if a container would behave otherwise than *value*, whose entries it is to take."""
-        has_own_ways = hasattr(value, "__missing__") or getattr(value, "maxlen", None) is not None
-        if has_own_ways and not (self.is_lenient or self.is_migrating):
+        behaves_otherwise = hasattr(value, "__missing__") or getattr(value, "maxlen", None) is not None
+        if behaves_otherwise and not (self.is_lenient or self.is_migrating):
             raise TypeError(
                 f"{self.kind.cls.__name__}.{name} would not behave like a {type(value).__name__}: assign a plain "
                 "`dict` or `list`"

@@ -144,12 +144,12 @@ def _left_alone_by(
 @contextmanager
 def _unreadable(cls: type, name: str) -> Iterator[None]:
     """Make reading a field raise until it is set, or a migration would take its default for the stored value."""
-    default, is_inherited = getattr(cls, name), name not in vars(cls)
-    setattr(cls, name, _Unreadable(name, default))
+    member, is_inherited = inspect.getattr_static(cls, name), name not in vars(cls)
+    setattr(cls, name, _Unreadable(name, getattr(cls, name)))
     try:
         yield
     finally:
-        delattr(cls, name) if is_inherited else setattr(cls, name, default)
+        delattr(cls, name) if is_inherited else setattr(cls, name, member)
 
 
 class _Unreadable(NamedTuple):
