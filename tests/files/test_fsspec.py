@@ -26,6 +26,7 @@ from files.fuse.rig import SECONDS, Rig
 from quorate import ConfigurationError, RequestFailed, connect_sync
 from quorate.cli.main import cli
 from quorate.files.client import Files
+from quorate.files.paths.copying import Copy, Task
 from quorate.files.paths.local import Local
 from quorate.files.paths.remote import Remote
 from quorate.files.protocol.operations import GetRoot, SetQuota, SetVolume
@@ -45,6 +46,8 @@ table = pandas.DataFrame({"city": ["Köln", "Oslo"] * 500, "sold": range(1000)})
 for url in ("quorate://sales/2026.csv", "quorate:///sales/2026.csv.gz"):
     table.to_csv(url, index=False, storage_options=options)
     pandas.testing.assert_frame_equal(pandas.read_csv(url, storage_options=options), table)
+table.to_stata("quorate://sales/2026.dta", version=118, write_index=False, storage_options=options)  # it seeks
+assert pandas.read_stata("quorate://sales/2026.dta", storage_options=options).values.tolist() == table.values.tolist()
 table[:1].to_csv("quorate://sales/2026.csv", index=False, header=False, mode="a", storage_options=options)
 
 fs = pickle.load(sys.stdin.buffer)
@@ -57,6 +60,9 @@ with fs.open("parent", "wb") as file:
         os._exit(0)
     assert os.waitpid(child, 0)[1] == 0 and not fs.exists("parent")
     file.write(b" and after")
+
+forgotten = fs.open("forgotten", "w")
+forgotten.write("text")
 """
 
 
@@ -164,7 +170,8 @@ class TestAbstractPatterns(Abstract):
 
 def test_another_process_uses_pandas_a_pickle_and_a_fork(rig, volume, fs):
     command = [sys.executable, "-c", PROGRAM, rig.client, volume]
-    subprocess.run(command, input=pickle.dumps(fs), check=True, timeout=4 * SECONDS)
+    done = subprocess.run(command, input=pickle.dumps(fs), stderr=subprocess.PIPE, timeout=4 * SECONDS, check=False)
+    assert (done.returncode, done.stderr) == (0, b"quorate: /forgotten was left open, and is not stored: close it\n")
     lines = fs.read_text("sales/2026.csv", encoding="utf-8").splitlines()
     assert (len(lines), lines[0], lines[-1]) == (1002, "city,sold", "Köln,0")
     assert fs.cat(["/child", "/parent"]) == {"/child": b"city", "/parent": b"before and after"}
@@ -177,13 +184,50 @@ def test_wrong_options_name_the_remedy(rig):
         fsspec.filesystem("quorate", client=rig.client, volume="none").ls("/")
 
 
-def test_a_directory_that_another_upload_has_just_made_is_merged(fs):
-    directory, file = fs._volume.locate_new(b"/directory"), fs._volume.locate_new(b"/file")
-    fs.mkdir("directory")
-    fs.touch("file")
-    assert directory.make_directory().is_directory
-    with pytest.raises(FileExistsError):
-        file.make_directory()
+@pytest.mark.parametrize("is_upload", [True, False])
+def test_a_directory_that_another_copy_has_just_made_is_merged(fs, tmp_path, is_upload):
+    local = fsspec.filesystem("dir", path=str(tmp_path), target_protocol="file")
+    ends = [(local, lambda name: Local.locate(bytes(tmp_path / name))), (fs, fs._locate)]
+    (source, find_source), (target, find_target) = ends if is_upload else reversed(ends)
+    source.mkdir("tree")
+    source.pipe("tree/a", b"1")
+    tasks = [Task(find_source("tree"), find_target(name), is_merged=False) for name in ("directory", "file")]
+    target.mkdir("directory")
+    target.touch("file")
+    errors = []
+    Copy().run(tasks, errors.append)
+    assert target.cat("directory/a") == b"1"
+    assert [error.errno for error in errors] == [errno.ENOTDIR]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_writer_seeks_and_truncates_like_a_local_file(fs, tmp_path, monkeypatch, seed):
+    monkeypatch.setattr(fs._volume.connection, "write_bytes", 16)
+    random = Random(seed)
+    for _ in range(6):
+        with fs.open("a", "wb") as ours, open(tmp_path / "a", "wb") as judge:
+            for _ in range(random.randrange(25)):
+                size = random.choice([0, 1, 5, 16, 17, 40])
+                data = random.choice([bytes, random.randbytes])(size)
+                seek = ("seek", random.randrange(100)), ("seek", size, os.SEEK_CUR), ("seek", 0, os.SEEK_END)
+                name, *arguments = random.choice([*[("write", data)] * 4, *seek, ("truncate",), ("truncate", size)])
+                assert getattr(ours, name)(*arguments) == getattr(judge, name)(*arguments)
+                assert ours.tell() == judge.tell()
+        assert fs.cat("a") == (tmp_path / "a").read_bytes()
+
+
+def test_an_append_does_not_seek_and_no_writer_goes_before_the_start(fs):
+    with fs.open("a", "wb") as file:
+        file.write(b"one")
+        with pytest.raises(OSError, match="Invalid argument"):
+            file.seek(-4, os.SEEK_CUR)
+    with fs.open("a", "ab") as file:
+        assert file.seek(0, os.SEEK_END) == 3
+        for move in (file.seek, file.truncate):
+            with pytest.raises(OSError, match="an append"):
+                move(0)
+        file.write(b" two")
+    assert fs.cat("a") == b"one two"
 
 
 def test_threads_append_and_make_the_same_directories(fs):

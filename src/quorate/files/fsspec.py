@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import errno
+import io
+import operator
 import os
 import posixpath
 import shutil
+import sys
 import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
@@ -440,16 +443,39 @@ class _Writer(AbstractBufferedFile):  # type: ignore[misc]
         self.close()
 
     def seekable(self) -> bool:
-        """Only `tell` works. But unless this says yes, Python's text layer does not ask where the file begins: it
-        leaves out the byte order mark of UTF-16, and repeats that of UTF-8 in an append."""
+        """An append cannot move. But unless this says yes, Python's text layer does not ask where the file begins, and
+        repeats the byte order mark."""
         return True
+
+    def seek(self, loc: int, whence: int = os.SEEK_SET) -> int:
+        self._need_open()
+        end = self._sink.size if isinstance(self._sink, Draft) else self.loc
+        if whence not in (os.SEEK_SET, os.SEEK_CUR, os.SEEK_END):
+            raise ValueError(f"invalid whence ({whence}, should be 0, 1 or 2)")
+        offset = self._checked((0, self.loc, end)[whence] + operator.index(loc))
+        if offset != self.loc and isinstance(self._sink, Appender):
+            raise io.UnsupportedOperation("an append always goes to the end, and cannot seek")
+        self.loc = offset
+        return offset
+
+    def truncate(self, size: int | None = None) -> int:
+        self._need_open()
+        if isinstance(self._sink, Appender):
+            raise io.UnsupportedOperation("an append cannot truncate: open the file with mode 'w'")
+        size = self._checked(self.loc if size is None else operator.index(size))
+        with self._sending():
+            self._sink.truncate(size)
+        return size
 
     def write(self, data: Any) -> int:
         view = memoryview(data)
         view = view.cast("B") if view.c_contiguous and view.nbytes else memoryview(view.tobytes())
         self._need_open()
         with self._sending():
-            self._sink.write(view)
+            if isinstance(self._sink, Draft):
+                self._sink.write(view, self.loc)
+            else:
+                self._sink.write(view)
         self.loc += len(view)
         return len(view)
 
@@ -481,6 +507,11 @@ class _Writer(AbstractBufferedFile):  # type: ignore[misc]
         if self._pid == os.getpid():
             self._sink.discard()
 
+    def _checked(self, offset: int) -> int:
+        if not 0 <= offset <= sys.maxsize:
+            raise refusal(errno.EINVAL, self._path)
+        return offset
+
     def _need_open(self) -> None:
         if self._pid != os.getpid():
             raise ValueError(f"{self.path} was opened for writing before a fork: open it in this process")
@@ -496,6 +527,8 @@ class _Writer(AbstractBufferedFile):  # type: ignore[misc]
                 yield
         except BaseException as error:
             self._failure = error
+            if sys.is_finalizing():  # a text file that is closed by its finalizer swallows the error
+                print(f"quorate: {self.path} was left open, and is not stored: close it", file=sys.stderr)
             self.discard()
             raise
 

@@ -102,7 +102,7 @@ class Copy:
             if like is None:
                 raise refusal(errno.ENOENT, source.path)
             if S_ISDIR(like.mode):
-                target = _replaceable(find_target(), like).make_directory()
+                target = _made_or_merged(find_target(), like)
                 yield self._children(source, target)
                 target.stamp(like)  # last, as each child changes the times, and the mode may forbid children
                 self.tally.directories += 1
@@ -156,6 +156,13 @@ class Copy:
             with self._lock:
                 self.tally.failures += 1
                 self._report(error)
+
+
+def _made_or_merged(target: Place, like: Status) -> Place:
+    try:
+        return _replaceable(target, like).make_directory()
+    except FileExistsError:  # another program has taken the name meanwhile
+        return _replaceable(target.found_again(), like).make_directory()
 
 
 def _replaceable(target: Place, like: Status) -> Place:

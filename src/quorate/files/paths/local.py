@@ -66,6 +66,9 @@ class Local:
             parent, name = os.path.split(os.path.realpath(path))
             return cls(path, _opened(parent), name or b".")
 
+    def found_again(self) -> Self:
+        return type(self)(self.path, self._parent, self.name)
+
     def child(self, name: bytes) -> Self:
         path = os.path.join(self.path, name)
         if name in (b"", b".", b"..") or b"/" in name or b"\0" in name:

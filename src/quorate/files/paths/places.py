@@ -36,6 +36,9 @@ class Place(Protocol):
     def file(self) -> Status | None:
         """What had the name when the place was found."""
 
+    def found_again(self) -> Self:
+        """The same place, with what has the name now."""
+
     def child(self, name: bytes) -> Self: ...
 
     def children(self) -> Iterator[Self]: ...

@@ -159,6 +159,10 @@ class Remote:
         if granted & rights != rights:
             raise self.error(errno.EACCES)
 
+    def found_again(self) -> Self:
+        with about(self.path):
+            return replace(self, file=_find(self.connection, self.directory, self.name))
+
     def child(self, name: bytes) -> Self:
         with about(posixpath.join(self.path, name)):
             return self._child(name, _find(self.connection, self.existing.inode, name))
@@ -195,14 +199,7 @@ class Remote:
 
     def make_directory(self) -> Self:
         if self.file is None:
-            try:
-                return self.make_new_directory(S_IRWXU)
-            except FileExistsError:  # another program may have made it meanwhile
-                with about(self.path):
-                    made = replace(self, file=_find(self.connection, self.directory, self.name))
-                if not made.is_directory:
-                    raise
-                return made.make_directory()
+            return self.make_new_directory(S_IRWXU)
         if self.file.mode & S_IRWXU != S_IRWXU:
             self.change(op.SetAttributes(FOUND, mode=S_IMODE(self.file.mode) | S_IRWXU))
         return self

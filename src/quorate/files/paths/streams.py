@@ -112,20 +112,39 @@ class Draft:
         self._inode = FOUND
         """FOUND until the file is made."""
         self._may_exist = False
+        self.size = 0
         self._sent = 0
+        """No write that was sent reaches beyond this."""
         self._gathered = bytearray()
+        self._start = 0
+        """Where in the file the gathered bytes belong."""
         self._jobs: deque[Job[Written]] = deque()
 
-    def write(self, data: bytes | memoryview) -> None:
-        """Add to the end. It may raise the error of an earlier write."""
+    def write(self, data: bytes | memoryview, offset: int | None = None) -> None:
+        """Write at an offset, or at the end. It may raise the error of an earlier write."""
         step, left = self._connection.write_bytes, memoryview(data)
+        offset = self.size if offset is None else offset
         with self.or_discard():
             while left:
-                room = step - len(self._gathered)
-                self._gathered += left[:room]
-                left = left[room:]
+                if not 0 <= offset - self._start <= len(self._gathered):
+                    self._send()
+                    self._start = offset
+                at = offset - self._start
+                piece, left = left[: step - at], left[step - at :]
+                self._gathered[at : at + len(piece)] = piece
+                offset += len(piece)
+                self.size = max(self.size, offset)
                 if len(self._gathered) == step:
                     self._send()
+
+    def truncate(self, size: int) -> None:
+        """Cut the file, or lengthen it with zeros."""
+        if size < self.size:
+            self.settle()
+            with self.or_discard():
+                self._connection.run(SetAttributes(self._inode, size=size, opened=Opened.YES))
+            self._start = self._sent = min(self._sent, size)
+        self.size = size
 
     def settle(self) -> None:
         """Have the cluster commit all that was written, still under the draft's name."""
@@ -138,9 +157,8 @@ class Draft:
         with self.or_discard():
             self._wait(until=0)
             steps: list[Operation[Result]] = [self._create] if self._inode == FOUND else []
-            size = self._sent + len(self._gathered)
-            steps.append(Write(self._inode, self._sent, bytes(self._gathered), Opened.YES))
-            steps.append(replace(self._wanted, inode=self._inode, size=size, opened=Opened.YES))
+            steps.append(Write(self._inode, self._start, bytes(self._gathered), Opened.YES))
+            steps.append(replace(self._wanted, inode=self._inode, size=self.size, opened=Opened.YES))
             self._connection.run(self._rename, steps)
             self._may_exist = False
 
@@ -167,10 +185,12 @@ class Draft:
             self._may_exist = True
             self._inode = self._connection.run(self._create).file.inode
         block, self._gathered = bytes(self._gathered), bytearray()
-        if not is_hole(block):
-            self._wait(until=_WRITES_MAX - 1)
-            self._jobs.append(self._connection.start(Write(self._inode, self._sent, block, Opened.YES)))
-        self._sent += len(block)
+        overwrites = bool(block) and self._start < self._sent
+        if overwrites or not is_hole(block):
+            self._wait(until=0 if overwrites else _WRITES_MAX - 1)  # calls under way may be executed in any order
+            self._jobs.append(self._connection.start(Write(self._inode, self._start, block, Opened.YES)))
+        self._start += len(block)
+        self._sent = max(self._sent, self._start)
 
     def _wait(self, until: int) -> None:
         while len(self._jobs) > until:
