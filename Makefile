@@ -147,6 +147,11 @@ random-scripts: $(VENV)/.installed-for-development native  ## 100,000 random Lua
 rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier commit under load, and check that nothing is lost; ARGS="--from COMMIT".
 	@$(BIN)/python tools/rolling_upgrade.py $(ARGS)
 
+.PHONY: deploy-check
+deploy-check: $(VENV)/.installed-for-development  ## Check the files in deploy with promtool and whichever other tools are installed.
+	@type -P promtool >/dev/null || $(call apt_install,prometheus)
+	$(BIN)/pytest tests/monitor/test_deploy.py $(ARGS)
+
 # Others' tests of file systems: from the PATH, or else built into the virtual environment.
 with_judge = export PATH="$$PATH:$(abspath $(VENV))/judges/bin"; \
   type -P $(1) >/dev/null || cargo install --debug --root $(VENV)/judges $(1)@$(2) || exit; cd tests &&

@@ -52,12 +52,15 @@ def run_quorate(*arguments: str, seconds: float = 60.0) -> subprocess.CompletedP
 class RunningCluster:
     """A `quorate up` in a process of its own."""
 
-    def __init__(self, directory: Path, *options: str, redis_port: int | None = None) -> None:
+    def __init__(
+        self, directory: Path, *options: str, redis_port: int | None = None, with_metrics: bool = False
+    ) -> None:
         self.directory = directory
         self.redis_port = redis_port
         gateway = ["--no-redis"] if redis_port is None else ["--redis", f"{LOOPBACK}:{redis_port}"]
+        metrics = [] if with_metrics else ["--no-metrics"]  # their imports would add up over all tests
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "quorate", "up", "--dir", str(directory), *gateway, *options],
+            [sys.executable, "-m", "quorate", "up", "--dir", str(directory), *gateway, *metrics, *options],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
@@ -166,10 +169,12 @@ Start = Callable[..., RunningCluster]
 def _starter(folder: Path) -> Iterator[Start]:
     running: list[RunningCluster] = []
 
-    def start(*options: str, with_redis: bool = True, directory: Path | None = None) -> RunningCluster:
+    def start(
+        *options: str, with_redis: bool = True, directory: Path | None = None, with_metrics: bool = False
+    ) -> RunningCluster:
         port = free_ports(1)[0] if with_redis else None
         place = directory or folder / f"cluster-{len(running)}"
-        cluster = RunningCluster(place, *options, redis_port=port)
+        cluster = RunningCluster(place, *options, redis_port=port, with_metrics=with_metrics)
         running.append(cluster)
         return cluster
 

@@ -11,6 +11,7 @@ import pytest
 from quorate.core.quorum import quorums_of
 from quorate.errors import require
 from quorate.runtime.agreement import describe_disagreement, find_disagreement
+from quorate.runtime.disk_probe import HANGS_SECONDS, Disk
 from quorate.runtime.lookout import DAY, INVARIANTS, MINUTE, REMIND, RESTLESS, SECOND, STALLED, Lookout, Sources
 from quorate.runtime.telemetry import Telemetry
 
@@ -38,7 +39,9 @@ class Bench:
         self.time = 0
         self.holds = True
         self._records = records
+        self.disk = Disk()
         sources = Sources(lambda: self.report, lambda: self.trouble, lambda: self.expires, self.check_invariants)
+        sources = sources._replace(disk=lambda: self.disk)
         self.lookout = Lookout(sources, FOUR, self, Telemetry(2, self.now, dict), "shop:Stock")
 
     def check_invariants(self) -> None:
@@ -167,3 +170,12 @@ def test_a_certificate_that_ends_soon_is_logged(bench: Bench) -> None:
 def test_the_newest_checkpoint_tells_who_differs(signed: dict[int, dict[int, str]], text: str | None) -> None:
     found = find_disagreement(signed, FOUR)
     assert (None if found is None else describe_disagreement(found, FOUR)) == text
+
+
+def test_a_disk_that_hangs_is_named(bench: Bench) -> None:
+    bench.disk = Disk(waiting_seconds=HANGS_SECONDS / 2)
+    assert bench.look() == []
+    bench.disk = Disk(waiting_seconds=HANGS_SECONDS)
+    assert bench.look() == bench.lookout.conditions == ["disk-hangs"]
+    bench.disk = Disk()
+    assert bench.look() == ["disk-hangs-ended"]

@@ -16,6 +16,7 @@ import uvloop
 
 import quorate
 from quorate.cli.gateway_tls import GatewayCertificate, certificate_of
+from quorate.cli.metrics import Address, gateway_metrics, metrics_option
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import Seconds, log_level_option, wait_option
 from quorate.cli.output import print_json, say
@@ -102,6 +103,7 @@ def gateway() -> None:
     help="Mutual TLS: accept only clients with a certificate from one of these authorities.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Say where it listens as JSON.")
+@metrics_option
 @log_level_option()
 @passphrase_option
 def redis(
@@ -114,6 +116,7 @@ def redis(
     tls_key: Path | None,
     tls_ca: Path | None,
     as_json: bool,
+    metrics: Address | None,
     log_level: str,
 ) -> None:
     """Serve Redis clients (RESP2 and RESP3) until Ctrl-C or SIGTERM.
@@ -151,7 +154,7 @@ def redis(
     listener = _Listener(
         host, port, _limits(configuration, timeout), patience, as_json, _facts(configuration), certificate
     )
-    uvloop.run(_serve(listener, client_dir, others))
+    uvloop.run(_serve(listener, client_dir, others, metrics))
 
 
 class _Listener(NamedTuple):
@@ -243,13 +246,12 @@ def _facts(configuration: ClusterConfiguration) -> ClusterFacts:
     return ClusterFacts(configuration.replica_count, quorums.faults, quorums.quorum, configuration.settings.durability)
 
 
-async def _serve(listener: _Listener, client_dir: Path, others: dict[bytes, Path]) -> None:
+async def _serve(listener: _Listener, client_dir: Path, others: dict[bytes, Path], metrics: Address | None) -> None:
     """Serve until a signal comes. Then commands in progress still get their replies. The address is opened first, so
     that a problem with it shows at once."""
     is_over = asyncio.Event()
-    loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(number, is_over.set)
+        asyncio.get_running_loop().add_signal_handler(number, is_over.set)
     async with AsyncExitStack() as stack:
         client = await stack.enter_async_context(quorate.connect(client_dir, wait_seconds=0))
         users = []
@@ -270,6 +272,7 @@ async def _serve(listener: _Listener, client_dir: Path, others: dict[bytes, Path
         if listener.certificate is not None:
             following.append(asyncio.create_task(_follow_certificate(listener.certificate)))
         try:
+            stack.enter_context(gateway_metrics(metrics, client, REDIS, server.traffic))
             if await connects(client, listener.patience, is_over):
                 is_known = asyncio.Event()
                 longest = follow_longest_string(client, listener.limits.scan, is_known, server.settings.was_set)

@@ -7,7 +7,9 @@ import os
 import shlex
 import signal
 import sys
+import time
 from contextlib import AsyncExitStack, suppress
+from copy import deepcopy
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -17,6 +19,7 @@ import uvloop
 
 import quorate
 from quorate.cli.gateway import connects
+from quorate.cli.metrics import Address, gateway_metrics, metrics_option
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option, wait_option
 from quorate.cli.output import print_json, say
@@ -24,7 +27,7 @@ from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import CONNECT_SECONDS, AsyncClient
 from quorate.client.request_sizes import largest_operation
 from quorate.config import ClusterConfiguration
-from quorate.errors import ConfigurationError
+from quorate.errors import ConfigurationError, RequestFailed
 from quorate.files.client import AsyncFiles
 from quorate.files.nfs.admission import ALL_PORTS, RESERVED_PORTS, ExportName, Handles
 from quorate.files.nfs.directions import Directions
@@ -34,6 +37,7 @@ from quorate.files.nfs.server import listening
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX, UNIT_BYTES
 from quorate.files.protocol.operations import DEFAULT_VOLUME, GetRoot
 from quorate.folder import load_client
+from quorate.gateways.traffic import Traffic
 from quorate.local.addresses import LOOPBACK, parse_address
 from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import FILES, need_service
@@ -49,6 +53,7 @@ class _Listener(NamedTuple):
     port: int
     source_ports: range
     as_json: bool
+    metrics: Address | None = None
 
     def announce(self, headline: str, name: str) -> None:
         """Say how to use an export's name. It is one write, which `quorate up` passes on as a whole."""
@@ -78,10 +83,18 @@ class _Listener(NamedTuple):
 )
 @wait_option()
 @click.option("--json", "as_json", is_flag=True, help="Say how to mount as JSON: one document for each name.")
+@metrics_option
 @log_level_option()
 @passphrase_option
 def nfs(
-    client_dir: Path, listen: str, volume: str, any_port: bool, patience: float, as_json: bool, log_level: str
+    client_dir: Path,
+    listen: str,
+    volume: str,
+    any_port: bool,
+    patience: float,
+    as_json: bool,
+    metrics: Address | None,
+    log_level: str,
 ) -> None:
     """Serve NFS version 3 until Ctrl-C or SIGTERM.
 
@@ -99,7 +112,9 @@ def nfs(
     Exit codes: 0 stopped by a signal; 1 the cluster could not be reached in time; 2 an option or the folder is wrong,
     or the address cannot be had.
     """
-    listener = _Listener(*parse_address(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json)
+    listener = _Listener(
+        *parse_address(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics
+    )
     key_pair, configuration = load_client(client_dir, ask_passphrase)
     _check_cluster(client_dir, configuration)
     configure_logging("text", log_level)
@@ -134,15 +149,29 @@ async def _serve(listener: _Listener, client_dir: Path, handles: Handles, volume
         client = await stack.enter_async_context(quorate.connect(client_dir, wait_seconds=0))
         name = ExportName(listener.announce_next)
         export = Export(AsyncFiles(client), handles, name, volume, _write_bytes_max(client.configuration))
+        traffic = Traffic()
+        serve = partial(answer, export) if listener.metrics is None else partial(_answer_and_count, export, traffic)
         try:
-            await stack.enter_async_context(listening(partial(answer, export), host, port, listener.source_ports))
+            await stack.enter_async_context(listening(serve, host, port, listener.source_ports))
         except OSError as error:
             raise ConfigurationError(f"--listen {host}:{port}: {error.strerror}; name another address") from error
+        stack.enter_context(gateway_metrics(listener.metrics, client, "nfs", partial(deepcopy, traffic)))
         if await connects(client, patience, is_over):
             await _check_volume(client, volume, patience)
             advice = "The export's name works once. To mount it, or to list it with libnfs:"
             listener.announce(f"NFS protocol at {host}:{port}\n{advice}", name.current)
             await is_over.wait()
+
+
+async def _answer_and_count(export: Export, traffic: Traffic, record: bytes) -> bytes:
+    began = time.perf_counter()
+    try:
+        return await answer(export, record)
+    except RequestFailed:
+        traffic.timeouts += 1
+        raise
+    finally:
+        traffic.note(time.perf_counter() - began)
 
 
 async def _check_volume(client: AsyncClient, volume: bytes, patience: float) -> None:

@@ -4,21 +4,23 @@ from __future__ import annotations
 
 import logging
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import NoReturn
+from typing import Any, NoReturn
 
 import click
 import uvloop
 
 from quorate import native
+from quorate.cli.metrics import Address, metrics_option, replica_metrics
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError, UnknownStateFormat
 from quorate.folder import load_replica
 from quorate.messages.records import RecoveryRecord
+from quorate.monitor.pulse import Pulse
 from quorate.runtime.bootstrap import Assembly, Fittings, run_replica
 from quorate.runtime.crashes import (
     first_failure,
@@ -28,6 +30,7 @@ from quorate.runtime.crashes import (
     watch_for_crashes,
     watch_for_failures,
 )
+from quorate.runtime.disk_probe import Disk
 from quorate.runtime.hand_over import hand_over
 from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
 from quorate.runtime.telemetry import LogFormat, configure_logging
@@ -45,15 +48,16 @@ DEFECT = 3
     help="Lines of key=value, or of JSON, on standard error.",
 )
 @log_level_option("What is logged; debug logs every step of the protocol.", default="info")
+@metrics_option
 @passphrase_option
-def replica(folder: Path, log_format: LogFormat, log_level: str) -> None:
+def replica(folder: Path, log_format: LogFormat, log_level: str, metrics: Address | None) -> None:
     """Run the replica of FOLDER until SIGTERM or Ctrl-C.
 
     Started again, it goes on from what it kept in FOLDER/storage. If that is gone or damaged, or the cluster's
     durability is memory, it does not know what it voted: it recovers, and is silent until then.
 
     \b
-    Example:  quorate replica quorate-data/replica-0 --log-format json
+    Example:  quorate replica quorate-data/replica-0 --log-format json --metrics 127.0.0.1:9710
 
     Exit codes: 0 stopped by a signal; 2 the folder is wrong, its replica runs already, its port is taken, or this
     version of Quorate is older than the cluster's state; 3 stopped because of a defect or because its storage failed.
@@ -69,8 +73,9 @@ def replica(folder: Path, log_format: LogFormat, log_level: str) -> None:
         watch_for_crashes(loaded.path)
     fittings = _Watched()
     try:
-        if uvloop.run(run_replica(loaded, fittings)):
-            begin_anew()
+        with replica_metrics(metrics, loaded, fittings.pulse, fittings.disk):
+            if uvloop.run(run_replica(loaded, fittings)):
+                begin_anew()
     except ConfigurationError:
         raise
     except UnknownStateFormat as error:  # nothing is broken: this program is older than its cluster
@@ -90,7 +95,10 @@ def replica(folder: Path, log_format: LogFormat, log_level: str) -> None:
 class _Watched(Fittings):
     """The ordinary parts, in a process that goes on in Python if the native extension fails."""
 
-    _assembly: Assembly | None = None
+    def __init__(self) -> None:
+        super().__init__()
+        self._assembly: Assembly | None = None
+        self.pulse: Pulse[Mapping[str, Any]] = Pulse()
 
     @property
     def are_ordinary(self) -> bool:
@@ -101,6 +109,13 @@ class _Watched(Fittings):
         self._assembly = assembly
         watch_for_failures()
         yield
+
+    def has_started(self, assembly: Assembly) -> None:
+        self.pulse.start(assembly.inspector.report)
+
+    def disk(self) -> Disk:
+        """What is known of its disk. Any thread may ask."""
+        return Disk() if self._assembly is None else self._assembly.disk_probe.disk
 
     def hand_over(self) -> None:
         """Leave the votes and the state to the next process, if they are known and on no disk. If that fails, the next

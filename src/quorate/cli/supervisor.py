@@ -7,7 +7,7 @@ import os
 import shlex
 import time
 from asyncio.subprocess import PIPE
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -58,7 +58,10 @@ class Supervisor:
         listener: Listener | None,
         log_level: str,
         is_laboratory: bool = False,
+        metrics: Sequence[str] = (),
     ) -> None:
+        """*metrics* has an address for each replica and then one for the gateway, or none at all."""
+        self._metrics = metrics
         self._cluster = cluster
         self._service = cluster.configuration.service
         self._listener = listener
@@ -112,7 +115,7 @@ class Supervisor:
         command = LAB_COMMAND if self._is_laboratory else REPLICA_COMMAND
         os.environ |= environment_for(self._service)  # else each replica would start twice
         for replica_id, folder in enumerate(self._cluster.replicas()):
-            arguments = [command, str(folder), "--log-level", self._log_level]
+            arguments = [command, str(folder), "--log-level", self._log_level, *self._metrics_option(replica_id)]
             self._replicas[replica_id] = await self._children.start(
                 f"replica {replica_id}", arguments, self._replica_ended
             )
@@ -122,6 +125,11 @@ class Supervisor:
             await self._start_gateway(self._listener)
         if self._is_laboratory:
             await self._start_page()
+        if self._metrics:
+            say(f"/metrics, /livez and /readyz are at {', '.join(f'http://{each}' for each in self._metrics)}")
+
+    def _metrics_option(self, place: int) -> list[str]:
+        return ["--metrics", self._metrics[place]] if self._metrics else []
 
     async def _await_replicas(self, client: AsyncClient) -> None:
         """Report each replica that is up: it answers, and is connected to all others. There is no time limit, since a
@@ -179,7 +187,7 @@ class Supervisor:
 
     async def _start_gateway(self, listener: Listener) -> None:
         arguments = ["gateway", gateway_name(self._service), str(self._cluster.client()), "--listen", str(listener)]
-        arguments += ["--log-level", self._log_level]
+        arguments += ["--log-level", self._log_level, *self._metrics_option(-1)]
         child = await self._children.start("the gateway", arguments, self._gateway_ended, output=PIPE)
         words = await child.next_words()
         if not words:  # that connections are accepted there may be the work of another program

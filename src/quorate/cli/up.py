@@ -15,6 +15,7 @@ from quorate.auth.files import is_empty
 from quorate.backup.restore import UNFINISHED_FILE
 from quorate.cli.check import warnings_of
 from quorate.cli.init import describe_group
+from quorate.cli.metrics import Address
 from quorate.cli.native_notice import tell_if_native_is_missing
 from quorate.cli.options import log_level_option
 from quorate.cli.output import printable, say
@@ -79,6 +80,13 @@ class Wanted(NamedTuple):
     f"[default for redis: {LOOPBACK}:6379; for files: {LOOPBACK}:2049]",
 )
 @click.option("--no-gateway", "--no-redis", "no_gateway", is_flag=True, help="Start no gateway.")
+@click.option(
+    "--metrics",
+    metavar="HOST:PORT",
+    help="Replica i serves /metrics, /livez and /readyz on this port plus i, and the gateway on the next one.  "
+    f"[default: free ports of {LOOPBACK}]",
+)
+@click.option("--no-metrics", is_flag=True, help="Serve no metrics. A laboratory serves none either.")
 @click.option("--fresh", is_flag=True, help="Start from an empty state, whatever the folder holds.")
 @click.option(
     "--service",
@@ -106,6 +114,8 @@ def up(
     directory: Path,
     address: str | None,
     no_gateway: bool,
+    metrics: str | None,
+    no_metrics: bool,
     fresh: bool,
     service: str | None,
     durability: Durability | None,
@@ -127,6 +137,9 @@ def up(
     """
     if tls and lab:
         raise ConfigurationError("a laboratory's callers have no certificates: leave out --tls, or --lab")
+    if metrics is not None and (no_metrics or lab):
+        raise ConfigurationError("no metrics are served with --no-metrics or --lab: leave that out, or --metrics")
+    first = None if metrics is None else parse_address(metrics, "--metrics")
     found = _find_cluster(directory, Wanted(replicas, service, durability, lab, tls))
     replicated = (service or DEFAULT_SERVICE) if found is None else found.configuration.service
     tell_if_native_is_missing()
@@ -138,7 +151,26 @@ def up(
     cluster = found or _make_cluster(directory, Wanted(replicas, replicated, kept, lab, tls))
     with hold_folder(directory):
         cluster = _prepare(cluster, fresh, listener)
-        sys.exit(uvloop.run(_run(cluster, listener, log_level, lab)))
+        addresses = [] if no_metrics or lab else _metrics_addresses(first, cluster.configuration, listener)
+        sys.exit(uvloop.run(_run(cluster, listener, log_level, lab, addresses)))
+
+
+def _metrics_addresses(
+    first: Address | None, configuration: ClusterConfiguration, gateway: Listener | None
+) -> list[str]:
+    """Where the replicas, and then the gateway, serve their metrics."""
+    count = configuration.replica_count + (gateway is not None)
+    used = {member.port for member in configuration.replicas} | ({gateway.port} if gateway else set())
+    if first is None:
+        return [f"{LOOPBACK}:{port}" for port in free_ports(count + len(used)) if port not in used][:count]
+    host, ports = first[0], range(first[1], first[1] + count)
+    for port in ports:
+        reason = "it is no port" if port > PORT_MAX else "the cluster uses it" if port in used else None
+        if reason := reason or why_not_free(host, port):
+            raise ConfigurationError(
+                f"--metrics needs {count} ports in a row, but {host}:{port}: {reason}; name others"
+            )
+    return [f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for port in ports]
 
 
 def _find_cluster(directory: Path, wanted: Wanted) -> ClusterFolder | None:
@@ -284,9 +316,9 @@ def _was_in_memory(cluster: ClusterFolder) -> bool:
     )
 
 
-async def _run(cluster: ClusterFolder, listener: Listener | None, log_level: str, lab: bool) -> int:
+async def _run(cluster: ClusterFolder, listener: Listener | None, log_level: str, lab: bool, metrics: list[str]) -> int:
     """Start everything, wait for the end, and stop everything. Returns the exit code."""
-    supervisor = Supervisor(cluster, listener, log_level, lab)
+    supervisor = Supervisor(cluster, listener, log_level, lab, metrics)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         loop.add_signal_handler(number, supervisor.ask_to_stop)

@@ -37,6 +37,24 @@ class _Refusal(Struct):
     count: Natural
 
 
+class _Peer(Struct):
+    """What a replica hears of another one."""
+
+    silent_seconds: _Seconds
+    view: Natural | None
+    last_executed: Natural | None
+    round_trip_seconds: _Seconds | None
+
+
+class _Disk(Struct):
+    """The disk of a replica's storage."""
+
+    free_bytes: Natural | None
+    size_bytes: Natural | None
+    sync_seconds: _Seconds | None
+    waiting_seconds: _Seconds
+
+
 class _Report(Struct):
     """The fields of a report that this version knows. Other versions may have fewer or more. A field that is there
     with another type is refused."""
@@ -84,6 +102,11 @@ class _Report(Struct):
     certificate_expires: Natural | None = None
     class_versions: list[str] | None = None
     class_version: str | None = None
+    peers: dict[_Digits, _Peer] | None = None
+    batches_behind: Natural | None = None
+    not_ready: str | None = None
+    disk: _Disk | None = None
+    conditions: list[str] | None = None
 
 
 class Inspections:

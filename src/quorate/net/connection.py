@@ -16,6 +16,7 @@ from typing import Final, NamedTuple, Protocol
 from quorate.net.framing import PREFIX_BYTES, FrameBuffer, FrameTooLarge
 from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits, Meter
+from quorate.net.round_trip import round_trip_of
 
 CLOSED_HERE: Final = "closed here"
 CLOSED_THERE: Final = "closed by the other side"
@@ -136,6 +137,11 @@ class Link:
         raise NotImplementedError
 
     @property
+    def round_trip(self) -> float | None:
+        """The shortest recent round trip of its TCP connection, in seconds; None: it is not known."""
+        return None
+
+    @property
     def is_closing(self) -> bool:
         """Whether nothing can be sent any more."""
         return self._close_reason is not None
@@ -226,6 +232,12 @@ class StreamLink(Link, asyncio.Protocol):
     def counters(self) -> LinkCounters:
         """What went over the link so far."""
         return self._counters
+
+    @property
+    def round_trip(self) -> float | None:
+        """The shortest recent round trip of its TCP connection, in seconds; None: it is not known."""
+        end = None if self.is_closing else self._transport.get_extra_info("socket")
+        return None if end is None else round_trip_of(end.fileno())
 
     def send(self, frame: bytes, at_once: bool = False) -> bool:
         """Queue *frame*, or write it *at_once*."""

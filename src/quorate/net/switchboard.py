@@ -17,6 +17,7 @@ from quorate import native
 from quorate.net.connection import FrameBytesMax, Link, LinkCounters, LinkHandler
 from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits
+from quorate.net.round_trip import round_trip_of
 from quorate.net.tls import RECORDS
 
 if TYPE_CHECKING or native.is_used:
@@ -171,6 +172,11 @@ class CompiledLink(Link):
     def counters(self) -> LinkCounters:
         """What went over the link so far."""
         return self._final_counters or LinkCounters(*self._sockets.counters(self._number))
+
+    @property
+    def round_trip(self) -> float | None:
+        """The shortest recent round trip of its TCP connection, in seconds; None: it is not known."""
+        return None if self.is_closing else round_trip_of(self._descriptor)
 
     def send(self, frame: bytes, at_once: bool = False) -> bool:
         """Queue *frame*, or write it *at_once*."""

@@ -30,6 +30,7 @@ from quorate.runtime.attempts import Executing
 from quorate.runtime.collector import Freezer
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.compiled_writer import CompiledKeeper
+from quorate.runtime.disk_probe import DiskProbe
 from quorate.runtime.driver import Outlet
 from quorate.runtime.durability import find, let_recover, storage_of
 from quorate.runtime.inspection import Inspector, Parts
@@ -103,6 +104,9 @@ class Fittings:
         """What else runs while the replica runs."""
         yield
 
+    def has_started(self, assembly: Assembly) -> None:
+        """The replica has read its storage, and listens."""
+
 
 class Assembly:
     """The parts of one replica, put together. Nothing runs yet."""
@@ -128,13 +132,11 @@ class Assembly:
         driver = self.driver = self._driver(fittings)
         self.credentials: Credentials | None = None
         """Its TLS certificate, as soon as it listens."""
-        sources = Sources(replica.report, lambda: driver.trouble, self._certificate_expires, replica.check_invariants)
-        quorums = quorums_of(configuration.replica_count)
-        self.lookout: Final = Lookout(sources, quorums, clock, self.telemetry, configuration.service)
-        self.inspector: Final = Inspector(
-            Parts(folder, replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
-        )
-        self.node: Final = Node(
+        self.disk_probe: Final = DiskProbe(storage_of(folder))
+        self.lookout: Final = self._lookout(clock)
+        parts = Parts(folder, replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
+        self.inspector: Final[Inspector] = Inspector(parts, lambda: self.node.heard())  # noqa: PLW0108 - it is made next
+        self.node: Final[Node] = Node(
             fittings.core_of(self),
             driver,
             roster,
@@ -145,6 +147,17 @@ class Assembly:
             self.switchboard,
         )
         self.handler: Final = fittings.handler_of(self)
+
+    def _lookout(self, clock: Clock) -> Lookout:
+        replica, configuration = self.replica, self.folder.configuration
+        sources = Sources(
+            replica.report,
+            lambda: self.driver.trouble,
+            self._certificate_expires,
+            replica.check_invariants,
+            lambda: self.disk_probe.disk,
+        )
+        return Lookout(sources, quorums_of(configuration.replica_count), clock, self.telemetry, configuration.service)
 
     def _note_results(self) -> ResultsFile | None:
         """Let a replica that keeps its log check the replay of it (DISK-7)."""
@@ -220,6 +233,7 @@ async def _work(assembly: Assembly, end: asyncio.Future[bool], fittings: Fitting
         _watch_storage(assembly)
         _announce(assembly)
         _settle_memory()
+        fittings.has_started(assembly)
         schedule = asyncio.ensure_future(_recover_in_time(assembly, end, fittings))
         watch = asyncio.ensure_future(assembly.lookout.watch())
         end.add_done_callback(lambda _: (schedule.cancel(), watch.cancel()))
@@ -230,6 +244,7 @@ async def _work(assembly: Assembly, end: asyncio.Future[bool], fittings: Fitting
         await end
     finally:
         slow_calls.stop()
+        assembly.disk_probe.stop()
         assembly.node.stop()
         await _disconnect(listener, dialers)
         if assembly.found.keeper is not None:
@@ -355,8 +370,10 @@ async def _disconnect(listener: Listener, dialers: list[Dialer]) -> None:
 
 
 def _watch_storage(assembly: Assembly) -> None:
-    """Check the files of the replica now and then."""
+    """Check the files and the disk of the replica now and then."""
     keeper, interval = assembly.found.keeper, assembly.folder.configuration.settings.scrub_interval_ms
+    if keeper is not None:
+        assembly.disk_probe.start()
     if keeper is not None and interval > 0:
         say = assembly.telemetry.say
         keeper.when_damaged = lambda what: say(logging.WARNING, "storage-damaged", {"damage": what})

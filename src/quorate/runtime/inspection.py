@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from hashlib import sha256
 from typing import Final, NamedTuple
 
@@ -15,6 +15,7 @@ from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.compiled_replica import CompiledReplica
 from quorate.config import ClusterConfiguration
 from quorate.core.ports import Service
+from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.folder import ReplicaFolder
 from quorate.messages.protocol import Inspect, Inspection
@@ -23,9 +24,11 @@ from quorate.net.links import Dialer
 from quorate.runtime.driver import Outlet
 from quorate.runtime.durability import Found
 from quorate.runtime.durable_service import KeptService
+from quorate.runtime.hearing import Heard, is_silent
 from quorate.runtime.lookout import Lookout
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
+from quorate.runtime.readiness import Report, batches_behind, why_not_ready
 from quorate.runtime.reception import Refusals
 from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
@@ -57,8 +60,9 @@ class Parts(NamedTuple):
 class Inspector:
     """Answers INSPECT."""
 
-    def __init__(self, parts: Parts) -> None:
+    def __init__(self, parts: Parts, heard: Callable[[], Mapping[int, Heard]]) -> None:
         self._parts = parts
+        self._heard = heard
         self._started = parts.clock.now()
         self._latest = b""
         self._latest_until = self._started
@@ -115,6 +119,25 @@ class Inspector:
             "certificate_expires": lookout.certificate_expires,
             "class_versions": _versions_of(folder.configuration.service),
             "class_version": _version_in_force(found.service, replica),
+            "disk": lookout.disk._asdict(),
+            "conditions": lookout.conditions,
+            **self._among_the_others(told),
+        }
+
+    def _among_the_others(self, told: Report) -> dict[str, object]:
+        """What it hears by its open links, and what follows from that for itself."""
+        configuration = self._parts.folder.configuration
+        quorums, interval = quorums_of(configuration.replica_count), configuration.settings.status_interval_ms
+        peers, lately = {}, []
+        for other, heard in self._heard().items():
+            if (link := self._parts.roster.replica(other)) is not None:
+                peers[str(other)] = heard._asdict() | {"round_trip_seconds": link.round_trip}
+                if not is_silent(heard.silent_seconds, interval):
+                    lately.append(heard)
+        return {
+            "peers": peers,
+            "batches_behind": batches_behind(told, lately, quorums),
+            "not_ready": why_not_ready(told, self._parts.driver.trouble, lately, quorums),
         }
 
     def _link_state(self, replica_id: int) -> str:

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, Protocol
 from quorate.core.quorum import Quorums
 from quorate.errors import InvariantViolation
 from quorate.runtime.agreement import describe_cause, describe_disagreement, find_disagreement
+from quorate.runtime.disk_probe import HANGS_SECONDS, Disk
 from quorate.runtime.ports import Clock
 from quorate.runtime.telemetry import Fields, Telemetry
 
@@ -70,6 +71,7 @@ class Sources(NamedTuple):
     """When the replica's certificate ends, in seconds since 1970; None without TLS."""
     check_invariants: Callable[[], None]
     """Raises InvariantViolation."""
+    disk: Callable[[], Disk] = Disk
 
 
 class Condition(NamedTuple):
@@ -105,6 +107,16 @@ class Lookout:
     def certificate_expires(self) -> int | None:
         """When the replica's certificate ends, in seconds since 1970; None without TLS."""
         return self._sources.certificate_expires()
+
+    @property
+    def disk(self) -> Disk:
+        """What is known of the replica's disk."""
+        return self._sources.disk()
+
+    @property
+    def conditions(self) -> list[str]:
+        """The events of the conditions that last."""
+        return sorted(self._standing)
 
     @property
     def stalled(self) -> int:
@@ -151,6 +163,9 @@ class Lookout:
         elif self.stalled >= STALLED:
             fields = {"for_seconds": self.stalled // SECOND, "next": report.last_executed + 1}
             yield Condition("nothing-is-ordered", logging.WARNING, fields | {"remedy": "`quorate status` shows why"})
+        if (waiting := self.disk.waiting_seconds) >= HANGS_SECONDS:
+            remedy = "look at the disk of `storage`, and at the kernel's log"
+            yield Condition("disk-hangs", logging.ERROR, {"for_seconds": int(waiting), "remedy": remedy})
         if self.recent_view_changes >= RESTLESS:
             fields = {"in_the_last_minute": self.recent_view_changes}
             yield Condition("views-keep-changing", logging.WARNING, fields)

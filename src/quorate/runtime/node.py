@@ -17,6 +17,7 @@ from quorate.runtime.awake_clock import AwakeClock
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.crashes import raise_if_failed
 from quorate.runtime.driver import Outlet
+from quorate.runtime.hearing import Heard, Hearing
 from quorate.runtime.inbox import Inbox
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
@@ -75,6 +76,7 @@ class Node:
         self._clock = AwakeClock(clock)
         self._inbox = Inbox()
         self._colleagues = Colleagues()
+        self._hearing = Hearing()
         self._newcomers: set[int] = set()
         """The replicas to which a link has opened since the last turn."""
         self._alarm = Alarm(self._ring, self._clock.now)
@@ -108,6 +110,10 @@ class Node:
         the view."""
         return self._colleagues.in_view(view, self._clock.now() - patience)
 
+    def heard(self) -> dict[int, Heard]:
+        """By replica what it said last. The time in which this one did not listen is not counted as silence."""
+        return self._hearing.heard(self._clock.now())
+
     # ------------------------------------------------------------------------------------- from the links
 
     def link_opened(self, link: Link) -> None:
@@ -117,6 +123,7 @@ class Node:
         self._telemetry.link_changed("link-opened", link.peer, {})
         if link.peer.replica_id is not None:
             self._newcomers.add(link.peer.replica_id)
+            self._hearing.link_opened(link.peer.replica_id, self._clock.now())
         if link.peer.replica_id is not None or not link.is_compiled:
             self._schedule()
 
@@ -194,6 +201,7 @@ class Node:
                 self._roster.takes_part(link)
             if isinstance(opened.message, Status):
                 self._colleagues.hear(opened.message, now)
+                self._hearing.hear(opened.message, now)
             self._core.receive(opened, now, wall)
         while self._newcomers:
             self._core.greet(self._newcomers.pop())

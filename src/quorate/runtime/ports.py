@@ -49,6 +49,10 @@ class Link(Protocol):
     def is_compiled(self) -> bool:
         """Whether compiled code reads and writes it."""
 
+    @property
+    def round_trip(self) -> float | None:
+        """The shortest recent round trip, in seconds; None: it is not known."""
+
     def note(self, takes_part: bool) -> None:
         """Its client has asked how this replica is, or for something else."""
 

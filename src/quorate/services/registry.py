@@ -41,9 +41,9 @@ class Gateway(NamedTuple):
     protocol: str
     """The protocol's name, for people."""
     command: str
-    """The click command behind `quorate gateway NAME`, as `module:name`. It takes a client's folder, `--listen` and
-    `--log-level`, and for `chaos` also `--timeout` and `--wait`. It prints one line when it listens. `quorate up`
-    passes on whatever else it prints."""
+    """The click command behind `quorate gateway NAME`, as `module:name`. It takes a client's folder, `--listen`,
+    `--metrics` and `--log-level`, and for `chaos` also `--timeout` and `--wait`. It prints one line when it listens.
+    `quorate up` passes on whatever else it prints."""
     port: int
     """Where `quorate up` lets it listen by default."""
     option: str = "--gateway"

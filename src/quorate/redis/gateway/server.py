@@ -12,6 +12,7 @@ from typing import Final
 
 from quorate.errors import ConfigurationError
 from quorate.gateways.ports import Invoker
+from quorate.gateways.traffic import Traffic
 from quorate.redis.engine.operation import Change
 from quorate.redis.gateway.client import Client
 from quorate.redis.gateway.express import Express, express_for
@@ -117,6 +118,16 @@ class RespServer:
     def client_count(self) -> int:
         """How many clients are connected."""
         return len(self._clients)
+
+    def traffic(self) -> Traffic:
+        """What it has served since it started, or since CONFIG RESETSTAT."""
+        self._count_express()
+        statistics = self.roster.journal.statistics
+        timeouts, errors = statistics.errors.get(b"TIMEOUT", 0), sum(statistics.errors.values())
+        traffic = Traffic(timeouts=timeouts, errors=errors, connections=self.client_count)
+        for usage in statistics.usage.values():
+            traffic.add(usage.seconds, usage.sizes)
+        return traffic
 
     def close(self) -> None:
         """Accept no more clients and no more commands. Operations in progress are still answered: see `wait_closed`."""

@@ -1,0 +1,98 @@
+# Alerts for Quorate; docs/operations/monitoring.md says what to do about each.
+# `critical` means that clients get no answers. Nothing that a client can cause raises an alert.
+groups:
+  - name: quorate
+    rules:
+      - record: cluster_id:quorate_spare_replicas
+        expr: sum by (cluster_id) (quorate_working) - max by (cluster_id) (quorate_quorum)
+
+      - alert: QuorateStopped
+        expr: cluster_id:quorate_spare_replicas < 0
+        for: 30s
+        labels: {severity: critical}
+        annotations: {summary: "Fewer replicas work than a quorum"}
+
+      # If no replica answers, there is no metric of Quorate to look at.
+      - alert: QuorateAllDown
+        expr: max by (job) (up{job=~"quorate.*"}) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations: {summary: "Nothing of job {{ $labels.job }} can be scraped"}
+
+      # One replica that lies about its wait must not wake anybody: more than a third have to say so.
+      - alert: QuorateStandsStill
+        expr: count by (cluster_id) (quorate_stalled_seconds > 30) * 3 > max by (cluster_id) (quorate_replicas) - 1
+        for: 30s
+        labels: {severity: critical}
+        annotations: {summary: "Requests wait, and none is executed"}
+
+      - alert: QuorateGatewayNotReady
+        expr: quorate_gateway_ready == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "The gateway at {{ $labels.instance }} does not reach a quorum"}
+
+      - alert: QuorateNoneMayFail
+        expr: cluster_id:quorate_spare_replicas == 0 and on (cluster_id) quorate_replicas > quorate_quorum
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The cluster stops if one more replica fails"}
+
+      - alert: QuorateDown
+        expr: up{job=~"quorate.*"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} cannot be scraped"}
+
+      - alert: QuorateReplicaNotWorking
+        expr: quorate_working == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Replica {{ $labels.replica }} runs, and does not vote or lags"}
+
+      # A replica that is down or silent has its own alert, so both ends have to work.
+      - alert: QuorateLinkDown
+        expr: |
+          quorate_link_up == 0
+            and on (cluster_id, replica) quorate_working == 1
+            and on (cluster_id, peer) label_replace(quorate_working == 1, "peer", "$1", "replica", "(.*)")
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "Replica {{ $labels.replica }} does not hear replica {{ $labels.peer }}"}
+
+      - alert: QuorateViewsChange
+        expr: min by (cluster_id) (increase(quorate_view_changes_total[15m])) > 4
+        labels: {severity: warning}
+        annotations: {summary: "The primary is replaced again and again"}
+
+      - alert: QuorateStateDiffers
+        expr: max by (cluster_id) (quorate_state_differs) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Replicas sign different states, and are not repaired"}
+
+      - alert: QuorateDiskRefuses
+        expr: quorate_storage_trouble == 1
+        for: 30s
+        labels: {severity: warning}
+        annotations: {summary: "The disk of replica {{ $labels.replica }} is full or broken"}
+
+      - alert: QuorateDiskFillsUp
+        expr: |
+          quorate_disk_free_bytes < 0.05 * quorate_disk_size_bytes
+            or predict_linear(quorate_disk_free_bytes[6h], 24 * 3600) < 0
+              and quorate_disk_free_bytes < 0.4 * quorate_disk_size_bytes
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "The disk of replica {{ $labels.replica }} is nearly full, or will be within a day"}
+
+      - alert: QuorateDiskSlow
+        expr: quorate_disk_sync_seconds > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The disk of replica {{ $labels.replica }} is slow, or hangs"}
+
+      - alert: QuorateCertificateEnds
+        expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
+        labels: {severity: warning}
+        annotations: {summary: "The certificate of replica {{ $labels.replica }} ends within two weeks"}

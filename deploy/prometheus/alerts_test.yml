@@ -1,0 +1,193 @@
+# promtool test rules alerts_test.yml. A sample a minute; an entry without `exp_alerts` expects silence.
+rule_files: [alerts.yml]
+evaluation_interval: 15s
+tests:
+  - name: a replica is killed
+    interval: 1m
+    input_series:
+      - {series: 'quorate_quorum{cluster_id="a",replica="0"}', values: 3x30}
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 4x30}
+      - {series: 'quorate_working{cluster_id="a",replica="0"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="1"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="2"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="3"}', values: 1x2 stale}
+      - {series: 'up{job="quorate",instance="c:1"}', values: 1x30}
+      - {series: 'up{job="quorate",instance="d:1"}', values: 1x2 0x27}
+      - {series: 'quorate_link_up{cluster_id="a",replica="0",peer="3"}', values: 1x2 0x27}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: QuorateDown}
+      - {eval_time: 5m, alertname: QuorateNoneMayFail}
+      - eval_time: 5m
+        alertname: QuorateDown
+        exp_alerts:
+          - exp_labels: {severity: "warning", job: "quorate", instance: "d:1"}
+            exp_annotations: {summary: "d:1 cannot be scraped"}
+      - eval_time: 10m
+        alertname: QuorateNoneMayFail
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a"}
+            exp_annotations: {summary: "The cluster stops if one more replica fails"}
+      - {eval_time: 10m, alertname: QuorateStopped}
+      - {eval_time: 10m, alertname: QuorateAllDown}
+      - {eval_time: 10m, alertname: QuorateLinkDown}
+
+  - name: two replicas are killed
+    interval: 1m
+    input_series:
+      - {series: 'quorate_quorum{cluster_id="a",replica="0"}', values: 3x30}
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 4x30}
+      - {series: 'quorate_working{cluster_id="a",replica="0"}', values: 0x30}
+      - {series: 'quorate_working{cluster_id="a",replica="1"}', values: 0x30}
+      - {series: 'quorate_gateway_ready{cluster_id="a",instance="g:1"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: QuorateStopped
+        exp_alerts:
+          - exp_labels: {severity: "critical", cluster_id: "a"}
+            exp_annotations: {summary: "Fewer replicas work than a quorum"}
+      - eval_time: 2m
+        alertname: QuorateGatewayNotReady
+        exp_alerts:
+          - exp_labels: {severity: "critical", instance: "g:1", cluster_id: "a"}
+            exp_annotations: {summary: "The gateway at g:1 does not reach a quorum"}
+
+  - name: all are killed
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate",instance="c:1"}', values: 0x30}
+      - {series: 'up{job="node",instance="c:2"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: QuorateAllDown
+        exp_alerts:
+          - exp_labels: {severity: "critical", job: "quorate"}
+            exp_annotations: {summary: "Nothing of job quorate can be scraped"}
+
+  - name: a cluster of one has no margin to lose
+    interval: 1m
+    input_series:
+      - {series: 'quorate_quorum{cluster_id="a",replica="0"}', values: 1x30}
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="0"}', values: 1x30}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: QuorateNoneMayFail}
+      - {eval_time: 10m, alertname: QuorateStopped}
+
+  - name: a link carries nothing one way
+    interval: 1m
+    input_series:
+      - {series: 'quorate_quorum{cluster_id="a",replica="0"}', values: 3x30}
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 4x30}
+      - {series: 'quorate_working{cluster_id="a",replica="0"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="1"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="2"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="3"}', values: 1x30}
+      - {series: 'quorate_link_up{cluster_id="a",replica="2",peer="3"}', values: 0x30}
+      - {series: 'quorate_link_up{cluster_id="a",replica="3",peer="2"}', values: 1x30}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: QuorateLinkDown
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "2", peer: "3", cluster_id: "a"}
+            exp_annotations: {summary: "Replica 2 does not hear replica 3"}
+      - {eval_time: 10m, alertname: QuorateStopped}
+      - {eval_time: 10m, alertname: QuorateReplicaNotWorking}
+
+  - name: a disk is full
+    interval: 1m
+    input_series:
+      - {series: 'quorate_quorum{cluster_id="a",replica="0"}', values: 3x30}
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 4x30}
+      - {series: 'quorate_working{cluster_id="a",replica="0"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="1"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="2"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="3"}', values: 0x30}
+      - {series: 'quorate_storage_trouble{cluster_id="a",replica="3"}', values: 1x30}
+      - {series: 'quorate_disk_free_bytes{cluster_id="a",replica="3"}', values: 0x30}
+      - {series: 'quorate_disk_free_bytes{cluster_id="a",replica="2"}', values: 900x30}
+      - {series: 'quorate_disk_size_bytes{cluster_id="a",replica="2"}', values: 1000x30}
+      - {series: 'quorate_disk_size_bytes{cluster_id="a",replica="3"}', values: 1000x30}
+      - {series: 'quorate_link_up{cluster_id="a",replica="3",peer="0"}', values: 0x30}
+      - {series: 'quorate_link_up{cluster_id="a",replica="0",peer="3"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: QuorateDiskRefuses
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "3", cluster_id: "a"}
+            exp_annotations: {summary: "The disk of replica 3 is full or broken"}
+      - eval_time: 6m
+        alertname: QuorateReplicaNotWorking
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "3", cluster_id: "a"}
+            exp_annotations: {summary: "Replica 3 runs, and does not vote or lags"}
+      - eval_time: 11m
+        alertname: QuorateDiskFillsUp
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "3", cluster_id: "a"}
+            exp_annotations: {summary: "The disk of replica 3 is nearly full, or will be within a day"}
+      - {eval_time: 11m, alertname: QuorateLinkDown}
+
+  - name: a disk fills up, and another hangs
+    interval: 1m
+    input_series:
+      - {series: 'quorate_disk_free_bytes{cluster_id="a",replica="0"}', values: 390-1x30}
+      - {series: 'quorate_disk_size_bytes{cluster_id="a",replica="0"}', values: 1000x30}
+      - {series: 'quorate_disk_sync_seconds{cluster_id="a",replica="0"}', values: 0.002x30}
+      - {series: 'quorate_disk_sync_seconds{cluster_id="a",replica="1"}', values: 5+60x30}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: QuorateDiskFillsUp
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "0", cluster_id: "a"}
+            exp_annotations: {summary: "The disk of replica 0 is nearly full, or will be within a day"}
+      - eval_time: 6m
+        alertname: QuorateDiskSlow
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "1", cluster_id: "a"}
+            exp_annotations: {summary: "The disk of replica 1 is slow, or hangs"}
+
+  - name: one replica stalls, and later a second one
+    interval: 1m
+    input_series:
+      - {series: 'quorate_quorum{cluster_id="a",replica="0"}', values: 3x30}
+      - {series: 'quorate_replicas{cluster_id="a",replica="0"}', values: 4x30}
+      - {series: 'quorate_stalled_seconds{cluster_id="a",replica="0"}', values: 0+60x30}
+      - {series: 'quorate_stalled_seconds{cluster_id="a",replica="1"}', values: 0x10 60+60x19}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: QuorateStandsStill}
+      - eval_time: 13m
+        alertname: QuorateStandsStill
+        exp_alerts:
+          - exp_labels: {severity: "critical", cluster_id: "a"}
+            exp_annotations: {summary: "Requests wait, and none is executed"}
+
+  - name: one replica changes views alone, and later all do
+    interval: 1m
+    input_series:
+      - {series: 'quorate_view_changes_total{cluster_id="a",replica="0"}', values: 0+1x30}
+      - {series: 'quorate_view_changes_total{cluster_id="a",replica="1"}', values: 0x15 1+1x14}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: QuorateViewsChange}
+      - eval_time: 25m
+        alertname: QuorateViewsChange
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a"}
+            exp_annotations: {summary: "The primary is replaced again and again"}
+
+  - name: states differ, and a certificate ends
+    interval: 1m
+    input_series:
+      - {series: 'quorate_state_differs{cluster_id="a",replica="0"}', values: 1x30}
+      - {series: 'quorate_certificate_expiry_timestamp_seconds{cluster_id="a",replica="0"}', values: 1000000x30}
+      - {series: 'quorate_certificate_expiry_timestamp_seconds{cluster_id="a",replica="1"}', values: 2000000x30}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: QuorateStateDiffers
+        exp_alerts:
+          - exp_labels: {severity: "warning", cluster_id: "a"}
+            exp_annotations: {summary: "Replicas sign different states, and are not repaired"}
+      - eval_time: 1m
+        alertname: QuorateCertificateEnds
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "0", cluster_id: "a"}
+            exp_annotations: {summary: "The certificate of replica 0 ends within two weeks"}

@@ -1,0 +1,59 @@
+"""The option `--metrics` of replicas and gateways. Only who gives it waits for the imports of an HTTP server."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from quorate.local.addresses import parse_address
+
+if TYPE_CHECKING:
+    from quorate.client.aio import AsyncClient
+    from quorate.folder import ReplicaFolder
+    from quorate.gateways.traffic import Traffic
+    from quorate.monitor.pulse import Pulse
+    from quorate.runtime.disk_probe import Disk
+
+Address = tuple[str, int]
+
+metrics_option: Final = click.option(
+    "--metrics",
+    metavar="HOST:PORT",
+    callback=lambda context, option, text: None if text is None else parse_address(text, "--metrics"),
+    help="Serve /metrics for Prometheus, /livez and /readyz there, over HTTP and to anybody.",
+)
+
+
+@contextmanager
+def replica_metrics(
+    address: Address | None, folder: ReplicaFolder, pulse: Pulse[Any], disk: Callable[[], Disk]
+) -> Iterator[None]:
+    """Serve the metrics of a replica, if there is an address."""
+    if address is None:
+        yield
+        return
+    from quorate.monitor.endpoint import serving
+    from quorate.monitor.replica_metrics import ReplicaMetrics
+
+    with serving(ReplicaMetrics(folder.configuration, folder.replica_id, pulse, disk), *address):
+        yield
+
+
+@contextmanager
+def gateway_metrics(
+    address: Address | None, client: AsyncClient, protocol: str, traffic: Callable[[], Traffic]
+) -> Iterator[None]:
+    """Serve the metrics of a gateway, if there is an address. Enter this on its event loop."""
+    if address is None:
+        yield
+        return
+    from quorate.monitor.endpoint import serving
+    from quorate.monitor.gateway_metrics import GatewayFacts, GatewayMetrics
+
+    metrics = GatewayMetrics(client.configuration, protocol)
+    metrics.pulse.start(lambda: GatewayFacts(traffic(), len(client.connected), client.waiting_operations))
+    with serving(metrics, *address):
+        yield

@@ -1,0 +1,47 @@
+"""Builds the metrics of one process. Counting costs nothing here: the numbers are kept anyway, and read at a scrape."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from prometheus_client.metrics_core import Metric
+
+from quorate.config import ClusterConfiguration
+
+_CLUSTER_DIGITS: Final = 8
+
+
+class Families:
+    """Metrics that all begin with `quorate_` and have the labels of one member of a cluster."""
+
+    def __init__(self, configuration: ClusterConfiguration, **labels: str) -> None:
+        self._labels = {"cluster_id": configuration.cluster_id[:_CLUSTER_DIGITS], **labels}
+        self._metrics: dict[str, Metric] = {}
+
+    def gauge(self, name: str, text: str, value: float | None, **labels: str) -> None:
+        """Add a sample of a gauge. A value that is not known is left out."""
+        self._add(name, "gauge", "", text, value, labels)
+
+    def counter(self, name: str, text: str, value: float | None, **labels: str) -> None:
+        """Add a sample of a counter, whose name gets `_total`."""
+        self._add(name, "counter", "_total", text, value, labels)
+
+    def histogram(self, name: str, text: str, at_most: Mapping[float, int], count: int, total: float) -> None:
+        """Add a histogram: by upper bound how many observations there were up to it, their number, and their sum."""
+        for bound, so_many in at_most.items():
+            self._add(name, "histogram", "_bucket", text, so_many, {"le": repr(bound)})
+        self._add(name, "histogram", "_bucket", text, count, {"le": "+Inf"})
+        self._add(name, "histogram", "_count", text, count, {})
+        self._add(name, "histogram", "_sum", text, total, {})
+
+    def all(self) -> list[Metric]:
+        """What was added."""
+        return list(self._metrics.values())
+
+    def _add(self, name: str, kind: str, suffix: str, text: str, value: float | None, labels: dict[str, str]) -> None:
+        if value is None:
+            return
+        if name not in self._metrics:
+            self._metrics[name] = Metric(f"quorate_{name}", text, kind)
+        self._metrics[name].add_sample(f"quorate_{name}{suffix}", self._labels | labels, float(value))

@@ -1,0 +1,66 @@
+"""The metrics of a gateway."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from prometheus_client.metrics_core import Metric
+
+import quorate
+from quorate.config import ClusterConfiguration
+from quorate.core.quorum import quorums_of
+from quorate.gateways.traffic import Traffic
+from quorate.monitor.families import Families
+from quorate.monitor.pulse import Pulse
+
+_DIGITS: Final = range(4, 26)
+"""The buckets of latency end at 2 to the power of these, in microseconds: from 16 microseconds to 34 seconds."""
+
+
+class GatewayFacts(NamedTuple):
+    """How a gateway is at one moment."""
+
+    traffic: Traffic
+    connected_replicas: int
+    waiting_operations: int
+
+
+class GatewayMetrics:
+    """One gateway, for `monitor.endpoint`."""
+
+    def __init__(self, configuration: ClusterConfiguration, protocol: str) -> None:
+        self.pulse: Final[Pulse[GatewayFacts]] = Pulse()
+        self._configuration = configuration
+        self._protocol = protocol
+
+    def why_not_ready(self) -> str | None:
+        """None: it listens, and is connected to a quorum."""
+        return self._why_not(self.pulse.ask())
+
+    def _why_not(self, facts: GatewayFacts | None) -> str | None:
+        if facts is None:
+            return "it does not answer in time" if self.pulse.has_started else "it is starting"
+        connected, needed = facts.connected_replicas, quorums_of(self._configuration.replica_count).quorum
+        return f"it is connected to {connected} replicas, and needs {needed}" if connected < needed else None
+
+    def collect(self) -> list[Metric]:
+        """All metrics; only those that need no event loop, if that does not answer."""
+        facts = self.pulse.ask()
+        families = Families(self._configuration, protocol=self._protocol)
+        families.gauge("gateway_build_info", "Its version of Quorate.", 1, version=quorate.__version__)
+        families.gauge("gateway_ready", "1 if it is connected to a quorum; as /readyz.", self._why_not(facts) is None)
+        if facts is not None:
+            families.gauge("gateway_connected_replicas", "Replicas that it is connected to.", facts.connected_replicas)
+            families.gauge("gateway_waiting_operations", "Operations that wait to be sent.", facts.waiting_operations)
+            _add_traffic(families, facts.traffic)
+        return families.all()
+
+
+def _add_traffic(families: Families, traffic: Traffic) -> None:
+    families.gauge("gateway_connections", "Open connections of Redis clients.", traffic.connections)
+    families.counter("gateway_commands", "Commands or NFS calls.", traffic.commands)
+    families.counter("gateway_errors", "Redis commands that got an error.", traffic.errors)
+    families.counter("gateway_timeouts", "Commands to which the cluster gave no answer.", traffic.timeouts)
+    at_most = {(1 << digits) / 1e6: sum(traffic.sizes[: digits + 1]) for digits in _DIGITS}
+    text = "How long commands took. Those of a pipeline each count an equal part of its time."
+    families.histogram("gateway_command_seconds", text, at_most, traffic.commands, traffic.seconds)

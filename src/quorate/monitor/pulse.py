@@ -1,0 +1,79 @@
+"""Lets other threads see whether a process's event loop still turns, and ask it questions."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from threading import Lock
+from typing import Final, Generic, TypeVar
+
+BEAT_SECONDS: Final = 1.0
+LIVE_SECONDS: Final = 10.0
+ANSWER_SECONDS: Final = 2.0
+"""A scrape has ten seconds by default, and should tell of a busy process instead of failing."""
+FRESH_SECONDS: Final = 0.1
+"""The event loop is asked at most this often, however many ask."""
+_Facts = TypeVar("_Facts")
+
+
+class Pulse(Generic[_Facts]):
+    """The event loop of a replica or gateway, seen from outside."""
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        self._beat_at: float | None = None
+        self._source: tuple[asyncio.AbstractEventLoop, Callable[[], _Facts]] | None = None
+        self._lock = Lock()
+        self._question: Future[_Facts] | None = None
+        self._asked_at = 0.0
+
+    def start(self, facts: Callable[[], _Facts]) -> None:
+        """The process has started. Call this on its event loop, where *facts* will be called too."""
+        self._source = (asyncio.get_running_loop(), facts)
+        self._beat()
+
+    def _beat(self) -> None:
+        self._beat_at = self._clock()
+        asyncio.get_running_loop().call_later(BEAT_SECONDS, self._beat)
+
+    @property
+    def has_started(self) -> bool:
+        """False while a replica reads its state, which may take minutes."""
+        return self._source is not None
+
+    @property
+    def standstill(self) -> float:
+        """By how many seconds the event loop is late."""
+        return 0.0 if self._beat_at is None else max(0.0, self._clock() - self._beat_at - BEAT_SECONDS)
+
+    @property
+    def is_live(self) -> bool:
+        """Whether the process starts or works. Other replicas do not count: a restart would not bring them back."""
+        return self.standstill < LIVE_SECONDS
+
+    def ask(self, seconds: float = ANSWER_SECONDS) -> _Facts | None:
+        """The facts. None: the event loop has not started, or does not answer in time. Any other thread may ask."""
+        if self._source is None:
+            return None
+        loop, facts = self._source
+        with self._lock:
+            question, now = self._question, self._clock()
+            if question is None or (question.done() and now - self._asked_at >= FRESH_SECONDS):
+                question = self._question = Future()
+                self._asked_at = now
+                with suppress(RuntimeError):  # the process is ending
+                    loop.call_soon_threadsafe(_answer, question, facts)
+        try:
+            return question.result(seconds)
+        except TimeoutError:
+            return None
+
+
+def _answer(question: Future[_Facts], facts: Callable[[], _Facts]) -> None:
+    try:
+        question.set_result(facts())
+    except Exception as error:  # noqa: BLE001 - the asker gets it; a scrape must not end the process
+        question.set_exception(error)

@@ -1,0 +1,127 @@
+"""The metrics of a replica, made of its answer to INSPECT. Labels come from closed sets: never a client, a key or an
+address."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from prometheus_client.metrics_core import Metric
+
+from quorate.config import ClusterConfiguration
+from quorate.core.quorum import quorums_of
+from quorate.monitor.families import Families
+from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, NORMAL, RECOVERING
+from quorate.monitor.pulse import Pulse
+from quorate.runtime.disk_probe import Disk
+from quorate.runtime.hearing import is_silent
+from quorate.runtime.inspection import STRANGERS
+
+Report = Mapping[str, Any]
+_GAUGES: Final = {
+    "view": ("view", "The view that it is in, or asks for."),
+    "is_primary": ("is_primary", "1 if it is the primary of its view."),
+    "sequence_number": ("last_executed", "The last batch that it has executed."),
+    "low_watermark": ("low_watermark", "Its stable checkpoint."),
+    "batches_behind": ("batches_behind", "How many more batches f + 1 other replicas have executed."),
+    "waiting_requests": ("waiting_requests", "Requests that wait to be executed."),
+    "stalled_seconds": ("stalled_seconds", "For how long nothing was executed although something waits."),
+    "needs_state": ("needs_state", "1 while it has to fetch a checkpoint from the others."),
+    "state_format": ("state_format", "The format of the replicated state."),
+    "client_links": ("client_links", "Open connections of clients."),
+    "certificate_expiry_timestamp_seconds": ("certificate_expires", "When its TLS certificate ends."),
+}
+_COUNTERS: Final = {
+    "view_changes": ("view_changes", "Views that it has left."),
+    "dropped_frames": ("dropped_frames", "Messages that found no open link, or a full queue."),
+    "turns": ("turns", "Turns of the protocol, if it has the native extension."),
+    "native_turns": ("native_turns", "Turns that needed none of Python's rules."),
+}
+"""By name of a metric the field of the report, and the help."""
+_CONDITIONS: Final = {
+    "storage_trouble": ("storage-trouble", "1 while its disk refuses writes."),
+    "state_differs": ("states-differ", "1 while it sees replicas sign different states."),
+    "clock_behind": ("agreed-time-ahead", "1 while the agreed time is seconds ahead of its clock."),
+    "invariant_broken": ("invariant-broken", "1 while an invariant of the protocol does not hold."),
+}
+"""By name of a metric the event under which the condition is logged, and the help."""
+
+
+class ReplicaMetrics:
+    """One replica, for `monitor.endpoint`."""
+
+    def __init__(
+        self, configuration: ClusterConfiguration, replica_id: int, pulse: Pulse[Report], disk: Callable[[], Disk]
+    ) -> None:
+        self.pulse: Final = pulse
+        self._configuration = configuration
+        self._replica_id = replica_id
+        self._disk = disk
+
+    def why_not_ready(self) -> str | None:
+        """None: it votes with a quorum, and has caught up."""
+        report = self.pulse.ask()
+        if report is None:
+            return "it does not answer in time" if self.pulse.has_started else "it is starting"
+        reason: str | None = report["not_ready"]
+        return reason
+
+    def collect(self) -> list[Metric]:
+        """All metrics; only those that need no event loop, if that does not answer."""
+        report = self.pulse.ask()
+        families = Families(self._configuration, replica=str(self._replica_id))
+        quorums = quorums_of(self._configuration.replica_count)
+        families.gauge("replicas", "How many replicas the cluster has.", quorums.replica_count)
+        families.gauge("quorum", "How many of them it needs.", quorums.quorum)
+        is_working = report is not None and report["not_ready"] is None
+        families.gauge("working", "1 if it votes with a quorum, and has caught up; as /readyz.", is_working)
+        families.gauge("standstill_seconds", "By how much its event loop is late.", self.pulse.standstill)
+        _add_disk(families, self._disk())
+        if report is not None:
+            _add_standing(families, report)
+            _add_trouble(families, report)
+            self._add_links(families, report)
+        return families.all()
+
+    def _add_links(self, families: Families, report: Report) -> None:
+        interval = self._configuration.settings.status_interval_ms
+        for peer in report["links"]:
+            heard = report["peers"].get(peer)
+            is_up = heard is not None and not is_silent(heard["silent_seconds"], interval)
+            families.gauge("link_up", "1 if it is connected to the peer, and hears it.", is_up, peer=peer)
+            seconds = None if heard is None else heard["round_trip_seconds"]
+            families.gauge("link_round_trip_seconds", "The shortest recent round trip of TCP.", seconds, peer=peer)
+
+
+def _add_disk(families: Families, disk: Disk) -> None:
+    families.gauge("disk_free_bytes", "Free space on the disk of its storage.", disk.free_bytes)
+    families.gauge("disk_size_bytes", "The size of that disk.", disk.size_bytes)
+    seconds = None if disk.sync_seconds is None else max(disk.sync_seconds, disk.waiting_seconds)
+    text = "How long a test write takes to reach the disk: the median of a minute, or the one that hangs."
+    families.gauge("disk_sync_seconds", text, seconds)
+
+
+def _add_standing(families: Families, report: Report) -> None:
+    text = "Its version of Quorate, and whether its core is compiled."
+    families.gauge("build_info", text, 1, version=report["version"], core=report["core"])
+    for status in (NORMAL, CHANGING_VIEW, RECOVERING, LOST_VOTES):
+        families.gauge("status", "1 for its present status.", report["status"] == status, status=status)
+    for name, (field, text) in _GAUGES.items():
+        families.gauge(name, text, report[field])
+    for name, (field, text) in _COUNTERS.items():
+        families.counter(name, text, report[field])
+
+
+def _add_trouble(families: Families, report: Report) -> None:
+    for name, (event, text) in _CONDITIONS.items():
+        families.gauge(name, text, event in report["conditions"])
+    families.gauge("service_trouble", "1 while it is stopped by its service.", report["service_trouble"] is not None)
+    text = "What it noticed that correct members do not send, and damage to its files."
+    families.counter("incidents", text, sum(report["incidents"].values()))
+    senders = {f"replica {peer}": peer for peer in report["links"]} | {STRANGERS: STRANGERS}
+    refused = Counter(dict.fromkeys((*senders.values(), "clients"), 0))
+    for refusal in report["refused"]:
+        refused[senders.get(refusal["peer"], "clients")] += refusal["count"]
+    for peer, count in refused.items():
+        families.counter("refused", "Messages and handshakes that it refused, by sender.", count, peer=peer)

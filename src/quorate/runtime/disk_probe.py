@@ -1,0 +1,84 @@
+"""Measures the disk of a replica's storage: its free space, and how long a small write takes to reach it.
+
+It has a thread of its own, and a file without a name. So it also tells of a disk that hangs, and of one that an idle
+cluster does not write to.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections import deque
+from contextlib import suppress
+from pathlib import Path
+from statistics import median_low
+from threading import Event, Thread
+from typing import Final, NamedTuple
+
+PROBE_SECONDS: Final = 5.0
+HANGS_SECONDS: Final = 5.0
+"""A disk that has not finished one write after so long hangs."""
+_KEPT: Final = 12
+_BLOCK: Final = bytes(4096)
+
+
+class Disk(NamedTuple):
+    """What is known of a disk. None: that could not be measured."""
+
+    free_bytes: int | None = None
+    size_bytes: int | None = None
+    sync_seconds: float | None = None
+    """The median of the last minute."""
+    waiting_seconds: float = 0.0
+    """For how long the present probe has been waiting for the disk."""
+
+
+class DiskProbe:
+    """Probes the disk of one folder, from `start` until `stop`."""
+
+    def __init__(self, place: Path) -> None:
+        self._place = place
+        self._known = Disk()
+        self._began: float | None = None
+        self._took: deque[float] = deque(maxlen=_KEPT)
+        self._descriptor: int | None = None
+        self._end = Event()
+
+    @property
+    def disk(self) -> Disk:
+        """What was measured last. Any thread may ask, and none waits for the disk."""
+        began = self._began
+        return self._known._replace(waiting_seconds=0.0 if began is None else time.monotonic() - began)
+
+    def start(self) -> None:
+        """Probe now, and every few seconds."""
+        Thread(target=self._run, name="disk-probe", daemon=True).start()
+
+    def stop(self) -> None:
+        """Probe no more. This does not wait, since the disk may hang."""
+        self._end.set()
+
+    def _run(self) -> None:
+        while not self._end.is_set():
+            self._began = time.monotonic()
+            with suppress(OSError):  # the journal reports a disk that refuses
+                self._measure_space()
+                self._measure_sync()
+            self._began = None
+            self._end.wait(PROBE_SECONDS)
+        if self._descriptor is not None:
+            os.close(self._descriptor)
+
+    def _measure_space(self) -> None:
+        space = os.statvfs(self._place)
+        free, size = space.f_bavail * space.f_frsize, space.f_blocks * space.f_frsize
+        self._known = self._known._replace(free_bytes=free, size_bytes=size)
+
+    def _measure_sync(self) -> None:
+        if self._descriptor is None:
+            self._descriptor = os.open(self._place, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
+        began = time.monotonic()
+        os.pwrite(self._descriptor, _BLOCK, 0)
+        os.fdatasync(self._descriptor)
+        self._took.append(time.monotonic() - began)
+        self._known = self._known._replace(sync_seconds=median_low(self._took))

@@ -1,0 +1,53 @@
+"""What a replica has heard from each of the others lately. An open connection alone proves little: it may carry
+nothing, or only one way."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from quorate.messages.protocol import Status
+
+_SILENT_INTERVALS: Final = 50
+"""A replica sends STATUS at least every ten status intervals."""
+_SILENT_SECONDS_MIN: Final = 5.0
+
+
+class Heard(NamedTuple):
+    """The last word of another replica."""
+
+    silent_seconds: float
+    """Since its last STATUS, or since its link opened."""
+    view: int | None
+    """None: it changes the view, recovers, or has said nothing yet."""
+    last_executed: int | None
+
+
+class Hearing:
+    """The last STATUS of each other replica since its link opened."""
+
+    def __init__(self) -> None:
+        self._last: dict[int, tuple[int, Status | None]] = {}
+
+    def link_opened(self, replica_id: int, now: int) -> None:
+        """What the replica said before may have been said before a restart."""
+        self._last[replica_id] = (now, None)
+
+    def hear(self, message: Status, now: int) -> None:
+        """A replica sent STATUS."""
+        self._last[message.replica] = (now, message)
+
+    def heard(self, now: int) -> dict[int, Heard]:
+        """By replica what it said last."""
+        return {
+            replica_id: Heard(
+                max(0, now - when) / 1_000_000,
+                None if status is None or status.is_changing_view else status.view,
+                None if status is None else status.last_executed,
+            )
+            for replica_id, (when, status) in self._last.items()
+        }
+
+
+def is_silent(seconds: float, status_interval_ms: int) -> bool:
+    """Whether a replica with this setting should have been heard within so many seconds."""
+    return seconds > max(_SILENT_SECONDS_MIN, _SILENT_INTERVALS * status_interval_ms / 1000)

@@ -1,0 +1,89 @@
+"""Whether a replica does its part, by what it hears of the others, and what it measures of its disk and links."""
+
+from __future__ import annotations
+
+import socket
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from quorate.core.quorum import quorums_of
+from quorate.messages.protocol import Status
+from quorate.net.round_trip import round_trip_of
+from quorate.runtime.disk_probe import Disk, DiskProbe
+from quorate.runtime.hearing import Heard, Hearing, is_silent
+from quorate.runtime.readiness import LAG_MAX, why_not_ready
+
+
+@dataclass
+class Report:
+    """A replica that works."""
+
+    status: str = "normal"
+    view: int = 1
+    last_executed: int = 100
+    needs_state: bool = False
+    service_trouble: str | None = None
+
+
+LEVEL, AHEAD = Heard(0, 1, 100 + LAG_MAX), Heard(0, 1, 249)
+
+
+@pytest.mark.parametrize(
+    ("report", "heard", "reason"),
+    [
+        (Report(), [LEVEL, LEVEL], None),
+        (Report(), [LEVEL, LEVEL, AHEAD], None),
+        (Report(), [LEVEL, AHEAD, AHEAD], "it is 149 batches behind"),
+        (
+            Report(),
+            [LEVEL, Heard(0, 2, 100), Heard(0, None, 100)],
+            "it hears 1 other replicas in its view, and needs 2",
+        ),
+        (Report(status="recovering"), [LEVEL] * 3, "its status is recovering"),
+        (Report(needs_state=True), [LEVEL] * 3, "it fetches the state"),
+        (Report(service_trouble="KeyError: 'secret'"), [LEVEL] * 3, "it is stopped by its service"),
+    ],
+)
+def test_who_is_ready(report: Report, heard: list[Heard], reason: str | None) -> None:
+    assert why_not_ready(report, None, heard, quorums_of(4)) == reason
+
+
+def test_a_replica_alone_needs_only_its_disk() -> None:
+    assert why_not_ready(Report(), None, [], quorums_of(1)) is None
+    assert why_not_ready(Report(), "/secret/place is full", [], quorums_of(1)) == "its disk cannot be written"
+
+
+def test_what_was_said_before_a_link_opened_is_forgotten() -> None:
+    hearing = Hearing()
+    hearing.hear(Status(3, False, 0, 7, b"", 0, (), 1), 1_000_000)
+    hearing.hear(Status(4, True, 0, 8, b"", 0, (), 2), 2_000_000)
+    assert hearing.heard(3_000_000) == {1: Heard(2, 3, 7), 2: Heard(1, None, 8)}
+    hearing.link_opened(1, 3_000_000)
+    assert hearing.heard(3_000_000)[1] == Heard(0, None, None)
+
+
+def test_who_speaks_seldom_may_be_silent_for_longer() -> None:
+    assert (is_silent(4, 10), is_silent(6, 100), is_silent(60, 2000)) == (False, True, False)
+
+
+def test_the_probe_measures_a_disk_and_leaves_no_file(tmp_path: Path) -> None:
+    probe = DiskProbe(tmp_path)
+    assert probe.disk == Disk()
+    probe.start()
+    while probe.disk.sync_seconds is None:
+        time.sleep(0.01)
+    probe.stop()
+    assert 0 < probe.disk.free_bytes <= probe.disk.size_bytes
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_only_a_tcp_connection_has_a_round_trip() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as end:
+        assert round_trip_of(end.fileno()) is not None
+    one, other = socket.socketpair()
+    with one, other:
+        assert round_trip_of(one.fileno()) is None
+    assert round_trip_of(-1) is None
