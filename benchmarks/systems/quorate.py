@@ -20,12 +20,12 @@ from benchmarks.places import LOOPBACK_LINKS, Links, Place, open_place
 from benchmarks.plan import IDENTITIES, Load
 from benchmarks.processes import LOOPBACK, ROOT, Processes, free_ports, is_listening, python_module
 from benchmarks.systems.system import AS_IT_IS, Running, Setting
-from quorate.cli.status import ask_all
 from quorate.client.aio import connect
 from quorate.config import ClientEntry, Settings
 from quorate.folder import CLUSTER_FILE, ClusterFolder, create_client, create_cluster, load_client, render_configuration
 from quorate.lab.attack.members import make_laboratory
 from quorate.monitor.health import assess
+from quorate.monitor.survey import ask_all
 
 _START_SECONDS = 60.0
 _COMMAND_SECONDS = 20.0

@@ -17,7 +17,6 @@ import msgspec
 
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json
-from quorate.cli.status import ask_all
 from quorate.cli.verdicts import print_catalogue, print_matrix, print_matrix_as_markdown, print_one, summary
 from quorate.client.aio import connect
 from quorate.config import Settings
@@ -35,6 +34,7 @@ from quorate.local.parent import environment_of_child
 from quorate.local.processes import Child, Children
 from quorate.local.stopping import until_stopped
 from quorate.monitor.health import NORMAL
+from quorate.monitor.survey import ask_all
 from quorate.own_command import own_command
 from quorate.runtime.inspection import CONNECTED
 

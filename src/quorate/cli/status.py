@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import sys
-import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, cast
@@ -16,13 +15,13 @@ from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.renewal import REMEDY
-from quorate.client.aio import AsyncClient, connect
+from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
-from quorate.errors import RequestFailed
 from quorate.folder import client_folder_of, load_client
 from quorate.lab.attack.control import tell
 from quorate.lab.attack.members import is_laboratory
-from quorate.monitor.diagnosis import DAY, EXPIRY_DAYS, RENEW
+from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW
+from quorate.monitor.disks import hangs
 from quorate.monitor.health import (
     LOST_VOTES,
     NORMAL,
@@ -33,7 +32,7 @@ from quorate.monitor.health import (
     assess,
     describe_report,
 )
-from quorate.net.handshake import Refusal
+from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
 from quorate.wording import counted
 
@@ -61,8 +60,6 @@ REMARK_LETTERS_MAX: Final = 1000
 """A replica may lie. So only so many lines of it are shown, and only so many characters of each."""
 USUAL_MAX: Final = 100
 """So many messages may be on their way while a replica gets new keys, and are refused then."""
-_NOT_LET_IN: Final = (Refusal.CLUSTER, Refusal.UNKNOWN_KEY, Refusal.CERTIFICATE, Refusal.WITHOUT_TLS, Refusal.WITH_TLS)
-"""Why a working replica refuses a client."""
 
 
 @click.command()
@@ -73,7 +70,7 @@ _NOT_LET_IN: Final = (Refusal.CLUSTER, Refusal.UNKNOWN_KEY, Refusal.CERTIFICATE,
 )
 @passphrase_option
 def status(directory: Path, as_json: bool, timeout: float) -> None:
-    """Check the health of the cluster in DIRECTORY. Each replica answers for itself.
+    """Check the health of the cluster in DIRECTORY. Each replica says how it is, and which others it hears.
 
     DIRECTORY is the cluster's folder or a client's; by default ./quorate-data.
 
@@ -82,12 +79,13 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
 
     Below the table are the problems, each with its remedy, and then notes. In the JSON document
     `faults_left` is how many more replicas may fail; below zero, the cluster has stopped.
+    A replica that lags, and one end of a link that is down, count as failed.
 
     Exit codes: 0 all replicas are healthy; 1 one is unreachable or unhealthy, or the cluster does not work; 2 DIRECTORY
     is no client's folder.
     """
     key_pair, configuration = load_client(directory, ask_passphrase)
-    report = assess(configuration, asyncio.run(_ask(directory, configuration, timeout)))
+    report = assess(configuration, asyncio.run(_ask(directory, timeout)))
     report["notes"] = [*cast(list[str], report["notes"]), *_own_certificate(directory, key_pair, configuration)]
     report["laboratory"] = asyncio.run(_ask_laboratory(directory, configuration, timeout))
     if as_json:
@@ -100,19 +98,15 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
 def _own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> list[str]:
     """What has to be said about this client's certificate, if it has one."""
     credentials = credentials_of(client_folder_of(directory), key_pair, configuration)
-    days = None if credentials is None else _days_until(credentials.expires)
+    days = None if credentials is None else days_until(credentials.expires)
     return (
         [f"this client's certificate ends in {days} days: {RENEW}"] if days is not None and days < EXPIRY_DAYS else []
     )
 
 
-def _days_until(moment: int) -> int:
-    return max(0, moment - int(time.time())) // DAY
-
-
-async def _ask(directory: Path, configuration: ClusterConfiguration, timeout: float) -> list[Answer | NoAnswer]:
+async def _ask(directory: Path, timeout: float) -> list[Answer | NoAnswer]:
     async with connect(directory, wait_seconds=0) as client:
-        return await ask_all(client, configuration.replica_count, timeout)
+        return await survey(client, timeout)
 
 
 async def _ask_laboratory(
@@ -135,24 +129,6 @@ async def _ask_laboratory(
         for one in told
         if one is not None
     ]
-
-
-async def ask_all(client: AsyncClient, replica_count: int, timeout: float) -> list[Answer | NoAnswer]:
-    """What every replica answers to INSPECT, or why it has not answered in time."""
-    return await asyncio.gather(*(_ask_one(client, replica_id, timeout) for replica_id in range(replica_count)))
-
-
-async def _ask_one(client: AsyncClient, replica_id: int, timeout: float) -> Answer | NoAnswer:
-    try:
-        answer = await client.inspect(replica_id, timeout)
-    except RequestFailed as error:
-        return NoAnswer(str(error), any(refusal.text in str(error) for refusal in _NOT_LET_IN))
-    clock, expires = answer.get("clock_us"), answer.get("certificate_expires")
-    return {
-        **answer,
-        "clock_ahead_us": clock - time.time_ns() // 1000 if isinstance(clock, int) else None,
-        "certificate_days": _days_until(expires) if isinstance(expires, int) else None,
-    }
 
 
 def _print(report: dict[str, Any]) -> None:
@@ -224,7 +200,8 @@ def _fetching(sequence_number: int, nodes: int, size: int, outstanding: int) -> 
 def _remarks(replica: Mapping[str, Any], report: Mapping[str, Any]) -> list[str]:
     """What else an operator has to know."""
     remarks = []
-    is_explained = replica["service_trouble"] or replica["has_other_classes"]
+    is_explained = any(replica[name] for name in ("service_trouble", "storage_trouble", "has_other_classes"))
+    is_explained = is_explained or hangs(replica)
     if replica["status"] == NORMAL and replica["id"] not in report["voting"] and not is_explained:
         remarks.append(f"is in view {replica['view']} without the others: it does not vote with them")
     if replica["status"] == UNREACHABLE:

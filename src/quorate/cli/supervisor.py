@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from quorate.cli.output import own_name, printable, say
-from quorate.cli.status import ask_all
 from quorate.cli.versions import switch
 from quorate.client.aio import AsyncClient, connect
 from quorate.core.quorum import primary_of, quorums_of
@@ -20,6 +19,7 @@ from quorate.errors import QuorateError, RequestTimeout
 from quorate.folder import ClusterFolder
 from quorate.local.processes import Child, Children
 from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
+from quorate.monitor.survey import ask_all
 from quorate.runtime.durability import STORAGE_FOLDER
 from quorate.runtime.inspection import CONNECTED
 from quorate.runtime.lifetime import environment_for

@@ -11,7 +11,6 @@ import click
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
-from quorate.cli.status import ask_all
 from quorate.cli.versions import Switched, switch
 from quorate.client.aio import connect
 from quorate.errors import RequestFailed, RequestTimeout
@@ -19,6 +18,7 @@ from quorate.folder import load_client
 from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import Replica, who_lacks_format
 from quorate.monitor.health import assess
+from quorate.monitor.survey import ask_all
 
 
 @click.command()

@@ -9,10 +9,10 @@ from typing import Any, NamedTuple, cast
 import click
 
 from quorate.cli.output import print_json, say
-from quorate.cli.status import ask_all
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.monitor.health import NoAnswer
+from quorate.monitor.survey import ask_all
 from quorate.objects.classes import SWITCH, VERSION
 from quorate.objects.opened import call_of_service, results_of, written
 from quorate.service_import import search_current_folder

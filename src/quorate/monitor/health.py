@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple, cast
 
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format_in_use, stalled_seconds
+from quorate.monitor.disks import full_disks, hanging_disks, hangs
+from quorate.monitor.links import Pair, can_form_quorums, dead_links, describe_links, fully_linked, seen_by_others
+from quorate.runtime.readiness import LAG_MAX
 
 Answer = Mapping[str, object]
 """What one replica has answered to INSPECT."""
@@ -61,6 +64,9 @@ _FROM_ANSWER: Final = (
     "stalled_seconds",
     "recent_view_changes",
     "certificate_days",
+    "peers",
+    "disk",
+    "lag",
 )
 
 
@@ -68,7 +74,8 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     """The JSON document of `quorate status`, made of the replicas' answers.
 
     `faults_left` is how many more replicas may fail. It is below zero if too many are missing already. For example, -1
-    means that one more has to come back before the cluster answers.
+    means that one more has to come back before the cluster answers. A replica that lags, and one end of a link that is
+    down, count as failed.
     """
     quorums = quorums_of(configuration.replica_count)
     replicas = [_replica(configuration, index, answer) for index, answer in enumerate(answers)]
@@ -79,17 +86,21 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     voting = voting_replicas(replicas)
     settings = configuration.settings
     terms = Terms(quorums, settings.view_change_timeout_ms, settings.clock_skew_ms, configuration.service)
-    told = [None if isinstance(answer, NoAnswer) else answer.get("settings") for answer in answers]
-    found = diagnose(replicas, cast(list[Mapping[str, Any] | None], told), terms)
+    told = [None if isinstance(each, NoAnswer) else cast(Mapping[str, Any], each.get("settings")) for each in answers]
+    found = diagnose(replicas, told, terms)
     found.problems.extend(text for _, text in differing)
+    dead = dead_links(replicas, _status_intervals(replicas, told, settings.status_interval_ms))
+    found.problems.extend([*describe_links(dead), *_lagging(replicas), *hanging_disks(replicas)])
+    found.notes.extend([*seen_by_others(replicas, quorums.weak, settings.status_interval_ms), *full_disks(replicas)])
     silent = sum(1 for replica in replicas if replica["status"] in (LOST_VOTES, RECOVERING))
     return {
         "n": quorums.replica_count,
         "f": quorums.faults,
         "view": _view_of_cluster(quorums, replicas),
         "healthy": all(map(is_healthy, replicas)) and len(voting) == len(replicas) and not found.problems,
-        "faults_left": len(voting) - quorums.quorum,
+        "faults_left": _faults_left([replicas[replica_id] for replica_id in voting], dead, quorums),
         "voting": voting,
+        "dead_links": [{"between": list(pair), "reason": reason} for pair, reason in dead.items()],
         "stalled_seconds": stalled_seconds(replicas, terms),
         "is_refused": sum(isinstance(answer, NoAnswer) and answer.is_refusal for answer in answers) >= quorums.weak,
         "problems": found.problems,
@@ -100,6 +111,36 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
         "durability": configuration.settings.durability,
         "replicas": replicas,
     }
+
+
+def _status_intervals(
+    replicas: Sequence[Mapping[str, Any]], settings: Sequence[Mapping[str, Any] | None], usual: int
+) -> dict[int, int]:
+    """The status interval of each replica that has to be heard. It is a local setting."""
+    told = {each["id"]: (settings[each["id"]] or {}).get("status_interval_ms") for each in filter(_may_vote, replicas)}
+    return {replica_id: interval if isinstance(interval, int) else usual for replica_id, interval in told.items()}
+
+
+def lags(replica: Mapping[str, Any]) -> bool:
+    """Whether a replica that takes part would have to catch up before it could stand in for another."""
+    return _may_vote(replica) and (replica["lag"] or 0) > LAG_MAX
+
+
+def _lagging(replicas: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    for replica in filter(lags, replicas):
+        yield (
+            f"replica {replica['id']} is {replica['lag']} batches behind the others: restart no other until it has "
+            "caught up; if it does not, its machine, disk or links are too slow"
+        )
+
+
+def _faults_left(voting: Sequence[Mapping[str, Any]], dead: Collection[Pair], quorums: Quorums) -> int:
+    """How many may fail, whichever they are. It is below zero only if the cluster cannot go on as it is."""
+    spare = len(fully_linked([replica["id"] for replica in voting if not lags(replica)], dead)) - quorums.quorum
+    everyone = [replica["id"] for replica in voting]
+    if can_form_quorums(everyone, dead, quorums.quorum):
+        return max(0, spare)
+    return len(fully_linked(everyone, dead)) - quorums.quorum
 
 
 def _replica(configuration: ClusterConfiguration, replica_id: int, answer: Answer | NoAnswer) -> dict[str, object]:
@@ -123,7 +164,8 @@ def is_healthy(replica: Mapping[str, object]) -> bool:
 
 def _is_hindered(replica: Mapping[str, object]) -> bool:
     """Whether the replica lacks the state, cannot write or execute anything, or executes other code than the rest."""
-    return any(replica[name] for name in ("needs_state", "storage_trouble", "service_trouble", "has_other_classes"))
+    names = ("needs_state", "storage_trouble", "service_trouble", "has_other_classes")
+    return any(replica[name] for name in names) or hangs(replica)
 
 
 def _may_vote(replica: Mapping[str, object]) -> bool:
@@ -161,6 +203,8 @@ def describe_report(report: Mapping[str, Any]) -> str:
         return f"n={n} f={f}; the replicas refuse this client, so whether they work cannot be seen: see below"
     if report["stalled_seconds"] is not None:
         return f"n={n} f={f}; it has stopped, and answers no client"
+    if faults_left < 0 <= len(report["voting"]) - quorums_of(n).quorum:
+        return f"n={n} f={f}; it has stopped: too many links between its replicas are down"
     if faults_left < 0 <= able - quorums_of(n).quorum:
         return f"n={n} f={f}; its replicas are changing the view, and answer as soon as enough are in the same one"
     return describe_cluster(faults_left, n, f)

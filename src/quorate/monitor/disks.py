@@ -1,0 +1,53 @@
+"""What the replicas' measurements say about their disks. Without side effects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from quorate.monitor.diagnosis import Replica
+from quorate.runtime.disk_probe import HANGS_SECONDS
+
+SLOW_SECONDS: Final = 0.25
+_FREE_BYTES_MIN: Final = 100 << 20
+_FREE_BYTES_PLENTY: Final = 10 << 30
+_FREE_SHARE_MIN: Final = 0.05
+
+
+def hangs(replica: Replica) -> bool:
+    """Whether a write to its disk does not end."""
+    return replica["disk"] is not None and replica["disk"]["waiting_seconds"] >= HANGS_SECONDS
+
+
+def hanging_disks(replicas: Sequence[Replica]) -> Iterator[str]:
+    """A problem for each disk that hangs."""
+    for replica in filter(hangs, replicas):
+        seconds = replica["disk"]["waiting_seconds"]
+        yield (
+            f"the disk of replica {replica['id']} has not finished a write for {seconds:.0f} seconds: look at the disk "
+            "of its `storage`, and at the kernel's log"
+        )
+
+
+def is_nearly_full(free: int, size: int) -> bool:
+    """Whether somebody should make room."""
+    return size > 0 and free < min(max(_FREE_BYTES_MIN, _FREE_SHARE_MIN * size), _FREE_BYTES_PLENTY, size / 2)
+
+
+def full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
+    """A note for each disk that is nearly full, and still takes writes."""
+    for replica in replicas:
+        disk = replica["disk"]
+        if disk and not replica["storage_trouble"] and is_nearly_full(disk["free_bytes"] or 0, disk["size_bytes"] or 0):
+            yield f"the disk of replica {replica['id']} has only {(disk['free_bytes'] or 0) >> 20:,} MB free: make room"
+
+
+def slow_disks(replicas: Sequence[Replica]) -> Iterator[str]:
+    """A note for each disk that is slow."""
+    for replica in replicas:
+        seconds = (replica["disk"] or {}).get("sync_seconds") or 0
+        if seconds > SLOW_SECONDS:
+            yield (
+                f"the disk of replica {replica['id']} takes {seconds:.2f} seconds for a sync: see what else uses it, "
+                "or move `storage` to a quicker one"
+            )

@@ -1,0 +1,96 @@
+"""Which links between replicas work, by what both ends say, and what that leaves of the margin. Without side effects.
+
+A link is down if either end says so. A liar can thereby discredit only its own links, which costs one replica of the
+margin: itself.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import permutations
+from typing import Final
+
+from quorate.monitor.diagnosis import Replica
+from quorate.runtime.agreement import name_replicas
+from quorate.runtime.hearing import is_silent
+from quorate.runtime.inspection import CONNECTED
+
+Pair = tuple[int, int]
+"""The two ends of a link, the lower id first."""
+_REASON_LETTERS_MAX: Final = 200
+
+
+def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dict[Pair, str]:
+    """The links between replicas that answer which are down, and why. *intervals* has the status interval of each
+    replica that has to be heard. The others, such as one with a full disk, are silent for a reason of their own."""
+    found: dict[Pair, str] = {}
+    answering = [replica for replica in reversed(replicas) if replica["reachable"]]  # the end that connects knows why
+    for one, other in permutations(answering, 2):
+        own, peer = one["id"], other["id"]
+        state = (one["links"] or {}).get(str(peer), CONNECTED)
+        heard = (one["peers"] or {}).get(str(peer))
+        if state != CONNECTED:
+            why = f"replica {own} says: {state[:_REASON_LETTERS_MAX]}"
+        elif heard and own in intervals and peer in intervals and is_silent(heard["silent_seconds"], intervals[peer]):
+            why = f"replica {own} has heard nothing of replica {peer} for {heard['silent_seconds']:.0f} seconds"
+        else:
+            continue
+        found.setdefault((min(own, peer), max(own, peer)), why)
+    return dict(sorted(found.items()))
+
+
+def culprits(dead: Collection[Pair]) -> Iterator[tuple[int, list[Pair]]]:
+    """Replicas without which no link is down, each with the links that it explains. The one with the most comes first.
+    There may be a smaller such set, so the margin is never too large."""
+    left = sorted(dead)
+    while left:
+        counts = Counter(end for pair in left for end in pair)
+        worst = max(counts, key=lambda end: (counts[end], end))
+        yield worst, [pair for pair in left if worst in pair]
+        left = [pair for pair in left if worst not in pair]
+
+
+def fully_linked(group: Collection[int], dead: Collection[Pair]) -> set[int]:
+    """Replicas of the group that all hear each other."""
+    within = [pair for pair in dead if pair[0] in group and pair[1] in group]
+    return set(group) - {replica for replica, _ in culprits(within)}
+
+
+def can_form_quorums(group: Collection[int], dead: Collection[Pair], quorum: int) -> bool:
+    """Whether some replicas of the group each hear a quorum of these. They need not all hear the same one: with the
+    links 0-1 and 2-3 down, four replicas still go on."""
+    left = set(group)
+    while lacking := {
+        own for own in left if sum((min(own, peer), max(own, peer)) not in dead for peer in left) < quorum
+    }:
+        left -= lacking
+    return bool(left)
+
+
+def describe_links(dead: Mapping[Pair, str]) -> Iterator[str]:
+    """A problem for each replica whose links are down."""
+    for replica, pairs in culprits(dead):
+        others = [end for pair in pairs for end in pair if end != replica]
+        what = (
+            f"the link between {name_replicas(pairs[0])} is down"
+            if len(pairs) == 1
+            else f"the links between replica {replica} and {name_replicas(others)} are down"
+        )
+        yield f"{what} ({dead[pairs[0]]}): check the firewalls and routes between their machines, and their logs"
+
+
+def seen_by_others(replicas: Sequence[Replica], weak: int, interval: int) -> Iterator[str]:
+    """What f + 1 replicas know of one that does not answer here."""
+    for replica in replicas:
+        if replica["reachable"]:
+            continue
+        told = [heard for other in replicas if (heard := (other["peers"] or {}).get(str(replica["id"])))]
+        silent = sum(is_silent(heard["silent_seconds"], interval) for heard in told)
+        if silent >= weak:
+            yield (
+                f"replica {replica['id']} is connected to the others and says nothing: its disk hangs, its process is "
+                "suspended or very busy, or its network has just failed"
+            )
+        elif len(told) - silent >= weak:
+            yield f"the others have heard replica {replica['id']} lately: check the way from this client to it too"

@@ -1,0 +1,73 @@
+"""Asks all replicas how they are, and finds out who lags."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from typing import Final, cast
+
+from quorate.client.aio import AsyncClient
+from quorate.core.quorum import quorums_of
+from quorate.errors import RequestFailed
+from quorate.monitor.diagnosis import DAY
+from quorate.monitor.health import NORMAL, Answer, NoAnswer
+from quorate.net.handshake import Refusal
+from quorate.runtime.readiness import LAG_MAX
+
+CATCH_UP_SECONDS: Final = 0.5
+_AGAIN_SECONDS: Final = 0.05
+_NOT_LET_IN: Final = (Refusal.CLUSTER, Refusal.UNKNOWN_KEY, Refusal.CERTIFICATE, Refusal.WITHOUT_TLS, Refusal.WITH_TLS)
+"""Why a working replica refuses a client."""
+
+
+async def ask_all(client: AsyncClient, replica_count: int, timeout: float) -> list[Answer | NoAnswer]:
+    """What every replica answers to INSPECT, or why it has not answered in time."""
+    return await asyncio.gather(*(_ask_one(client, replica_id, timeout) for replica_id in range(replica_count)))
+
+
+async def survey(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
+    """The answers of all replicas, each with its `lag`: the batches that it lacks of what f + 1 had executed before.
+
+    Answers are given at different moments, between which a busy cluster executes hundreds of batches. So a replica
+    that seems to lag is asked again."""
+    count = client.configuration.replica_count
+    answers = await ask_all(client, count, timeout)
+    reached = sorted(map(_executed, answers), reverse=True)[quorums_of(count).weak - 1]
+    asking = (_with_lag(client, replica_id, answer, reached, timeout) for replica_id, answer in enumerate(answers))
+    return await asyncio.gather(*asking)
+
+
+async def _with_lag(
+    client: AsyncClient, replica_id: int, answer: Answer | NoAnswer, reached: int, timeout: float
+) -> Answer | NoAnswer:
+    end = time.monotonic() + CATCH_UP_SECONDS
+    while not isinstance(answer, NoAnswer):
+        lag = max(0, reached - _executed(answer))
+        if lag <= LAG_MAX or answer.get("status") != NORMAL or time.monotonic() >= end:
+            return {**answer, "lag": lag}
+        await asyncio.sleep(_AGAIN_SECONDS)
+        answer = await _ask_one(client, replica_id, timeout)
+    return answer
+
+
+def _executed(answer: Answer | NoAnswer) -> int:
+    return 0 if isinstance(answer, NoAnswer) else cast(int, answer.get("last_executed") or 0)
+
+
+async def _ask_one(client: AsyncClient, replica_id: int, timeout: float) -> Answer | NoAnswer:
+    try:
+        answer = await client.inspect(replica_id, timeout)
+    except RequestFailed as error:
+        return NoAnswer(str(error), any(refusal.text in str(error) for refusal in _NOT_LET_IN))
+    clock, expires = answer.get("clock_us"), answer.get("certificate_expires")
+    return {
+        **answer,
+        "clock_ahead_us": clock - time.time_ns() // 1000 if isinstance(clock, int) else None,
+        "certificate_days": days_until(expires) if isinstance(expires, int) else None,
+        "lag": None,
+    }
+
+
+def days_until(moment: int) -> int:
+    """Whole days from now until a time in seconds since 1970."""
+    return max(0, moment - int(time.time())) // DAY
