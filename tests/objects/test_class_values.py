@@ -38,6 +38,7 @@ CHANGED = {
     "collections.OrderedDict(a=1, b=2)": "self.x.move_to_end('a')",
     "collections.deque([1, 2])": "self.x.rotate()",
     "collections.UserDict()": "self.x['a'] = 1",
+    "collections.ChainMap({}, {'a': 0})": "self.x['a'] += 1",
     "quorate.Map()": "self.x['a'] = 1",
     "quorate.Log([[]])": "self.x[0].append(1)",
     "Ids(itertools.count())": "next(self.x.last)",
@@ -129,6 +130,50 @@ def test_no_member_of_the_class_can_be_replaced(bank_of, change):  # noqa: F811
         with pytest.raises(TypeError, match=r"Account\.\w+.* would not be stored"):
             bank["a"].do(change)
         assert bank["a"].show("self.fee(), len(self), self.RATE") == "(1, 1, 1)"
+
+
+DECORATOR = """
+def logged(function):
+    def wrapper(*arguments): return function(*arguments)
+    return wrapper
+"""
+WITH_A_DEFAULT = {
+    "def _fresh(self, items=[]): return items": "self._fresh()",
+    "def fresh(self, items: list = []): return items": "self.fresh()",
+    "def _fresh(self, *, items={0: []}): return items[0]": "self._fresh()",
+    "@staticmethod\ndef _fresh(items=[]): return items": "self._fresh()",
+    "@classmethod\ndef _fresh(cls, items=[]): return items": "self._fresh()",
+    "@property\ndef _fresh(self, items=[]): return items": "self._fresh",
+    "@logged\ndef _fresh(self, items=[]): return items": "self._fresh()",
+    "_fresh = {'a': lambda items=[]: items}": "self._fresh['a']()",
+}
+
+
+@pytest.mark.parametrize("method", WITH_A_DEFAULT)
+def test_the_default_of_an_argument_cannot_be_changed(bank_of, method):  # noqa: F811
+    bank = bank_of("")
+    bank.switch(f"items: list = []\n{method}", DECORATOR + HEAD)
+    bank["a"].do(f"self.items = {WITH_A_DEFAULT[method]}")
+    bank["a"].do("self.items.append(1)")  # it is the stored copy by now
+    for _ in range(2):
+        with pytest.raises(TypeError, match=r"default argument of Account\._?fresh.*None"):
+            bank["a"].do(f"{WITH_A_DEFAULT[method]}.append(2)")
+    assert bank["a"].show(f"self.items, {WITH_A_DEFAULT[method]}") == "([1], [])"
+
+
+@pytest.mark.parametrize(
+    ("helper", "call"),
+    [
+        ("def fresh(items=[]): return items", "fresh()"),
+        ("class Maker:\n    def fresh(self, items=[]): return items", "Maker().fresh()"),
+    ],
+)
+def test_the_default_of_a_helper_cannot_be_stored_and_changed(bank_of, helper, call):  # noqa: F811
+    bank = bank_of("")
+    bank.switch("items: list = []", helper + HEAD)
+    with pytest.raises(TypeError, match=r"default argument of .*fresh.*None"):
+        bank["a"].do(f"self.items = {call}; self.items.append(1)")
+    assert bank["a"].show(f"self.items, {call}") == "([], [])"
 
 
 def test_a_change_that_the_call_undoes_is_none(bank_of):  # noqa: F811

@@ -1,6 +1,6 @@
 """A field may be managed by a descriptor or a property, in a replicated class and in a record."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field, make_dataclass
 from itertools import permutations
 
 import pytest
@@ -77,6 +77,8 @@ class Under:
     def __init__(self, key, default=int): self.key, self.default = key, default
     def __get__(self, holder, cls): return 0 if holder is None else vars(holder).get(self.key, self.default())
     def __set__(self, holder, value): vars(holder)[self.key] = value
+class Inherited(Under):
+    def __get__(self, holder, cls): return 0 if holder is None else vars(holder).get(self.key) or holder.base
 class Shared:
     value = 0
     def __get__(self, holder, cls): return self.value
@@ -127,6 +129,64 @@ def test_a_migration_reads_and_sets_such_a_field_by_its_name(bank_of, line):  # 
     assert bank["a"].show("self.lines[0].count") == "500"
 
 
+EQUAL = {
+    "Decimal('1.5')": "Decimal('1.50')",
+    "0.0": "-0.0",
+    "[1]": "[True]",
+    "{1: 0, 2: 0}": "{2: 0, 1: 0}",
+    "time(1, tzinfo=UTC)": "time(2, tzinfo=timezone(timedelta(hours=1)))",
+    "{1: (Decimal(1),)}": "{1: (Decimal('1.0'),)}",
+}
+
+
+@pytest.mark.parametrize("before", EQUAL)
+def test_a_migration_may_set_such_a_field_to_an_equal_value(bank_of, before):  # noqa: F811
+    line = "from datetime import *\nfrom decimal import Decimal\n" + LINES["property"].replace("int", "object", 1)
+    bank = with_line(bank_of, line)
+    bank["a"].do(f"self.lines.append(Line({before}))")
+    upgrade = f"def upgrade(self, old): old['lines'][0]['count'] = {EQUAL[before]}; self.lines = old['lines']"
+    bank.switch(f"lines: list[Line] = []\n{upgrade}", DESCRIPTORS + line + HEAD)
+    assert bank["a"].show("self.lines[0].count") == bank["a"].show(EQUAL[before])
+
+
+MEMBERS = ["count: typing.ClassVar[int] = 2", "def count(self): return 2", "count = property(lambda self: 2)"]
+
+
+@pytest.mark.parametrize("member", MEMBERS)
+def test_a_lost_field_of_a_record_does_not_hide_a_member_of_its_class(bank_of, member):  # noqa: F811
+    bank, head = with_line(bank_of, LINES["plain"]), "import typing\n" + DESCRIPTORS + "@dataclass\nclass Line:\n    "
+    bank["a"].do("self.lines.append(Line(5))")
+    with pytest.raises(Exception, match=r"`Line\.count` was a field"):
+        bank.switch("lines: list[Line] = []", head + member + HEAD)
+    bank.switch("lines: list[Line] = []", head + "pass" + HEAD)
+    bank.switch("lines: list[Line] = []", head + member + HEAD)
+    with pytest.raises(TypeError, match=r"has `count`.*migration"):
+        bank["a"].show("self.lines")
+    upgrade = "def upgrade(self, old): del old['lines'][0]['count']; self.lines = old['lines']"
+    bank.switch(f"lines: list[Line] = []\n{upgrade}", head + member + HEAD)
+    assert bank["a"].show("[vars(one) for one in self.lines]") == "[{}]"
+
+
+def test_a_field_of_the_object_moves_behind_a_property_only_by_a_migration(bank_of):  # noqa: F811
+    bank, hidden = bank_of("count: int = 0"), "_count: int = 0\ncount = property(lambda self: self._count)"
+    bank["a"].do("self.count = 7")
+    with pytest.raises(Exception, match=r"`Account\.count` was a field.*`_count`"):
+        bank.switch(hidden)
+    bank.switch(f"{hidden}\ndef upgrade(self, old): self._count = old['count']")
+    assert bank["a"].show("self.count") == "7"
+
+
+def test_a_descriptor_without_a_default_and_a_dataclass_are_told_what_to_change():
+    class Itself(Positive):
+        def __get__(self, holder, cls):
+            return self
+
+    with pytest.raises(TypeError, match="`__get__`"):
+        quorate.replicated(type("Stock", (), {"__annotations__": {"own": int}, "own": Itself("own")}))
+    with pytest.raises(TypeError, match="@dataclass"):
+        quorate.replicated(make_dataclass("Stock", [("tags", list, field(default_factory=list))]))
+
+
 def test_a_new_descriptor_gets_a_list_that_equals_its_default(bank_of):  # noqa: F811
     bank = with_line(bank_of, "@dataclass\nclass Line:\n    tags: list")
     bank["a"].do("self.lines.append(Line([]))")
@@ -156,6 +216,7 @@ def test_a_record_that_becomes_a_model_was_given_its_fields(bank_of):  # noqa: F
 ELSEWHERE = ["Shared()", "Outside({}, id)", "Outside(weakref.WeakKeyDictionary(), lambda holder: holder)"]
 NOT_READ_BACK = {
     **{one: f"@dataclass(eq=False)\nclass Line:\n    count: int = {one}" for one in ELSEWHERE},
+    "fallback": "@dataclass\nclass Line:\n    count: int = Inherited('count')\n    base: int = 3",
     "attribute under a property": "@dataclass\nclass Line:\n    n: int\n    count = Under('count')",
     "struct": "class Line(msgspec.Struct):\n    count: int\n    def __post_init__(self): assert self.count == 0",
 }
@@ -165,15 +226,15 @@ NOT_READ_BACK = {
 def test_a_record_that_would_not_be_read_back_is_not_stored(bank_of, line):  # noqa: F811
     bank = with_line(bank_of, NOT_READ_BACK[line])
     with pytest.raises(TypeError, match=r"would not be (read back|stored)|rename one"):
-        bank["a"].do("self.lines.append(Line(0)); self.lines[0].count = 5")
+        bank["a"].do("self.lines += [Line(0), Line(0)]; self.lines[0].count = 5")
     assert bank["a"].show("self.lines") == "[]"
 
 
-@pytest.mark.parametrize("descriptor", [*ELSEWHERE, "Under('_count')"])
+@pytest.mark.parametrize("descriptor", [*ELSEWHERE, "Under('_count')", "Inherited('count')"])
 def test_a_descriptor_that_would_hide_a_field_of_the_object_is_refused(bank_of, descriptor):  # noqa: F811
     bank = bank_of("count: int = 0")
     bank["a"].do("self.count = 5")
     with pytest.raises(Exception, match=r"Account\.count would not show what is stored"):
-        bank.switch(f"count: int = {descriptor}", DESCRIPTORS + HEAD)
+        bank.switch(f"count: int = {descriptor}\nbase: int = 0", DESCRIPTORS + HEAD)
     bank.switch("count: int = Under('count')", DESCRIPTORS + HEAD)
     assert bank["a"].show("self.count") == "5"

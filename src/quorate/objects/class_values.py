@@ -4,7 +4,7 @@ stores the class, so one that has restarted would answer otherwise than one that
 from __future__ import annotations
 
 import sys
-from collections import UserDict, UserList, deque
+from collections import ChainMap, UserDict, UserList, deque
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from enum import Enum
 from io import IOBase
@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 from quorate.objects.classes import Kind
 from quorate.objects.codec import ATOMS
 from quorate.objects.containers.base import Container
+from quorate.objects.default_arguments import CHANGED_DEFAULT, defaults_of
 from quorate.objects.instances import layout_of
 from quorate.objects.rows import MemoryRows
 from quorate.objects.snapshots import OfClass, Snapshot, Watch, snapshots_of
@@ -33,7 +34,7 @@ _IS_DEFAULT: Final = (
 )
 _IS_METHOD: Final = "the call has replaced {cls}.{name}, which would not be stored: choose what to do by a field"
 _IS_DESCRIPTOR: Final = "the descriptor {cls}.{name} keeps a value that would not be stored: keep it in the instance"
-_COLLECTIONS: Final = (list, deque, bytearray, set, dict, UserDict, UserList)
+_COLLECTIONS: Final = (list, deque, bytearray, set, dict, ChainMap, UserDict, UserList)
 _WITH_STATE: Final = (SimpleNamespace, Random, Container, MemoryRows)
 _OF_PYTHON: Final = ("builtins", "typing", "abc")
 
@@ -45,9 +46,13 @@ class _Member(NamedTuple):
     fields: Collection[str]
     name: str
     value: Any
+    is_argument: bool = False
+    """Whether the value is a default argument of the attribute."""
 
     def refusal(self) -> TypeError:
         value = self.value
+        if self.is_argument:
+            return TypeError(CHANGED_DEFAULT.format(name=f"{self.cls.__name__}.{self.name}"))
         if hasattr(type(value), "__get__"):
             text = _IS_METHOD if type(value) in (FunctionType, property, classmethod, staticmethod) else _IS_DESCRIPTOR
         elif self.name in self.fields:
@@ -101,6 +106,8 @@ class ClassValues:
             if type(value) in ATOMS or id(value) in seen:
                 continue
             seen[id(value)] = value
+            for default in defaults_of(value, self._modules):
+                self._note_parts(member._replace(value=default, is_argument=True), seen)
             if isinstance(value, tuple | frozenset):
                 waiting += value
             elif isinstance(value, Iterator) and not isinstance(value, IOBase):

@@ -27,7 +27,6 @@ from types import ModuleType
 from typing import (
     Annotated,
     Any,
-    ClassVar,
     Final,
     TypeGuard,
     TypeVar,
@@ -50,11 +49,12 @@ from quorate.objects.fingerprints import (
     names_of_quorate,
 )
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
-from quorate.objects.instances import is_written_out, layout_of, maker_of, module_of
+from quorate.objects.instances import is_written_out, layout_of, module_of
 from quorate.objects.listed_sets import refuse_sets_without_one_order
 from quorate.objects.methods import READS, Method
 from quorate.objects.module_values import ModuleValues
 from quorate.objects.outline import module_in
+from quorate.objects.records import annotations_of, class_variables_of, maker_of
 from quorate.objects.scopes import OpenScope, classes_in
 from quorate.objects.surroundings import is_of_older_format, pretend
 
@@ -83,6 +83,8 @@ def replicated(cls: type[_Class]) -> type[_Class]:
     Every field needs an annotation and a default: `balance: int = 0`. Arguments, results and fields are plain data:
     numbers, text, bytes, dates, enums, lists, tuples, dictionaries, sets, dataclasses and pydantic models. A method
     must not use the clock, random numbers, files or the network: it has `quorate.now()` and `quorate.random()`."""
+    if "__dataclass_params__" in vars(cls) and "__init__" in vars(cls):
+        raise TypeError(f"{cls.__name__} needs no `@dataclass`: remove that, as a replicated class has its own fields")
     kind = Kind(cls)
     if "__init__" in vars(cls):
         raise TypeError(
@@ -277,8 +279,10 @@ class Kind:
         """Empty, unless a field has a descriptor that would not show what is stored."""
         for name in self.fields:
             is_managed = inspect.isdatadescriptor(inspect.getattr_static(self.cls, name))
-            if is_managed and not shows(self.make({name: (probe := object())}), name, probe):
-                remedy = f"let it keep the value unchanged in `__dict__[{name!r}]`"
+            probes = {one: object() for one in self.fields}
+            own = probes.pop(name)
+            if is_managed and (not shows(self.make({name: own}), name, own) or _falls_back(self.make(probes), name)):
+                remedy = f"let it keep the value unchanged in `__dict__[{name!r}]`, and show only that"
                 return f"the descriptor {self.cls.__name__}.{name} would not show what is stored: {remedy}"
         return ""
 
@@ -349,7 +353,14 @@ def with_their_fields(classes: Iterable[type]) -> list[type]:
     return [*classes, *classes_of(records)]
 
 
+def _falls_back(instance: Any, name: str) -> bool:
+    """Whether a field that is not set shows another one. In a new object it would show its default instead."""
+    return any(shows(instance, name, other) for other in list(vars(instance).values()))
+
+
 def _default_of(cls: type, name: str) -> Callable[[], Any]:
+    if inspect.isdatadescriptor(getattr(cls, name, None)) and not isinstance(getattr(cls, name), property):
+        raise TypeError(f"{cls.__name__}.{name} needs a default: let `__get__` return it when there is no instance")
     maker = maker_of(getattr(cls, name)) if hasattr(cls, name) else None
     if maker is None:
         raise TypeError(f"{cls.__name__}.{name} needs a default, with which every new object begins: `{name}: int = 0`")
@@ -360,21 +371,9 @@ def _fields_of(cls: type) -> tuple[str, ...]:
     """The annotated names of a class and of its bases, without class variables."""
     names: dict[str, None] = {}
     for base in reversed(cls.__mro__):
-        for name, annotation in _annotations_of(base).items():
-            is_variable = annotation is ClassVar or get_origin(annotation) is ClassVar or "ClassVar" in str(annotation)
-            if not is_variable:
-                names[name] = None
+        variables = class_variables_of(base)
+        names |= {name: None for name in annotations_of(base) if name not in variables}
     return tuple(names)
-
-
-def _annotations_of(cls: type) -> dict[str, Any]:
-    """The annotations in the body of a class. They may name classes that are declared below it."""
-    if sys.version_info >= (3, 14):  # they are evaluated on demand, and are not among the class's `vars`
-        import annotationlib
-
-        return annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF)
-    else:
-        return inspect.get_annotations(cls)
 
 
 def _upgrades_of(cls: type, fields: Iterable[str]) -> dict[str, Callable[..., Any]]:

@@ -222,7 +222,7 @@ class _Writer:
         if layout is not None and self._scope is not None:
             self._scope.admit(layout)
         if layout is not None and layout.may_not_read_back:
-            layout.refuse_unreadable(parts)
+            layout.refuse_unreadable(value, parts)
         if layout is not None and layout.caches:
             self.with_caches.append((layout, value))
         room, before = room - 1, len(self.mutables)

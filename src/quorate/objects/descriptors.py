@@ -7,15 +7,37 @@ has stored. So an upgrade may add, change or remove a descriptor.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections import deque
+from collections.abc import Callable, Collection
+from datetime import datetime, time
+from decimal import Decimal
 from typing import Any
 
+from quorate.objects.records import fields_of
 
-def shows(instance: Any, name: str, value: Any) -> bool:
+
+def _is_equal(one: Any, other: Any) -> bool:
+    return one is other or (type(one) is type(other) and bool(one == other))
+
+
+def _is_same(one: Any, other: Any) -> bool:
+    """Equal values may still differ: in their time zone, their digits, or the order of a dictionary."""
+    if one is other or not _is_equal(one, other):
+        return one is other
+    if isinstance(one, Decimal | float | datetime | time):
+        return repr(one) == repr(other)
+    if isinstance(one, dict):
+        return all(map(_is_same, one.items(), other.items()))
+    if isinstance(one, list | tuple | deque):
+        return all(map(_is_same, one, other))
+    fields = [name for name in fields_of(type(one)) or () if hasattr(one, name)]
+    return all(_is_same(getattr(one, name), getattr(other, name)) for name in fields)
+
+
+def shows(instance: Any, name: str, value: Any, compare: Callable[[Any, Any], bool] = _is_same) -> bool:
     """Whether an attribute of the instance is read as this value."""
     try:
-        found = getattr(instance, name)
-        return found is value or (type(found) is type(value) and bool(found == value))
+        return compare(getattr(instance, name), value)
     except MemoryError:
         raise
     except Exception:  # noqa: BLE001 - the getter is the user's
@@ -37,8 +59,16 @@ def restore(instance: Any, name: str, value: Any, fields: Collection[str]) -> bo
     return not is_default and shows(instance, name, value)
 
 
+def is_fixed_in(restored: Any, original: Any, name: str) -> bool:
+    """Whether `restore` has put a value under the field's name where the original has none, or another. Its getter
+    has fallen back to something else then, and would no longer follow that."""
+    own = getattr(restored, "__dict__", {})
+    return name in own and not (name in vars(original) and _is_same(vars(original)[name], own[name]))
+
+
 def assign(instance: Any, name: str, value: Any) -> None:
     """Run the setter. Raises TypeError if the field then shows something else, as no value may change silently."""
     object.__setattr__(instance, name, value)
-    if isinstance(value, property) or not shows(instance, name, value):  # a dataclass takes a property for a default
+    is_no_value = isinstance(value, property)  # a dataclass takes a property for a default
+    if is_no_value or not shows(instance, name, value, _is_equal):
         raise TypeError

@@ -25,7 +25,8 @@ import msgspec
 
 from quorate.objects import codec
 from quorate.objects.forms import FORMS
-from quorate.objects.instances import MEMBER, Layout, Parts, StandIn, is_model, layout_of, parts_of
+from quorate.objects.instances import MEMBER, Layout, Parts, StandIn, layout_of, parts_of
+from quorate.objects.records import is_model
 from quorate.objects.scopes import Scope
 
 _BINARY: Final = (bytes, bytearray, memoryview)
@@ -127,6 +128,9 @@ class Type:
 
     def _misfit(self, value: Any) -> Misfit:
         if isinstance(value, StandIn):
+            layout = layout_of(self.hint) if isinstance(self.hint, type) else None
+            for name in sorted(layout.of_class.intersection(value.parts.attributes or ())) if layout else ():
+                return Misfit(f"a stored `{self.name}` has `{name}`, which is no field now: remove it in a migration")
             return Misfit(f"Expected `{self.name}`, got a `{value.parts.name}` that is unknown or different here")
         return Misfit(f"Expected `{self.name}`, got `{'None' if value is None else type(value).__name__}`")
 

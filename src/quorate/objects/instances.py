@@ -5,13 +5,12 @@ No constructor runs when an instance is put together, so `__post_init__` runs on
 
 from __future__ import annotations
 
-import dataclasses
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import deepcopy
 from decimal import Decimal
 from enum import Enum, Flag
-from functools import cache, cached_property, partial, reduce
+from functools import cache, cached_property, reduce
 from inspect import isbuiltin, isdatadescriptor
 from operator import or_
 from pathlib import PurePath
@@ -23,6 +22,7 @@ import msgspec
 from quorate.objects import descriptors
 from quorate.objects.messages import equal_everywhere
 from quorate.objects.outdated import mark_outdated
+from quorate.objects.records import class_variables_of, fields_of, is_constant, is_frozen, is_model, private_maker
 
 _IMMUTABLE_BASES: Final = (str, bytes, int, float, tuple, frozenset, Decimal)
 _FILLED_BY: Final[dict[Any, Callable[[Any, Any], None]]] = {list: list.extend, dict: dict.update, set: set.update}
@@ -73,14 +73,14 @@ class Layout:
         """None: it is a record, which is a dataclass, a pydantic model, a msgspec struct or an attrs class."""
         self.name: Final = cls.__qualname__
         self.module: Final = module_of(cls)
-        makers = _fields_of(cls) or {}
-        self.fields: Final = {name: make if _is_constant(make) else None for name, make in makers.items()}
+        makers = fields_of(cls) or {}
+        self.fields: Final = {name: make if is_constant(make) else None for name, make in makers.items()}
         """What makes the default of each field. None: it has none, or one that replicas could differ in, as `uuid4`."""
         self.optional: Final = {name for name, make in makers.items() if make is not None}
-        private = {name: _private_maker(one) for name, one in getattr(cls, "__private_attributes__", {}).items()}
-        self._private: Final = {name: make for name, make in private.items() if make is not None and _is_constant(make)}
+        private = {name: private_maker(one) for name, one in getattr(cls, "__private_attributes__", {}).items()}
+        self._private: Final = {name: make for name, make in private.items() if make is not None and is_constant(make)}
         self.has_factories: Final = self.fields != makers
-        has_identity = base is None and (not _is_frozen(cls) or not defines_equality(cls))
+        has_identity = base is None and (not is_frozen(cls) or not defines_equality(cls))
         self.is_mutable: Final = has_identity or base not in (None, Enum, *_IMMUTABLE_BASES)
         """Whether it matters that an instance in two places is one."""
         members = {name: member for one in reversed(cls.__mro__) for name, member in vars(one).items()}
@@ -90,10 +90,8 @@ class Layout:
         stored = own - self.caches.keys()
         self._slots: Final = sorted(name for name in stored if isinstance(members[name], MemberDescriptorType))
         self._left_out: Final = _NO_STATE.union(self.caches)
-        self._methods: Final = {name for name in own if hasattr(type(members[name]), "__get__")} - {
-            *self._slots,
-            *self.fields,
-        }
+        self.of_class: Final = _names_of_class(cls, {name: members[name] for name in own}) - {*self._slots, *makers}
+        """Its methods, properties and `ClassVar`s. No stored attribute may hide one."""
         self._attributes: Final = {} if base is tuple else self.fields | (_OF_PYDANTIC if is_model(cls) else {})
         managed = () if is_model(cls) else (name for name in self._attributes if name in own - {*self._slots})
         self.descriptors: Final = {name: members[name] for name in managed if isdatadescriptor(members[name])}
@@ -119,8 +117,11 @@ class Layout:
             self._refuse_unset(value, [name for name in self.fields if name not in found])
         if len(attributes) != len(found):
             attributes |= {name: found[name] for name in sorted(found) if name not in self._left_out}
-            for name in sorted(self._methods.intersection(attributes)):
-                raise TypeError(f"a {self.name} has both a method or property and an attribute `{name}`: rename one")
+            for name in sorted(self.of_class.intersection(attributes)):
+                raise TypeError(
+                    f"a {self.name} has an attribute `{name}`, and a method, property or ClassVar of that name: "
+                    "rename one, or make it a field"
+                )
         if FIELDS_SET in attributes:  # frozen, so that a frozen model has nothing mutable in it
             attributes[FIELDS_SET] = frozenset(attributes[FIELDS_SET])
         if _CACHED_HASH in attributes:
@@ -131,13 +132,14 @@ class Layout:
             attributes[ITEMS] = " ".join(self.fields)
         return Parts(self.name, self.module, attributes or None, (self._base_of(value),))
 
-    def refuse_unreadable(self, parts: Parts) -> None:
-        """Raise TypeError if the instance of these parts, which are this version's own, would not be read as itself."""
+    def refuse_unreadable(self, value: Any, parts: Parts) -> None:
+        """Raise TypeError if an instance with these parts would not be read as itself."""
         if not self.descriptors and self.try_to_put_together(parts) is None:
             raise TypeError(f"a {self.name} would not be read back, as its `__post_init__` refuses its present values")
         twin, attributes = self.descriptors and self._assemble(parts), parts.attributes or {}
         for name in self.descriptors:
-            if not descriptors.restore(twin, name, attributes[name], self.fields):
+            is_restored = descriptors.restore(twin, name, attributes[name], self.fields)
+            if not is_restored or descriptors.is_fixed_in(twin, value, name):
                 raise TypeError(
                     f"`{self.name}.{name}` would not be read back: let its descriptor or property keep the value in an "
                     f"attribute of the instance, such as `_{name}`"
@@ -220,7 +222,7 @@ class Layout:
         if self.base is tuple and ITEMS in attributes:
             parts = parts._replace(base=(self.items_by_name(parts),))
             attributes = {name: value for name, value in attributes.items() if name != ITEMS}
-        if not self._methods.isdisjoint(attributes):
+        if not self.of_class.isdisjoint(attributes):
             raise TypeError
         if not attributes.keys() >= self._attributes.keys():
             attributes = self._completed(self._with_extras_as_fields(attributes))
@@ -336,12 +338,18 @@ def _layout_of(cls: type[Any]) -> Layout | None:
     if compiled in bases:
         is_made_in_c = any(isbuiltin(vars(one).get("__new__")) for one in cls.__mro__[: cls.__mro__.index(compiled)])
         return None if compiled is cls or is_made_in_c else Layout(cls, compiled)  # as `time.struct_time` is
-    is_record = _fields_of(cls) is not None and (compiled is object or issubclass(cls, msgspec.Struct))
+    is_record = fields_of(cls) is not None and (compiled is object or issubclass(cls, msgspec.Struct))
     return Layout(cls, None) if is_record else None
 
 
 layout_of: Final[Callable[[type], Layout | None]] = cache(_layout_of)
 """The layout of a class. None: its instances cannot be stored."""
+
+
+def _names_of_class(cls: type, members: dict[str, Any]) -> set[str]:
+    bases = () if fields_of(cls) is None else cls.__mro__
+    variables = {name for base in bases for name in class_variables_of(base) if not name.startswith("__")}
+    return {name for name, member in members.items() if name in variables or hasattr(type(member), "__get__")}
 
 
 def _caches_of(cls: type, members: dict[str, Any]) -> dict[str, Callable[[Any], Any]]:
@@ -363,71 +371,12 @@ def is_written_out(function: Any) -> bool:
     return not getattr(getattr(function, "__code__", None), "co_filename", "<").startswith("<")
 
 
-def is_model(cls: type[Any]) -> bool:
-    """Whether it is a model of pydantic, which need not be installed."""
-    return hasattr(cls, "__pydantic_fields_set__") and hasattr(cls, "model_validate")
-
-
 def _validate_model(made: Any) -> None:
     """Validators may expect a value as it is written, as those of `Json` do, or as it is held."""
     try:
         made.model_validate(made.model_dump(round_trip=True, warnings=False), by_name=True)
     except (ValueError, TypeError, AttributeError):
         made.model_validate(vars(made), by_name=True)
-
-
-def _is_constant(make: Any) -> bool:
-    """Whether a maker of defaults is sure to give equal values."""
-    if isinstance(make, partial):
-        return make.func is deepcopy
-    if isinstance(make, type):
-        return make.__module__ in ("builtins", "collections", "decimal") or make.__module__.startswith("quorate.")
-    code = getattr(make, "__code__", None)
-    return code is not None and not (code.co_names or code.co_freevars or code.co_argcount)
-
-
-def _is_frozen(cls: type[Any]) -> bool:
-    if getattr(cls.__setattr__, "__name__", "") == "_frozen_setattrs":  # of attrs
-        return True
-    options = getattr(cls, "__dataclass_params__", None) or getattr(cls, "__struct_config__", None)
-    return bool(cls.model_config.get("frozen") if is_model(cls) else getattr(options, "frozen", False))
-
-
-def _fields_of(cls: type[Any]) -> dict[str, Callable[[], Any] | None] | None:
-    """The fields of a record or of a named tuple, with what makes their defaults. None: it is neither."""
-    if dataclasses.is_dataclass(cls):
-        return {one.name: maker_of(one) for one in dataclasses.fields(cls)}
-    if issubclass(cls, msgspec.Struct):
-        defaults = zip(reversed(cls.__struct_fields__), reversed(cls.__struct_defaults__), strict=False)
-        return dict.fromkeys(cls.__struct_fields__) | {name: _maker(one) for name, one in defaults}
-    if is_model(cls):
-        fields = getattr(cls, "__pydantic_fields__", {})
-        return {name: maker_of(one) for name, one in fields.items()}
-    if hasattr(cls, "__attrs_attrs__"):
-        return {one.name: _maker(one.default) for one in cls.__attrs_attrs__}
-    if issubclass(cls, tuple) and hasattr(cls, "_field_defaults"):
-        return dict.fromkeys(cls._fields) | {name: _maker(one) for name, one in cls._field_defaults.items()}  # type: ignore[attr-defined]
-    return None
-
-
-def maker_of(default: Any) -> Callable[[], Any] | None:
-    """What makes a default, which is a value or a `field(...)` of dataclasses, msgspec or pydantic. None: it is a
-    `field()` without one."""
-    if type(default).__name__ not in ("Field", "FieldInfo") or not hasattr(default, "default_factory"):
-        return partial(deepcopy, default)
-    return default.default_factory if callable(default.default_factory) else _maker(default.default)
-
-
-def _private_maker(attribute: Any) -> Callable[[], Any] | None:
-    return attribute.default_factory or _maker(attribute.default)
-
-
-def _maker(default: Any) -> Callable[[], Any] | None:
-    if default is dataclasses.MISSING or default is msgspec.NODEFAULT:
-        return None
-    if type(default).__name__ in ("_Nothing", "PydanticUndefinedType"):
-        return None
-    return default.factory if type(default).__name__ == "Factory" else partial(deepcopy, default)
 
 
 class StandIn:

@@ -26,7 +26,8 @@ _KEEP_IT: Final = "keep that method as it is until they have run, if only to cal
 def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str]:
     """What would be lost if the classes *after* were put into force."""
     yield from _renamed_classes(rows, before, after)
-    yield from _hidden_constants(before, after)
+    yield from _hidden_members(before, after)
+    yield from _fields_behind_properties(before, after)
     yield from filter(None, (one.kind.descriptor_problem for one in after.classes.values()))
     if before.began_in_format_2:
         yield from _reordered_tuples(before, after)
@@ -47,14 +48,32 @@ def _classes_in_both(before: Served, after: Served) -> Iterator[tuple[Layout, La
                 yield old, new
 
 
-def _hidden_constants(before: Served, after: Served) -> Iterator[str]:
+def _hidden_members(before: Served, after: Served) -> Iterator[str]:
     """A record keeps a field that its class has lost. If the name is a method's now, the record is refused when it is
-    read. But an instance may rightly hide a constant, so that case is only clear here."""
+    read, unless a migration removes the field. An instance may rightly hide a constant, so that is only clear here."""
+    migrates = any(_has_new_migration(stored, before) for stored in after.classes.values())
     for old, new in _classes_in_both(before, after):
         for name in sorted(old.fields.keys() - new.fields.keys()):
             members = [vars(cls)[name] for cls in new.cls.__mro__ if name in vars(cls)]
-            if members and not hasattr(type(members[0]), "__get__"):
+            if name in new.of_class and not migrates:
+                yield f"`{new.name}.{name}` was a field, and is still stored: rename that, or remove it in a migration"
+            elif name not in new.of_class and members and not hasattr(type(members[0]), "__get__"):
                 yield f"`{new.name}.{name}` was a field, and stored values would hide the constant: rename that"
+
+
+def _fields_behind_properties(before: Served, after: Served) -> Iterator[str]:
+    """A field that has become a property, beside a new field, was most likely meant to move there."""
+    for stored in (one for one in after.classes.values() if one.name in before.classes):
+        old, new = set(before.classes[stored.name].kind.fields), set(stored.kind.fields)
+        for name in sorted(old - new) if new - old and not _has_new_migration(stored, before) else ():
+            if isinstance(inspect.getattr_static(stored.kind.cls, name, None), property):
+                remedy = f"set `{min(new - old)}` in a migration, `upgrade(self, old)`"
+                yield f"`{stored.name}.{name}` was a field, and its property would not show what is stored: {remedy}"
+
+
+def _has_new_migration(stored: StoredClass, before: Served) -> bool:
+    known = before.classes[stored.name].kind.migrations.items() if stored.name in before.classes else ()
+    return any(one not in known for one in stored.kind.migrations.items())
 
 
 def _reordered_tuples(before: Served, after: Served) -> Iterator[str]:

@@ -1,0 +1,89 @@
+"""What dataclasses, named tuples, pydantic, msgspec and attrs say of a class, each in its own way."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+import sys
+from collections.abc import Callable
+from copy import deepcopy
+from functools import partial
+from typing import Any
+
+import msgspec
+
+
+def is_model(cls: type[Any]) -> bool:
+    """Whether it is a model of pydantic, which need not be installed."""
+    return hasattr(cls, "__pydantic_fields_set__") and hasattr(cls, "model_validate")
+
+
+def is_constant(make: Any) -> bool:
+    """Whether a maker of defaults is sure to give equal values."""
+    if isinstance(make, partial):
+        return make.func is deepcopy
+    if isinstance(make, type):
+        return make.__module__ in ("builtins", "collections", "decimal") or make.__module__.startswith("quorate.")
+    code = getattr(make, "__code__", None)
+    return code is not None and not (code.co_names or code.co_freevars or code.co_argcount)
+
+
+def is_frozen(cls: type[Any]) -> bool:
+    """Whether a record refuses assignments."""
+    if getattr(cls.__setattr__, "__name__", "") == "_frozen_setattrs":  # of attrs
+        return True
+    options = getattr(cls, "__dataclass_params__", None) or getattr(cls, "__struct_config__", None)
+    return bool(cls.model_config.get("frozen") if is_model(cls) else getattr(options, "frozen", False))
+
+
+def fields_of(cls: type[Any]) -> dict[str, Callable[[], Any] | None] | None:
+    """The fields of a record or of a named tuple, with what makes their defaults. None: it is neither."""
+    if dataclasses.is_dataclass(cls):
+        return {one.name: maker_of(one) for one in dataclasses.fields(cls)}
+    if issubclass(cls, msgspec.Struct):
+        defaults = zip(reversed(cls.__struct_fields__), reversed(cls.__struct_defaults__), strict=False)
+        return dict.fromkeys(cls.__struct_fields__) | {name: _maker(one) for name, one in defaults}
+    if is_model(cls):
+        fields = getattr(cls, "__pydantic_fields__", {})
+        return {name: maker_of(one) for name, one in fields.items()}
+    if hasattr(cls, "__attrs_attrs__"):
+        return {one.name: _maker(one.default) for one in cls.__attrs_attrs__}
+    if issubclass(cls, tuple) and hasattr(cls, "_field_defaults"):
+        return dict.fromkeys(cls._fields) | {name: _maker(one) for name, one in cls._field_defaults.items()}  # type: ignore[attr-defined]
+    return None
+
+
+def maker_of(default: Any) -> Callable[[], Any] | None:
+    """What makes a default, which is a value or a `field(...)` of dataclasses, msgspec or pydantic. None: it is a
+    `field()` without one."""
+    if type(default).__name__ not in ("Field", "FieldInfo") or not hasattr(default, "default_factory"):
+        return partial(deepcopy, default)
+    return default.default_factory if callable(default.default_factory) else _maker(default.default)
+
+
+def private_maker(attribute: Any) -> Callable[[], Any] | None:
+    """What makes the default of a model's private attribute."""
+    return attribute.default_factory or _maker(attribute.default)
+
+
+def _maker(default: Any) -> Callable[[], Any] | None:
+    if default is dataclasses.MISSING or default is msgspec.NODEFAULT:
+        return None
+    if type(default).__name__ in ("_Nothing", "PydanticUndefinedType"):
+        return None
+    return default.factory if type(default).__name__ == "Factory" else partial(deepcopy, default)
+
+
+def annotations_of(cls: type) -> dict[str, Any]:
+    """The annotations in the body of a class. They may name classes that are declared below it."""
+    if sys.version_info >= (3, 14):  # they are evaluated on demand, and are not among the class's `vars`
+        import annotationlib
+
+        return annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF)
+    else:
+        return inspect.get_annotations(cls)
+
+
+def class_variables_of(cls: type) -> set[str]:
+    """The names that its own body annotates with `ClassVar`."""
+    return {name for name, annotation in annotations_of(cls).items() if "ClassVar" in str(annotation)}
