@@ -202,3 +202,17 @@ def test_a_module_that_cannot_be_used_is_refused_with_the_reason(
     result = CliRunner().invoke(cli, ["check", name])
     assert result.exit_code == 2, result.output
     assert hint in result.output
+
+
+@pytest.mark.parametrize(
+    ("helper", "count"),
+    [
+        ("def walk(item, seen=[]): seen.append(item)", 1),
+        ("def walk(item, *, seen=dict()): seen[item] = 1", 1),
+        ("def walk(item, seen=[]): return [*seen, item]", 0),
+        ("def walk(item, seen=[]): seen = list(seen); seen.append(item)", 0),
+    ],
+)
+def test_a_helper_that_changes_its_default_argument_is_found(helper, count):
+    source = f"import quorate\n{helper}\n@quorate.replicated\nclass A:\n    def go(self, own=[]): walk(own.pop())"
+    assert ["the default of seen" in one.reason for one in examine(source)] == [True] * count

@@ -222,6 +222,8 @@ class _Reader:
         is_class = isinstance(node, ast.Name) and node.id == "cls" and not self._is_local(node)
         if is_class or (found is not None and not isinstance(found[1], Function)):
             yield self._outside(ast.unparse(node))
+        elif isinstance(node, ast.Name) and node.id in _with_mutable_defaults(self._function):
+            yield self._outside(f"the default of {node.id}")[0], "make that None, and create the value in the function"
         elif self._calls(node, "decimal.getcontext") or (isinstance(node, ast.Name) and node.id in self._contexts):
             yield from () if self._has_own_context else (_CONTEXT,)
         elif isinstance(node, ast.Attribute | ast.Subscript):
@@ -267,6 +269,21 @@ class _Reader:
             case ast.Call(func=ast.Attribute(attr=name, value=value)) if name in _STILL_SETS:
                 return self._is_set(value)
         return False
+
+
+def _with_mutable_defaults(function: Function) -> set[str]:
+    """Those of its parameters. A client's call of a public method has its own copies."""
+    given = function.args
+    positional = [*given.posonlyargs, *given.args]
+    if [one.arg for one in positional[:1]] == ["self"] and not function.name.startswith("_"):
+        return set()
+    pairs = [
+        *zip(reversed(positional), reversed(given.defaults), strict=False),
+        *zip(given.kwonlyargs, given.kw_defaults, strict=True),
+    ]
+    mutable = {one.arg for one, default in pairs if isinstance(default, ast.List | ast.Dict | ast.Set | ast.Call)}
+    assigned = (node for node in ast.walk(function) if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store))
+    return mutable - {node.id for node in assigned}
 
 
 def _equals_only_itself(cls: ast.ClassDef | None) -> bool:
