@@ -54,7 +54,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "compiled_replica": {"config", "core", "messages", "native"},
     "local": {"errors", "own_command"},
-    "monitor": {"client", "config", "core", "errors", "gateways", "net", "runtime"},
+    "monitor": {"auth", "client", "config", "core", "errors", "folder", "gateways", "net", "runtime", "storage"},
     # The laboratory. `lab.sim` and `runtime` drive the same core, and never meet.
     "lab": set(),
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},

@@ -17,7 +17,7 @@ from quorate.auth.certificates import AUTHORITY_FILE, open_authority, renew_cert
 from quorate.auth.files import write_new
 from quorate.auth.keyfile import read_seed
 from quorate.auth.keys import KeyPair
-from quorate.cli import added_clients
+from quorate.cli import added_clients, monitors
 from quorate.cli.options import Seconds
 from quorate.cli.output import own_name, print_json, print_table, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
@@ -25,7 +25,7 @@ from quorate.client.administration import Administration
 from quorate.client.aio import connect
 from quorate.config import KEY_PREFIX_MAX, ClientEntry
 from quorate.errors import ConfigurationError, PermissionDenied, RequestTimeout
-from quorate.folder import AUTHORITY_FOLDER, KEY_FILE, client_folder_of, create_client, load_client
+from quorate.folder import AUTHORITY_FOLDER, KEY_FILE, ClusterFolder, client_folder_of, create_client, load_client
 from quorate.messages.access import CLIENT_NAME, PREFIXES_MAX, AccessRow
 
 _Answer = TypeVar("_Answer")
@@ -68,6 +68,11 @@ def client() -> None:
 )
 @click.option("--admin", is_flag=True, help="Make it an administrator, who may add and revoke clients.")
 @click.option(
+    "--monitor",
+    is_flag=True,
+    help="It may only use `quorate status` and `doctor`. Its key goes into the file `monitors` of each replica.",
+)
+@click.option(
     "--encrypt-keys",
     is_flag=True,
     help="Encrypt its private key: with the passphrase of yours, where that is encrypted.",
@@ -86,6 +91,7 @@ def add(
     read_only: bool,
     prefixes: tuple[str, ...],
     admin: bool,
+    monitor: bool,
     encrypt_keys: bool,
     authority: Path | None,
     timeout: float,
@@ -103,6 +109,10 @@ def add(
     _, configuration = load_client(directory, ask_passphrase)
     if not re.match(CLIENT_NAME, name):
         raise ConfigurationError(f"{name!r} is no client's name: up to 63 letters, digits, and _ . - inside")
+    if monitor and (admin or read_only or prefixes):
+        raise ConfigurationError(
+            "a monitor sees no data and changes nothing: leave out --admin, --read-only and --prefix"
+        )
     wanted = ClientEntry(name, _NO_KEY, admin, read_only, _checked(prefixes))
     is_new = not (out / KEY_FILE).exists()
     if is_new:
@@ -111,6 +121,18 @@ def add(
         entry = create_client(out, configuration, wanted, passphrase, certify)
     else:
         entry = _present(out, wanted)
+    if monitor:
+        monitors.admit(ClusterFolder(directory, configuration), entry)
+    else:
+        _submit(directory, entry, out, timeout, is_new=is_new)
+    if configuration.settings.transport == "tls":
+        with suppress(OSError):  # the authority may be on a read-only medium; renewing has --client for that
+            added_clients.note(_authority_of(directory, authority), name, out)
+    say(f"  {out}  its folder; for example: {own_name()} status {out}")
+
+
+def _submit(directory: Path, entry: ClientEntry, out: Path, timeout: float, *, is_new: bool) -> None:
+    """Put a client into the access table. If that is refused, a folder that was made for it is removed."""
     try:
         number = _administer(directory, timeout, lambda access: access.add(entry.grant()))
     except PermissionDenied:
@@ -119,11 +141,7 @@ def add(
         raise
     except RequestTimeout as error:
         raise RequestTimeout(f"{error}; {out} is kept: the same command again submits its key") from error
-    say(f"{name} may use the cluster since sequence number {number}: it may {describe(AccessRow(entry.grant()))}")
-    if configuration.settings.transport == "tls":
-        with suppress(OSError):  # the authority may be on a read-only medium; renewing has --client for that
-            added_clients.note(_authority_of(directory, authority), name, out)
-    say(f"  {out}  its folder; for example: {own_name()} status {out}")
+    say(f"{entry.name} may use the cluster since sequence number {number}: it may {describe(AccessRow(entry.grant()))}")
 
 
 def _authority_of(directory: Path, named: Path | None) -> Path:

@@ -86,7 +86,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     """
     key_pair, configuration = load_client(directory, ask_passphrase)
     report = assess(configuration, asyncio.run(_ask(directory, timeout)))
-    report["notes"] = [*cast(list[str], report["notes"]), *_own_certificate(directory, key_pair, configuration)]
+    report["notes"] = [*cast(list[str], report["notes"]), *own_certificate(directory, key_pair, configuration)]
     report["laboratory"] = asyncio.run(_ask_laboratory(directory, configuration, timeout))
     if as_json:
         print_json(report)
@@ -95,7 +95,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     sys.exit(0 if report["healthy"] else UNHEALTHY)
 
 
-def _own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> list[str]:
+def own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> list[str]:
     """What has to be said about this client's certificate, if it has one."""
     credentials = credentials_of(client_folder_of(directory), key_pair, configuration)
     days = None if credentials is None else days_until(credentials.expires)

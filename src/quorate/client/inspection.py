@@ -90,6 +90,7 @@ class _Report(Struct):
     newest_state_format: Natural | None = None
     checkpoints: dict[_Digits, str] | None = None
     version: str | None = None
+    python: str | None = None
     core: str | None = None
     compiled_parts: str | None = None
     settings: dict[str, str | int | bool] | None = None

@@ -48,16 +48,16 @@ class Terms(NamedTuple):
 
 def diagnose(replicas: Sequence[Replica], settings: Sequence[Mapping[str, Any] | None], terms: Terms) -> Findings:
     """Compare what the replicas say, and the settings that each one reports."""
-    problems = [*_stalled(replicas, terms), *_restless(replicas, terms.quorums), *_disagreeing(replicas, terms)]
+    problems = [*stalled(replicas, terms), *restless(replicas, terms.quorums), *disagreeing(replicas, terms)]
     notes: list[str] = []
-    for name, text in _differing_settings(settings):
+    for name, text in differing_settings(settings):
         (notes if SETTING_CLASSES.get(name) == "local" else problems).append(text)
     present = format_in_use(replicas, terms.quorums)
     if present is not None:
         problems += who_lacks_format([replica for replica in replicas if replica["reachable"]], present)
-    for apart, text in _clocks(replicas):
+    for apart, text in clocks(replicas):
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
-    notes += [*_agreed_time(replicas, terms.quorums), *_certificates(replicas), *_versions(replicas, terms.quorums)]
+    notes += [*_agreed_time(replicas, terms.quorums), *certificates(replicas), *_versions(replicas, terms.quorums)]
     return Findings(problems, notes)
 
 
@@ -70,13 +70,15 @@ def stalled_seconds(replicas: Sequence[Replica], terms: Terms) -> int | None:
     return int(seconds) if is_long else None
 
 
-def _stalled(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
+def stalled(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
+    """A problem if nothing is executed."""
     seconds = stalled_seconds(replicas, terms)
     if seconds is not None:
         yield f"nothing was executed for {seconds} seconds, though requests wait"
 
 
-def _restless(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
+def restless(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
+    """A problem if no primary lasts."""
     told = sorted((replica["recent_view_changes"] or 0 for replica in replicas), reverse=True)
     changes = told[quorums.weak - 1]
     if changes > CHANGES_MAX:
@@ -86,7 +88,8 @@ def _restless(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
         )
 
 
-def _disagreeing(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
+def disagreeing(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
+    """A problem if replicas signed different states."""
     signed = {
         replica["id"]: {int(number): digest for number, digest in replica["checkpoints"].items()}
         for replica in replicas
@@ -105,7 +108,7 @@ def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator
         if replica["class_version"] is not None:
             versions.setdefault(replica["last_executed"], {})[replica["id"]] = replica["class_version"]
     for number, told in versions.items():
-        (usual, most), *others = _group(told)
+        (usual, most), *others = group_by_value(told)
         for version, group in others:
             remedy = (
                 f"while all others run, stop replica {group[0]}, see that version {usual} is in the .versions folder "
@@ -120,18 +123,18 @@ def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator
             )
 
 
-def _differing_settings(settings: Sequence[Mapping[str, Any] | None]) -> Iterator[tuple[str, str]]:
+def differing_settings(settings: Sequence[Mapping[str, Any] | None]) -> Iterator[tuple[str, str]]:
     """The names of the settings that differ, and how they do."""
     told = {replica: each for replica, each in enumerate(settings) if each}
     for name in sorted({name for each in told.values() for name in each}):
-        groups = _group({replica: each[name] for replica, each in told.items() if name in each})
+        groups = group_by_value({replica: each[name] for replica, each in told.items() if name in each})
         if len(groups) > 1:
             values = "; ".join(f"{_show(value)} at {name_replicas(group)}" for value, group in groups)
             remedy = "make the files equal, and start who had another one again"
             yield name, f"cluster.toml differs: {name} is {values}: {remedy}"
 
 
-def _group(values: Mapping[int, Any]) -> list[tuple[Any, list[int]]]:
+def group_by_value(values: Mapping[int, Any]) -> list[tuple[Any, list[int]]]:
     """Which replicas have which value. The most frequent value comes first."""
     groups: dict[Any, list[int]] = {}
     for replica, value in sorted(values.items()):
@@ -143,13 +146,13 @@ def _show(value: object) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def _clocks(replicas: Sequence[Replica]) -> Iterator[tuple[int, str]]:
+def clocks(replicas: Sequence[Replica]) -> Iterator[tuple[int, str]]:
     """Which replicas have clocks that differ from the middle one, and by how much."""
-    clocks = {replica["id"]: replica["clock_ahead_us"] for replica in replicas if replica["clock_ahead_us"] is not None}
-    if not clocks:
+    told = {replica["id"]: replica["clock_ahead_us"] for replica in replicas if replica["clock_ahead_us"] is not None}
+    if not told:
         return
-    middle = median_low(clocks.values())
-    for replica, ahead in clocks.items():
+    middle = median_low(told.values())
+    for replica, ahead in told.items():
         apart = ahead - middle
         if abs(apart) > CLOCKS_APART:
             which = "ahead of" if apart > 0 else "behind"
@@ -169,7 +172,8 @@ def _agreed_time(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]
         )
 
 
-def _certificates(replicas: Sequence[Replica]) -> Iterator[str]:
+def certificates(replicas: Sequence[Replica]) -> Iterator[str]:
+    """The certificates that should be renewed."""
     for replica in replicas:
         days = replica["certificate_days"]
         if days is not None and days < EXPIRY_DAYS:
@@ -179,7 +183,7 @@ def _certificates(replicas: Sequence[Replica]) -> Iterator[str]:
 def _versions(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
     """Replicas with different versions, or a newer format of the state that all of them know."""
     reached = [replica for replica in replicas if replica["reachable"]]
-    groups = _group({replica["id"]: replica["version"] or "older" for replica in reached})
+    groups = group_by_value({replica["id"]: replica["version"] or "older" for replica in reached})
     if len(groups) > 1:
         yield "the replicas have different versions: " + "; ".join(
             f"{version} at {name_replicas(group)}" for version, group in groups

@@ -51,6 +51,7 @@ _FROM_ANSWER: Final = (
     "epoch",
     "recovery_point",
     "version",
+    "python",
     "class_version",
     "core",
     "compiled_parts",
@@ -79,7 +80,7 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     """
     quorums = quorums_of(configuration.replica_count)
     replicas = [_replica(configuration, index, answer) for index, answer in enumerate(answers)]
-    differing = list(differing_classes(list(filter(_may_vote, replicas)), quorums))
+    differing = list(differing_classes(list(filter(may_vote, replicas)), quorums))
     for group, _ in differing:
         for replica_id in group:
             replicas[replica_id]["has_other_classes"] = True
@@ -90,7 +91,7 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     found = diagnose(replicas, told, terms)
     found.problems.extend(text for _, text in differing)
     dead = dead_links(replicas, _status_intervals(replicas, told, settings.status_interval_ms))
-    found.problems.extend([*describe_links(dead), *_lagging(replicas), *hanging_disks(replicas)])
+    found.problems.extend([*describe_links(dead), *describe_lag(replicas), *hanging_disks(replicas)])
     found.notes.extend([*seen_by_others(replicas, quorums.weak, settings.status_interval_ms), *full_disks(replicas)])
     silent = sum(1 for replica in replicas if replica["status"] in (LOST_VOTES, RECOVERING))
     return {
@@ -117,16 +118,17 @@ def _status_intervals(
     replicas: Sequence[Mapping[str, Any]], settings: Sequence[Mapping[str, Any] | None], usual: int
 ) -> dict[int, int]:
     """The status interval of each replica that has to be heard. It is a local setting."""
-    told = {each["id"]: (settings[each["id"]] or {}).get("status_interval_ms") for each in filter(_may_vote, replicas)}
+    told = {each["id"]: (settings[each["id"]] or {}).get("status_interval_ms") for each in filter(may_vote, replicas)}
     return {replica_id: interval if isinstance(interval, int) else usual for replica_id, interval in told.items()}
 
 
 def lags(replica: Mapping[str, Any]) -> bool:
     """Whether a replica that takes part would have to catch up before it could stand in for another."""
-    return _may_vote(replica) and (replica["lag"] or 0) > LAG_MAX
+    return may_vote(replica) and (replica["lag"] or 0) > LAG_MAX
 
 
-def _lagging(replicas: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+def describe_lag(replicas: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """A problem for each replica that lags."""
     for replica in filter(lags, replicas):
         yield (
             f"replica {replica['id']} is {replica['lag']} batches behind the others: restart no other until it has "
@@ -168,7 +170,7 @@ def _is_hindered(replica: Mapping[str, object]) -> bool:
     return any(replica[name] for name in names) or hangs(replica)
 
 
-def _may_vote(replica: Mapping[str, object]) -> bool:
+def may_vote(replica: Mapping[str, object]) -> bool:
     """Whether the replica takes part in its view, or in the change to the next one."""
     return replica["status"] in (NORMAL, CHANGING_VIEW) and not _is_hindered(replica)
 
@@ -177,7 +179,7 @@ def voting_replicas(replicas: Sequence[Mapping[str, Any]]) -> list[int]:
     """The ids of the replicas that vote together: the largest group in one view. Votes of replicas in other views do
     not help them."""
     views: dict[int, list[int]] = {}
-    for replica in filter(_may_vote, replicas):
+    for replica in filter(may_vote, replicas):
         if replica["view"] is not None:
             views.setdefault(replica["view"], []).append(replica["id"])
     return max(views.items(), key=lambda entry: (len(entry[1]), entry[0]), default=(0, []))[1]
@@ -198,7 +200,7 @@ def entered_view(report: Mapping[str, Any]) -> int | None:
 def describe_report(report: Mapping[str, Any]) -> str:
     """Whether the cluster works, and how many more replicas may fail, in one line."""
     n, f, faults_left = report["n"], report["f"], report["faults_left"]
-    able = sum(map(_may_vote, report["replicas"]))
+    able = sum(map(may_vote, report["replicas"]))
     if report["is_refused"]:
         return f"n={n} f={f}; the replicas refuse this client, so whether they work cannot be seen: see below"
     if report["stalled_seconds"] is not None:

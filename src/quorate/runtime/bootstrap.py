@@ -33,10 +33,12 @@ from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.disk_probe import DiskProbe
 from quorate.runtime.driver import Outlet
 from quorate.runtime.durability import find, let_recover, storage_of
+from quorate.runtime.hearing import Heard
 from quorate.runtime.inspection import Inspector, Parts
 from quorate.runtime.lifetime import hold_folder, mark_started
 from quorate.runtime.logged_service import SlowCalls, WatchedService
 from quorate.runtime.lookout import Lookout, Sources
+from quorate.runtime.monitors import Monitors
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
@@ -135,8 +137,9 @@ class Assembly:
         self.disk_probe: Final = DiskProbe(storage_of(folder))
         self.lookout: Final = self._lookout(clock)
         parts = Parts(folder, replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
-        self.inspector: Final[Inspector] = Inspector(parts, lambda: self.node.heard())  # noqa: PLW0108 - it is made next
-        self.node: Final[Node] = Node(
+        self._monitors: Final = Monitors(folder.path, clock.now, self.telemetry.say)
+        self.inspector: Final = Inspector(parts, self._heard, self._monitors)
+        self.node: Final = Node(
             fittings.core_of(self),
             driver,
             roster,
@@ -192,13 +195,16 @@ class Assembly:
         replica.core.guard.attempts = attempts
         return replica
 
+    def _heard(self) -> dict[int, Heard]:
+        return self.node.heard()
+
     def _certificate_expires(self) -> int | None:
         return None if self.credentials is None else self.credentials.expires
 
     def name_of_client(self, public_key: bytes) -> str | None:
-        """The name of a client that may use the cluster, by the access table as it is executed here."""
+        """The name of a client by the access table as it is executed here, or of a monitor; None: it is a stranger."""
         grant = self.replica.core.tables.access.grant(public_key)
-        return None if grant is None else grant.name
+        return self._monitors.name_of(public_key) if grant is None else grant.name
 
 
 def _standing(replica: Replica) -> Fields:

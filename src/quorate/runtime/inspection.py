@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import platform
 from collections.abc import Callable, Mapping
 from hashlib import sha256
 from typing import Final, NamedTuple
@@ -26,6 +27,7 @@ from quorate.runtime.durability import Found
 from quorate.runtime.durable_service import KeptService
 from quorate.runtime.hearing import Heard, is_silent
 from quorate.runtime.lookout import Lookout
+from quorate.runtime.monitors import Monitors, without_data
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
 from quorate.runtime.readiness import Report, batches_behind, why_not_ready
@@ -60,11 +62,13 @@ class Parts(NamedTuple):
 class Inspector:
     """Answers INSPECT."""
 
-    def __init__(self, parts: Parts, heard: Callable[[], Mapping[int, Heard]]) -> None:
+    def __init__(self, parts: Parts, heard: Callable[[], Mapping[int, Heard]], monitors: Monitors) -> None:
         self._parts = parts
         self._heard = heard
+        self._monitors = monitors
         self._started = parts.clock.now()
         self._latest = b""
+        self._latest_for_monitors = b""
         self._latest_until = self._started
         self._connections: Mapping[str, int] = {}
         self._dialers: Mapping[int, Dialer] = {}
@@ -76,12 +80,18 @@ class Inspector:
         self._dialers = dialers
 
     def answer(self, link: Link, inspect: Inspect) -> None:
-        """Send the report to whoever asked."""
+        """Send the report to whoever asked. A monitor gets no data with it, and one that was removed gets nothing."""
+        is_client = self._parts.replica.core.tables.may_use(inspect.client)
+        if not is_client and self._monitors.name_of(inspect.client) is None:
+            link.close("its key may not ask any more")
+            return
         now = self._parts.clock.now()
         if now >= self._latest_until:
-            self._latest = msgspec.json.encode(self.report())
+            report = self.report()
+            self._latest, self._latest_for_monitors = map(msgspec.json.encode, (report, without_data(report)))
             self._latest_until = now + _REPORT_US
-        inspection = Inspection(inspect.nonce, self._latest, self._parts.folder.replica_id)
+        told = self._latest if is_client else self._latest_for_monitors
+        inspection = Inspection(inspect.nonce, told, self._parts.folder.replica_id)
         link.send(self._parts.authenticator.seal_inspection(inspection, inspect.client))
 
     def report(self) -> dict[str, object]:
@@ -107,6 +117,7 @@ class Inspector:
             "votes_lost": found.votes_lost if told.status in WITHOUT_VOTES else None,
             "refused": refusals.rows() + self._refused_handshakes(),
             "version": quorate.__version__,
+            "python": platform.python_version(),
             "core": "compiled" if isinstance(replica, CompiledReplica) else "python",
             "compiled_parts": native.why_not or "used",
             "turns": turns,

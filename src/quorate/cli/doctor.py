@@ -1,0 +1,216 @@
+"""`quorate doctor`: examines a cluster, and says what to do."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import platform
+import sys
+import time
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import click
+from msgspec.structs import asdict
+
+import quorate
+from quorate.auth.files import write_new
+from quorate.backup.verification import anchor_of, open_backup, verify
+from quorate.cli.options import Seconds
+from quorate.cli.output import print_json, print_table, printable, say
+from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.status import own_certificate
+from quorate.client.aio import AsyncClient, connect
+from quorate.errors import BackupRefused, ConfigurationError, RequestFailed
+from quorate.folder import load_client
+from quorate.monitor.bundle import events_in
+from quorate.monitor.diagnosis import DAY
+from quorate.monitor.doctor import Check, Evidence, Finding, Trial, examine
+from quorate.monitor.folders import look_into
+from quorate.monitor.health import Answer, NoAnswer, assess
+from quorate.monitor.survey import survey
+from quorate.runtime.inspection import CONNECTED
+from quorate.runtime.monitors import without_data
+
+ACT_NOW: Final = 1
+ACT_SOON: Final = 3
+_VERDICTS: Final = {0: "Nothing to do.", ACT_NOW: "Act now.", ACT_SOON: "Act soon."}
+_BACKUP_DAYS: Final = 2
+"""A daily backup that is older has failed at least once."""
+_TIMEOUTS_TO_ORDER: Final = 4
+"""The empty operation may be the first to find the primary dead, and then has to wait for the next one."""
+
+
+@click.command()
+@click.argument("directory", type=click.Path(path_type=Path), default=Path("quorate-data"))
+@click.option(
+    "--backup", type=click.Path(path_type=Path), help="Your newest backup, to check that it is whole and recent."
+)
+@click.option(
+    "--bundle",
+    type=click.Path(path_type=Path),
+    help="Write a JSON file for a bug report. It has addresses, paths and clients' names, but no keys or values.",
+)
+@click.option(
+    "--log",
+    "logs",
+    multiple=True,
+    type=click.Path(path_type=Path),
+    help="Add the last events of this replica's log to the bundle, without their texts; may be repeated.",
+)
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
+@click.option(
+    "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
+)
+@passphrase_option
+def doctor(
+    directory: Path, backup: Path | None, bundle: Path | None, logs: tuple[Path, ...], as_json: bool, timeout: float
+) -> None:
+    """Examine the cluster in DIRECTORY: answer twelve questions with yes, no or unknown, and say what to do.
+
+    DIRECTORY is the cluster's folder or a client's; by default ./quorate-data. With an administrator's key it has
+    one empty operation ordered. If a replica does not answer and its folder is in DIRECTORY, it reads that folder, and
+    changes nothing there. So it also works when the cluster is down.
+
+    \b
+    Example:  quorate doctor quorate-data --backup shop.backup
+              quorate doctor quorate-data --bundle report.json --log replica-0.log
+
+    Exit codes: 0 nothing to do; 1 act now; 2 DIRECTORY is no client's folder, or an option is wrong; 3 act soon.
+    """
+    if logs and bundle is None:
+        raise ConfigurationError("--log says what goes into a bundle: give --bundle FILE too")
+    events = {str(path): events_in(path) for path in logs}
+    evidence = _gather(directory, backup, timeout)
+    checks, report = examine(evidence), assess(evidence.configuration, evidence.answers)
+    if bundle is not None:
+        _write_bundle(bundle, evidence, events)
+    if as_json:
+        print_json(_document(checks, report))
+    else:
+        _print(checks, report)
+        say(_VERDICTS[exit_code(checks)] + ("" if bundle is None else f" Read {bundle} before you send it."))
+    sys.exit(exit_code(checks))
+
+
+def exit_code(checks: Sequence[Check]) -> int:
+    """How urgent the worst finding is."""
+    found = {finding.urgency for check in checks for finding in check.findings}
+    return ACT_NOW if "now" in found else ACT_SOON if "soon" in found else 0
+
+
+def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:
+    key_pair, configuration = load_client(directory, ask_passphrase)
+    restorable = _try_backup(backup, directory)
+    own = key_pair.public_key.hex()
+    is_administrator = any(client.administrator for client in configuration.clients if client.public_key == own)
+    answers, ordering = asyncio.run(_ask(directory, is_administrator, timeout))
+    folders = {
+        replica_id: look_into(folder, configuration, ask_passphrase)
+        for replica_id, answer in enumerate(answers)
+        if isinstance(answer, NoAnswer) and (folder := directory / f"replica-{replica_id}").is_dir()
+    }
+    ending = own_certificate(directory, key_pair, configuration)
+    return Evidence(configuration, answers, ordering, restorable, folders, ending)
+
+
+async def _ask(directory: Path, is_administrator: bool, timeout: float) -> tuple[list[Answer | NoAnswer], Trial]:
+    async with connect(directory, wait_seconds=0) as client:
+        answers = await survey(client, timeout)
+        report: Mapping[str, Any] = assess(client.configuration, answers)
+        if report["faults_left"] < 0:
+            return answers, Trial(False, [Finding("note", "not tried, as no quorum is in sight")])
+        if not is_administrator:
+            return answers, Trial(False, [Finding("note", "not tried: that takes an administrator's folder")])
+        return answers, await _try_ordering(client, timeout)
+
+
+async def _try_ordering(client: AsyncClient, timeout: float) -> Trial:
+    seconds = timeout + _TIMEOUTS_TO_ORDER * client.configuration.settings.view_change_timeout_ms / 1000
+    began = time.monotonic()
+    try:
+        async with asyncio.timeout(seconds):
+            await client.access.mark()
+    except TimeoutError:
+        text = f"an empty operation was not executed within {seconds:g} seconds: look at the primary's log and links"
+        return Trial(True, [Finding("now", text)])
+    except RequestFailed as error:
+        return Trial(False, [Finding("note", f"an empty operation was refused: {error}")])
+    return Trial(True, [Finding("note", f"an empty operation took {1000 * (time.monotonic() - began):.0f} ms")])
+
+
+def _try_backup(file: Path | None, directory: Path) -> Trial:
+    if file is None:
+        return Trial(False, [Finding("note", "name your newest backup with --backup FILE")])
+    try:
+        with open_backup(file) as reader:
+            summary = verify(reader, anchor_of(reader, directory, None), lambda path, leaf: None, lambda size: None)
+    except BackupRefused as error:
+        return Trial(True, [Finding("soon", f"{error}; make a new one with `quorate backup`")])
+    if summary.may_be_missing is not None:
+        return Trial(True, [Finding("soon", f"{file}: {summary.may_be_missing}; make a new one with `quorate backup`")])
+    age = max(0.0, time.time() - summary.time / 1_000_000)
+    text = f"{file} is whole, and its checkpoint is {age / 3600:.0f} hours old"
+    if age > _BACKUP_DAYS * DAY:
+        return Trial(True, [Finding("soon", f"{text}: make a new one with `quorate backup`")])
+    return Trial(True, [Finding("note", text)])
+
+
+def _document(checks: Sequence[Check], report: Mapping[str, Any]) -> dict[str, object]:
+    return {
+        "exit_code": exit_code(checks),
+        "faults_left": report["faults_left"],
+        "checks": [check._asdict() | {"findings": [each._asdict() for each in check.findings]} for check in checks],
+        "links": [link for replica in report["replicas"] for link in _links_of(replica, report)],
+    }
+
+
+def _links_of(replica: Mapping[str, Any], report: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """The links of a replica, as it sees them. `up` is None if the replica does not answer."""
+    own, links = replica["id"], []
+    dead = {tuple(link["between"]) for link in report["dead_links"]}
+    for peer in range(report["n"]):
+        if peer != own:
+            state, heard = (replica["links"] or {}).get(str(peer)), (replica["peers"] or {}).get(str(peer), {})
+            is_up = None if state is None else state == CONNECTED and (min(own, peer), max(own, peer)) not in dead
+            links.append({"from": own, "to": peer, "up": is_up, "round_trip_seconds": heard.get("round_trip_seconds")})
+    return links
+
+
+def _print(checks: Sequence[Check], report: Mapping[str, Any]) -> None:
+    for check in checks:
+        say(f"{'NO' if check.answer == 'no' else check.answer:8}{check.question}")
+        for finding in check.findings:
+            say(f"{'':10}{'' if finding.urgency == 'note' else finding.urgency + ': '}{printable(finding.text)}")
+    say()
+    if report["n"] > 1 and any(replica["reachable"] for replica in report["replicas"]):
+        titles, rows = [f"to {peer}" for peer in range(report["n"])], []
+        for replica in report["replicas"]:
+            cells = [_cell(link) for link in _links_of(replica, report)]
+            cells.insert(replica["id"], "-")
+            rows.append([f"from {replica['id']}", *cells])
+        print_table(["round trip", *titles], rows, frozenset(titles))
+        say()
+
+
+def _cell(link: Mapping[str, Any]) -> str:
+    if not link["up"]:
+        return "?" if link["up"] is None else "down"
+    return "up" if link["round_trip_seconds"] is None else f"{1000 * link['round_trip_seconds']:.2f} ms"
+
+
+def _write_bundle(path: Path, evidence: Evidence, events: Mapping[str, object]) -> None:
+    answers = [answer if isinstance(answer, NoAnswer) else without_data(answer) for answer in evidence.answers]
+    report = assess(evidence.configuration, answers)
+    content = {
+        "made_by": {"quorate": quorate.__version__, "python": platform.python_version(), "system": platform.platform()},
+        "doctor": _document(examine(evidence._replace(answers=answers)), report),
+        "status": report,
+        "settings": asdict(evidence.configuration.settings),
+        "logs": events,
+    }
+    try:
+        write_new(path, json.dumps(content, indent=1) + "\n", 0o600)
+    except OSError as error:
+        raise ConfigurationError(f"--bundle {path}: {error.strerror}; name a new file") from error

@@ -1,0 +1,278 @@
+"""The questions of `quorate doctor`, answered from what was gathered. Without side effects."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from ipaddress import ip_address
+from typing import Any, Final, Literal, NamedTuple, cast
+
+from quorate.config import SETTING_CLASSES, ClusterConfiguration
+from quorate.core.quorum import Quorums, quorums_of
+from quorate.monitor import diagnosis, disks
+from quorate.monitor.diagnosis import Replica, Terms
+from quorate.monitor.health import (
+    CHANGING_VIEW,
+    NORMAL,
+    UNREACHABLE,
+    Answer,
+    NoAnswer,
+    assess,
+    describe_lag,
+    describe_report,
+    may_vote,
+)
+from quorate.monitor.links import describe_links, seen_by_others
+from quorate.runtime.agreement import name_replicas
+
+Urgency = Literal["now", "soon", "note"]
+REFUSALS_USUAL: Final = 100
+"""So many messages may be refused while a replica restarts, or gets new keys."""
+_LETTERS_MAX: Final = 600
+_FINDINGS_MAX: Final = 40
+"""Replicas may lie, so only so many findings are kept for a question, and only so much of each."""
+
+
+class Finding(NamedTuple):
+    """Something that was found, with its remedy, and how soon somebody has to act."""
+
+    urgency: Urgency
+    text: str
+
+
+class Check(NamedTuple):
+    """A question with its answer."""
+
+    name: str
+    question: str
+    answer: Literal["yes", "no", "unknown"]
+    findings: list[Finding]
+
+
+class Trial(NamedTuple):
+    """What came of something that was tried."""
+
+    is_known: bool
+    findings: list[Finding]
+
+
+class Evidence(NamedTuple):
+    """What was gathered."""
+
+    configuration: ClusterConfiguration
+    answers: Sequence[Answer | NoAnswer]
+    ordering: Trial
+    """Of an empty operation."""
+    backup: Trial
+    folders: Mapping[int, list[Finding]]
+    """What the folders on this machine show of the replicas that do not answer."""
+    own_certificate: list[str]
+
+
+class _Case:
+    """The evidence, and what `quorate status` makes of it."""
+
+    def __init__(self, evidence: Evidence) -> None:
+        self.evidence = evidence
+        self.report: dict[str, Any] = assess(evidence.configuration, evidence.answers)
+        self.replicas = cast(list[Replica], self.report["replicas"])
+        self.answering = [replica for replica in self.replicas if replica["reachable"]]
+        self.quorums: Quorums = quorums_of(evidence.configuration.replica_count)
+        settings, service = evidence.configuration.settings, evidence.configuration.service
+        self.terms = Terms(self.quorums, settings.view_change_timeout_ms, settings.clock_skew_ms, service)
+        self.is_comparable = len(self.answering) >= min(2, len(self.replicas))
+
+
+def examine(evidence: Evidence) -> list[Check]:
+    """The answers to all questions."""
+    case = _Case(evidence)
+    return [_check(name, question, ask(case)) for name, (question, ask) in QUESTIONS.items()]
+
+
+def _check(name: str, question: str, trial: Trial) -> Check:
+    findings = sorted(trial.findings, key=lambda finding: ("now", "soon", "note").index(finding.urgency))
+    findings = [Finding(urgency, _clip(text)) for urgency, text in findings[:_FINDINGS_MAX]]
+    if any(finding.urgency != "note" for finding in findings):
+        return Check(name, question, "no", findings)
+    return Check(name, question, "yes" if trial.is_known else "unknown", findings)
+
+
+def _clip(text: str) -> str:
+    """Leave out the middle of a long text: the remedy is at its end."""
+    return text if len(text) <= _LETTERS_MAX else f"{text[: _LETTERS_MAX // 2]}…{text[-_LETTERS_MAX // 2 :]}"
+
+
+def _all(urgency: Urgency, texts: Iterable[str]) -> list[Finding]:
+    return [Finding(urgency, text) for text in texts]
+
+
+def _replicas(case: _Case) -> Trial:
+    findings = []
+    for replica in case.replicas:
+        if (why := _why_out(replica, case.report)) is not None:
+            findings += [
+                Finding("now", f"replica {replica['id']} {why}"),
+                *case.evidence.folders.get(replica["id"], ()),
+            ]
+    interval = case.evidence.configuration.settings.status_interval_ms
+    return Trial(True, findings + _all("note", seen_by_others(case.replicas, case.quorums.weak, interval)))
+
+
+def _why_out(replica: Replica, report: Mapping[str, Any]) -> str | None:
+    if replica["status"] == UNREACHABLE:
+        return f"is unreachable: {replica['reason']}"
+    if replica["storage_trouble"] is not None or disks.hangs(replica):
+        return "does not vote because of its disk: see below"
+    if replica["service_trouble"] is not None:
+        return f"is stopped by its service: {replica['service_trouble']}"
+    if replica["status"] == CHANGING_VIEW:
+        return f"waits for view {replica['view']}: if that lasts, check its links, and whether a quorum runs"
+    if replica["status"] != NORMAL and report["has_lost_its_votes"]:
+        return "has lost its votes, like too many others: delete nothing, and see docs/operations/trouble.md"
+    if replica["status"] != NORMAL:
+        return f"has lost its votes ({replica['votes_lost']}): wait until it has recovered, and look at its disk"
+    if may_vote(replica) and replica["id"] not in report["voting"]:
+        return f"is in view {replica['view']} without the others: if that lasts, check its links"
+    return None
+
+
+def _links(case: _Case) -> Trial:
+    dead = {tuple(link["between"]): link["reason"] for link in case.report["dead_links"]}
+    return Trial(case.is_comparable, _all("now", describe_links(dead)))
+
+
+def _margin(case: _Case) -> Trial:
+    report, words = case.report, describe_report(case.report)
+    if report["is_refused"] or not case.answering:
+        return Trial(False, [])
+    if report["faults_left"] < 0 or report["faults_left"] == 0 < case.quorums.replica_count - case.quorums.quorum:
+        return Trial(True, [Finding("now", f"{words}: repair what is named here, and restart no other replica")])
+    return Trial(True, [Finding("note", words)])
+
+
+def _progress(case: _Case) -> Trial:
+    problems = [*diagnosis.stalled(case.replicas, case.terms), *diagnosis.restless(case.replicas, case.quorums)]
+    return Trial(case.evidence.ordering.is_known, _all("now", problems) + case.evidence.ordering.findings)
+
+
+def _lag(case: _Case) -> Trial:
+    fetching = (
+        f"replica {replica['id']} fetches the state from the others: restart no other until it has caught up"
+        for replica in case.answering
+        if replica["needs_state"]
+    )
+    return Trial(case.is_comparable, _all("now", [*describe_lag(case.replicas), *fetching]))
+
+
+def _states(case: _Case) -> Trial:
+    in_step = [replica for replica in case.answering if replica["status"] == NORMAL and not replica["needs_state"]]
+    classes = (text for _, text in diagnosis.differing_classes(in_step, case.quorums))
+    signed = Counter(number for replica in case.answering for number in replica["checkpoints"] or ())
+    common = [int(number) for number, count in signed.items() if count >= case.quorums.quorum]
+    remark = f"compared at sequence number {max(common)}" if common else "no quorum has a checkpoint in common yet"
+    problems = _all("now", [*diagnosis.disagreeing(case.replicas, case.terms), *classes])
+    return Trial(bool(common), problems or [Finding("note", remark)])
+
+
+def _disks(case: _Case) -> Trial:
+    refusing = (
+        f"replica {replica['id']}: {replica['storage_trouble']}; make room or mend the disk, and it goes on by itself"
+        for replica in case.answering
+        if replica["storage_trouble"] is not None
+    )
+    damaged = (
+        f"replica {replica['id']} has repaired damaged files since its start: check its disk"
+        for replica in case.answering
+        if any(what.startswith("STORAGE") for what in replica["incidents"] or ())
+    )
+    findings = _all("now", [*refusing, *disks.hanging_disks(case.replicas)])
+    findings += _all("soon", [*disks.full_disks(case.replicas), *disks.slow_disks(case.replicas), *damaged])
+    if case.evidence.configuration.settings.durability == "memory":
+        return Trial(False, [*findings, Finding("note", "nothing is on disk: the data ends when all replicas stop")])
+    return Trial(bool(case.answering) and all(replica["disk"] for replica in case.answering), findings)
+
+
+def _clocks(case: _Case) -> Trial:
+    skew = 1000 * case.terms.clock_skew_ms
+    findings = [
+        Finding("now" if apart > skew else "soon" if apart > skew / 2 else "note", text)
+        for apart, text in diagnosis.clocks(case.replicas)
+    ]
+    return Trial(case.is_comparable, findings)
+
+
+def _sameness(case: _Case) -> Trial:
+    told: list[Any] = [None if isinstance(each, NoAnswer) else each.get("settings") for each in case.evidence.answers]
+    findings = [
+        Finding("soon" if SETTING_CLASSES.get(name) == "local" else "now", text)
+        for name, text in diagnosis.differing_settings(told)
+    ]
+    findings += _all("now", diagnosis.who_lacks_format(case.answering, case.report["state_format"] or 0))
+    for field, name in (("version", "Quorate"), ("python", "Python")):
+        versions = {replica["id"]: replica[field] for replica in case.answering if replica[field]}
+        if len(groups := diagnosis.group_by_value(versions)) > 1:
+            where = "; ".join(f"{version} at {name_replicas(group)}" for version, group in groups)
+            findings.append(Finding("soon", f"the versions of {name} differ: {where}: finish the upgrade"))
+    return Trial(case.is_comparable, findings)
+
+
+def _certificates(case: _Case) -> Trial:
+    if case.evidence.configuration.settings.transport != "tls":
+        return Trial(True, [Finding("note", "there are none: links are authenticated, and not encrypted")])
+    ending = [*diagnosis.certificates(case.replicas), *case.evidence.own_certificate]
+    return Trial(bool(case.answering), _all("soon", ending))
+
+
+def _refusals(case: _Case) -> Trial:
+    findings = []
+    for accused in case.replicas:
+        counts = {replica["id"]: _refused_from(replica, accused["id"]) for replica in case.answering}
+        accusers = [replica_id for replica_id, count in counts.items() if count > REFUSALS_USUAL]
+        text = f"many messages of replica {accused['id']} were refused by {name_replicas(accusers or [0])}"
+        if len(accusers) >= case.quorums.weak:
+            findings.append(Finding("soon", f"{text}: it is faulty or compromised; see docs/operations/trouble.md"))
+        elif accusers:
+            findings.append(Finding("note", f"{text}: either side may be at fault"))
+    return Trial(case.is_comparable, findings + _all("note", _incidents(case.answering)))
+
+
+def _refused_from(replica: Replica, sender: int) -> int:
+    return sum(refusal["count"] for refusal in replica["refused"] or () if refusal["peer"] == f"replica {sender}")
+
+
+def _incidents(replicas: Sequence[Replica]) -> Iterator[str]:
+    if noticing := [replica["id"] for replica in replicas if replica["incidents"]]:
+        yield f"there were incidents at {name_replicas(noticing)}: `quorate status` lists them"
+
+
+def _restore(case: _Case) -> Trial:
+    members, findings = case.evidence.configuration.replicas, list(case.evidence.backup.findings)
+    for host, group in diagnosis.group_by_value(dict(enumerate(member.host for member in members))):
+        if len(group) > max(1, case.quorums.faults):
+            text = f"{name_replicas(group)} share the host {host}, whose loss stops the cluster: use more machines"
+            findings.append(Finding("note" if _is_loopback(host) else "soon", text))
+    return Trial(case.evidence.backup.is_known, findings)
+
+
+def _is_loopback(host: str) -> bool:
+    """A cluster there is a trial, and its owner knows that it has one machine."""
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+QUESTIONS: Final[dict[str, tuple[str, Callable[[_Case], Trial]]]] = {
+    "replicas": ("Do all replicas answer, in one view?", _replicas),
+    "links": ("Do those that answer hear each other?", _links),
+    "margin": ("Is a margin left, as far as the cluster's size has one?", _margin),
+    "progress": ("Are operations executed?", _progress),
+    "lag": ("Have all caught up?", _lag),
+    "states": ("Are their states equal?", _states),
+    "disks": ("Are the disks quick, and is there room?", _disks),
+    "clocks": ("Do the clocks agree?", _clocks),
+    "versions": ("Are settings and versions the same everywhere?", _sameness),
+    "certificates": ("Do certificates last another month?", _certificates),
+    "refusals": ("Do the replicas accept each other's messages?", _refusals),
+    "restore": ("Could it be restored after a loss?", _restore),
+}

@@ -1,0 +1,71 @@
+"""What the folder of a replica that does not answer shows. Nothing is written, and no lock is taken: the replica may
+be starting."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from quorate.auth.keyfile import PassphraseSource
+from quorate.config import ClusterConfiguration
+from quorate.errors import ConfigurationError, StorageDamaged
+from quorate.folder import CLUSTER_FILE, ReplicaFolder, load_replica
+from quorate.monitor.disks import is_nearly_full
+from quorate.monitor.doctor import Finding
+from quorate.runtime.durability import check_settings, owner_of, storage_of
+from quorate.runtime.lifetime import LOCK_FILE, has_started
+from quorate.storage.votes import FileJournal
+
+
+def look_into(path: Path, configuration: ClusterConfiguration, passphrase_of: PassphraseSource) -> list[Finding]:
+    """What is to be said of the replica's folder at *path*, which a client with this configuration cannot reach."""
+    try:
+        folder = load_replica(path, passphrase_of)
+        if folder.configuration.domain() != configuration.domain():
+            text = "is of another cluster than the client's, or of another start of it: make the files equal"
+            return [Finding("now", f"{path / CLUSTER_FILE} {text}")]
+        if (pid := _holder(path)) is not None:
+            return [Finding("now", f"{path} runs, pid {pid}: it reads its state, or is stuck; look at its log")]
+        if not has_started(path, configuration.incarnation):
+            text = f"was never started here: unless its copy runs on another machine, run `quorate replica {path}`"
+            return [Finding("now", f"{path} {text}")]
+        return [Finding("now", f"{path} does not run; {_next_start(folder)}"), *_space(folder)]
+    except ConfigurationError as error:
+        return [Finding("now", f"{path} would not start: {error}")]
+    except OSError as error:
+        return [Finding("note", f"{path} cannot be read: {error.strerror}; run this as the replica's user")]
+
+
+def _holder(path: Path) -> int | None:
+    """The process that the lock file names, if it still has that file open."""
+    lock = path / LOCK_FILE
+    try:
+        pid = int(lock.read_text(encoding="ascii"))
+        files = list(Path(f"/proc/{pid}/fd").iterdir())
+    except (FileNotFoundError, ProcessLookupError, ValueError):
+        return None
+    return pid if str(lock.resolve()) in map(os.path.realpath, files) else None
+
+
+def _next_start(folder: ReplicaFolder) -> str:
+    start = f"`quorate replica {folder.path}`"
+    recovers = f"{start} lets it recover, if a quorum of others has its votes (docs/operations/trouble.md)"
+    if folder.configuration.settings.durability == "memory":
+        return f"its votes were in memory: {recovers}"
+    try:
+        FileJournal(storage_of(folder), owner_of(folder)).load()
+    except FileNotFoundError:
+        return f"its votes are missing: {recovers}"
+    except StorageDamaged as error:
+        return f"its votes are damaged ({error}): {recovers}"
+    check_settings(folder)
+    return f"its votes are whole: start it with {start}"
+
+
+def _space(folder: ReplicaFolder) -> list[Finding]:
+    place = storage_of(folder)
+    space = os.statvfs(place if place.is_dir() else folder.path)
+    free = space.f_bavail * space.f_frsize
+    if is_nearly_full(free, space.f_blocks * space.f_frsize):
+        return [Finding("now", f"the disk of {folder.path} has only {free >> 20:,} MB free: make room")]
+    return []

@@ -1,0 +1,81 @@
+"""Monitors: keys that may ask a replica how it is, and nothing else.
+
+They stand in a file of the replica's folder, not in the access table. So the rules refuse them like any stranger,
+whatever the service is, and each operator decides who watches their own replica.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from quorate.messages.access import CLIENT_NAME
+
+MONITORS_FILE: Final = "monitors"
+LEFT_OUT: Final = "(left out, as it may quote data: the replica's log has it)"
+_FILE_BYTES_MAX: Final = 64 << 10
+_FRESH_US: Final = 1_000_000
+"""The file is read at most this often, however many strangers knock."""
+_LINE: Final = re.compile(r"([0-9a-f]{64})\s+(\S+)")
+
+
+def line_for(public_key: str, name: str) -> str:
+    """The line of the file that admits a monitor."""
+    return f"{public_key} {name}"
+
+
+class Monitors:
+    """The monitors of one replica, as its file lists them at the moment."""
+
+    def __init__(self, folder: Path, now: Callable[[], int], warn: Callable[[int, str, dict[str, str]], None]) -> None:
+        self._path = folder / MONITORS_FILE
+        self._now = now
+        self._warn = warn
+        self._names: dict[bytes, str] = {}
+        self._read_at: int | None = None
+        self._complaint: str | None = None
+
+    def name_of(self, public_key: bytes) -> str | None:
+        """None: this key is no monitor's."""
+        now = self._now()
+        if self._read_at is None or now - self._read_at >= _FRESH_US:
+            self._read_at = now
+            self._names, complaint = _read(self._path)
+            if complaint not in (None, self._complaint):
+                self._warn(logging.WARNING, "monitors-ignored", {"why": f"{self._path}: {complaint}"})
+            self._complaint = complaint
+        return self._names.get(public_key)
+
+
+def _read(path: Path) -> tuple[dict[bytes, str], str | None]:
+    """The monitors by key, and what is wrong with the file."""
+    try:
+        with path.open("rb") as file:
+            content = file.read(_FILE_BYTES_MAX + 1)
+    except FileNotFoundError:
+        return {}, None
+    except OSError as error:
+        return {}, f"cannot be read: {error.strerror}; let the replica's user read it"
+    if len(content) > _FILE_BYTES_MAX:
+        return {}, f"has more than {_FILE_BYTES_MAX} bytes; remove some lines"
+    names, complaint = {}, None
+    for number, line in enumerate(content.decode("utf-8-sig", "replace").splitlines(), start=1):
+        text = line.partition("#")[0].strip()
+        if (match := _LINE.fullmatch(text)) and re.match(CLIENT_NAME, match[2]):
+            names[bytes.fromhex(match[1])] = match[2]
+        elif text:
+            complaint = f"line {number} is not a key and a name; write what `quorate client add --monitor` printed"
+    return names, complaint
+
+
+def without_data(report: Mapping[str, Any]) -> dict[str, Any]:
+    """A report without the texts of exceptions and crashes, which may quote operations or values."""
+    left = dict(report)
+    if left.get("service_trouble") is not None:
+        left["service_trouble"] = LEFT_OUT
+    if "crashed" in (left.get("compiled_parts") or ""):
+        left["compiled_parts"] = f"the process crashed {LEFT_OUT}"
+    return left

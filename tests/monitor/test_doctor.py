@@ -1,0 +1,151 @@
+"""The answers of `quorate doctor`, also of a cluster that is down, and its bundle."""
+
+from __future__ import annotations
+
+import json
+import logging
+from pathlib import Path
+from typing import Any
+
+import pytest
+from click.testing import CliRunner
+
+from monitor.answers import SILENT, answers_of, cut, disk
+from quorate.cli.doctor import _write_bundle, exit_code
+from quorate.cli.main import cli
+from quorate.config import Settings
+from quorate.folder import ClusterFolder, create_cluster, load_replica
+from quorate.local.addresses import LOOPBACK, free_ports
+from quorate.monitor.bundle import events_in
+from quorate.monitor.doctor import Evidence, Trial, examine
+from quorate.runtime.bootstrap import Assembly
+from quorate.runtime.durability import storage_of
+from quorate.runtime.lifetime import hold_folder, mark_started
+from quorate.runtime.telemetry import JsonFormatter, TextFormatter
+
+
+@pytest.fixture
+def cluster_folder(tmp_path: Path) -> ClusterFolder:
+    addresses = [(LOOPBACK, 7100 + place) for place in range(4)]
+    return create_cluster(tmp_path / "cluster", addresses, "redis", Settings(durability="sync"))
+
+
+def evidence_of(cluster: ClusterFolder, answers: list[Any]) -> Evidence:
+    return Evidence(cluster.configuration, answers, Trial(True, []), Trial(False, []), {}, [])
+
+
+def denied(cluster: ClusterFolder, answers: list[Any]) -> tuple[int, dict[str, str]]:
+    """The exit code, and by question that is answered with no its first finding."""
+    checks = examine(evidence_of(cluster, answers))
+    return exit_code(checks), {check.name: check.findings[0].text for check in checks if check.answer == "no"}
+
+
+def test_a_healthy_cluster_leaves_only_its_backup_unknown(cluster_folder: ClusterFolder) -> None:
+    checks = examine(evidence_of(cluster_folder, answers_of(4)))
+    assert {check.name: check.answer for check in checks if check.answer != "yes"} == {"restore": "unknown"}
+    assert exit_code(checks) == 0
+
+
+@pytest.mark.parametrize(
+    ("change", "code", "questions", "words"),
+    [
+        ({"lag": 149}, 1, ["margin", "lag"], "replica 2 is 149 batches behind"),
+        ({"needs_state": True}, 1, ["margin", "lag"], "replica 2 fetches the state"),
+        ({"status": "view-change", "view": 1}, 1, ["margin", "replicas"], "replica 2 waits for view 1"),
+        ({"view": 3}, 1, ["margin", "replicas"], "replica 2 is in view 3 without the others"),
+        ({"status": "recovering", "votes_lost": "gone"}, 1, ["margin", "replicas"], "replica 2 has lost its votes"),
+        (
+            {"storage_trouble": "No space left"},
+            1,
+            ["replicas", "margin", "disks"],
+            "replica 2: No space left; make room",
+        ),
+        ({"disk": disk(waiting_seconds=9.0)}, 1, ["replicas", "margin", "disks"], "replica 2 has not finished a write"),
+        ({"disk": disk(sync_seconds=0.4)}, 3, ["disks"], "replica 2 takes 0.40 seconds"),
+        ({"disk": disk(free_bytes=1 << 30)}, 3, ["disks"], "replica 2 has only 1,024 MB free"),
+        ({"checkpoints": {"128": "cd" * 32}}, 1, ["states"], "the state of replica 2 differs"),
+        ({"clock_ahead_us": 3_000_000}, 3, ["clocks"], "the clock of replica 2 is 3.0 seconds ahead"),
+        ({"clock_ahead_us": -9_000_000}, 1, ["clocks"], "the clock of replica 2 is 9.0 seconds behind"),
+        ({"version": "2"}, 3, ["versions"], "1 at replicas 0, 1 and 3; 2 at replica 2"),
+    ],
+)
+def test_the_replica_and_its_fault_are_named(
+    cluster_folder: ClusterFolder, change: dict[str, Any], code: int, questions: list[str], words: str
+) -> None:
+    answers = answers_of(4)
+    answers[2] |= change
+    found_code, found = denied(cluster_folder, answers)
+
+    assert (found_code, set(found)) == (code, set(questions))
+    assert words in found[questions[-1]]
+
+
+def test_a_dead_link_is_named(cluster_folder: ClusterFolder) -> None:
+    code, found = denied(cluster_folder, cut(answers_of(4), (2, 3)))
+    assert (code, set(found)) == (1, {"links", "margin"})
+    assert "between replicas 2 and 3" in found["links"]
+
+
+def test_one_accuser_convicts_nobody(cluster_folder: ClusterFolder) -> None:
+    answers = answers_of(4)
+    answers[0]["refused"] = [{"peer": "replica 3", "reason": "malformed", "count": 5000}]
+    assert denied(cluster_folder, answers) == (0, {})
+    answers[1]["refused"] = answers[0]["refused"]
+    assert "of replica 3 were refused by replicas 0 and 1" in denied(cluster_folder, answers)[1]["refusals"]
+
+
+def test_older_replicas_leave_questions_open(cluster_folder: ClusterFolder) -> None:
+    answers = [{name: each[name] for name in each.keys() - {"peers", "disk"}} for each in answers_of(4)]
+    checks = examine(evidence_of(cluster_folder, answers))
+    assert (exit_code(checks), [check.name for check in checks if check.answer != "yes"]) == (0, ["disks", "restore"])
+
+
+@pytest.mark.parametrize(("hosts", "code"), [("aabc", 3), ("abcd", 0), ("a", 0)])
+def test_more_than_f_replicas_must_not_share_a_host(tmp_path: Path, hosts: str, code: int) -> None:
+    addresses = [(host, 7100 + place) for place, host in enumerate(hosts)]
+    cluster = create_cluster(tmp_path / "cluster", addresses, "counter", Settings())
+    assert denied(cluster, answers_of(len(hosts)))[0] == code
+
+
+def test_the_folders_of_a_cluster_that_is_down_are_read_and_not_changed(tmp_path: Path) -> None:
+    addresses = [(LOOPBACK, port) for port in free_ports(5)]
+    cluster = create_cluster(tmp_path / "cluster", addresses, "counter", Settings(durability="sync"))
+    for path in cluster.replicas()[:2]:
+        Assembly(load_replica(path)).found.keeper.close()
+        mark_started(path, cluster.configuration.incarnation)
+    (storage_of(load_replica(cluster.replica(1))) / "votes.log").write_bytes(bytes(range(256)) * 32)
+    (cluster.replica(2) / "private.key").chmod(0o644)
+
+    def files() -> dict[Path, int]:
+        return {path: path.stat().st_mtime_ns for path in cluster.path.rglob("*")}
+
+    with hold_folder(cluster.replica(3)):
+        before = files()
+        result = CliRunner().invoke(cli, ["doctor", str(cluster.path), "--timeout", "0.05"])
+        assert files() == before
+
+    assert result.exit_code == 1
+    for words in (
+        *("replica-0 does not run; its votes are whole", "replica-1 does not run; its votes are damaged"),
+        *("replica-2 would not start", "replica-3 runs, pid", "replica-4 was never started here"),
+        *("unknown Do the clocks agree?", "Act now."),
+    ):
+        assert words in result.stdout
+
+
+def test_a_bundle_has_no_values_and_no_keys(cluster_folder: ClusterFolder, tmp_path: Path) -> None:
+    answers = [*answers_of(4)[:3], SILENT]
+    answers[1] |= {"service_trouble": "KeyError: 'secret'", "compiled_parts": "the process crashed: secret"}
+    fields = {"replica": 1, "operation": 'SET "secret" view=secret', "peer": "client secret", "total": 3}
+    own = logging.makeLogRecord({"msg": "service-raised", "levelname": "ERROR", "fields": fields})
+    of_the_service = logging.makeLogRecord({"msg": "secret", "levelname": "INFO"})
+    lines = [kind().format(record) for kind in (TextFormatter, JsonFormatter) for record in (own, of_the_service)]
+    log, bundle = tmp_path / "replica.log", tmp_path / "bundle.json"
+    log.write_text("\n".join([*lines, "KeyError: 'secret'", "[" * 5000]))
+
+    _write_bundle(bundle, evidence_of(cluster_folder, answers), {"log": events_in(log)})
+
+    assert "secret" not in bundle.read_text().replace(str(tmp_path), "")
+    content = json.loads(bundle.read_text())
+    assert [(event["event"], event["total"]) for event in content["logs"]["log"]] == [("service-raised", "3")] * 2
+    assert content["doctor"]["exit_code"] == 1
