@@ -1,6 +1,7 @@
 """Files without a mount, through fsspec and through `quorate files`. The tests share one cluster of four replicas."""
 
 import errno
+import gc
 import json
 import os
 import pickle
@@ -214,6 +215,17 @@ def test_a_writer_seeks_and_truncates_like_a_local_file(fs, tmp_path, monkeypatc
                 assert getattr(ours, name)(*arguments) == getattr(judge, name)(*arguments)
                 assert ours.tell() == judge.tell()
         assert fs.cat("a") == (tmp_path / "a").read_bytes()
+
+
+@pytest.mark.parametrize("mode", ["wb", "xb", "ab", "w", "a"])
+@pytest.mark.parametrize("path", ["new", "in/a/new/directory"])
+def test_a_writer_that_is_dropped_is_closed_at_once(fs, mode, path):
+    gc.disable()
+    try:
+        fs.open(path, mode).write(b"text" if "b" in mode else "text")
+        assert fs.cat(path) == b"text"
+    finally:
+        gc.enable()
 
 
 def test_an_append_does_not_seek_and_no_writer_goes_before_the_start(fs):

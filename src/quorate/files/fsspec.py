@@ -428,6 +428,7 @@ class _Writer(AbstractBufferedFile):  # type: ignore[misc]
         self, fs: QuorateFileSystem, place: Remote, mode: str, sink: Draft | Appender, options: dict[str, Any]
     ) -> None:
         self._path = place.path
+        self._connection = place.connection
         self._sink = sink
         self._pid = os.getpid()
         self._failure: BaseException | None = None
@@ -527,7 +528,7 @@ class _Writer(AbstractBufferedFile):  # type: ignore[misc]
                 yield
         except BaseException as error:
             self._failure = error
-            if sys.is_finalizing():  # a text file that is closed by its finalizer swallows the error
+            if self._connection.is_out_of_reach:  # the finalizer of a text file swallows the error
                 print(f"quorate: {self.path} was left open, and is not stored: close it", file=sys.stderr)
             self.discard()
             raise

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import errno
 import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from copy import copy
 from typing import Final
 
 from quorate.client.aio import AsyncClient
@@ -66,9 +68,18 @@ class Connection(Client):
         """The result of a call."""
         job = self.start(operation, after)
         try:
-            return job.result()
+            job.wait()
         finally:
             job.cancel()  # after Ctrl-C
+        if isinstance(job.error, OSError):
+            # The job's own error would form a cycle with the callers' frames, and keep a file open that they drop.
+            raise copy(job.error)
+        return job.result()
+
+    @property
+    def is_out_of_reach(self) -> bool:
+        """Whether the caller is a finalizer that runs where no call can be made."""
+        return sys.is_finalizing() or self._thread.is_current()
 
 
 @contextmanager
