@@ -1,13 +1,21 @@
-"""The files in deploy/. What needs a tool that is not installed is skipped; `make deploy-check` installs them."""
+"""The files in deploy/. What needs a tool that is not installed is skipped."""
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
+from typing import Any
 
+import click
 import pytest
+import yaml
+
+from quorate.cli.main import cli
+from quorate.folder import load_replica
 
 ROOT = Path(__file__).parents[2]
 DEPLOY = ROOT / "deploy"
@@ -22,6 +30,7 @@ def tool(*command: object) -> str:
     return done.stdout + done.stderr
 
 
+@pytest.mark.long
 def test_the_alerts_pass_their_tests() -> None:
     tool("promtool", "check", "config", DEPLOY / "prometheus/prometheus.yml")
     tool("promtool", "test", "rules", DEPLOY / "prometheus/alerts_test.yml")
@@ -32,3 +41,54 @@ def test_every_alert_has_a_test_and_a_remedy() -> None:
     tests = (DEPLOY / "prometheus/alerts_test.yml").read_text()
     assert set(re.findall(r"alertname: (\w+)\n +exp_alerts", tests)) == alerts
     assert set(re.findall(r"`(Quorate[A-Z]\w+)`", (ROOT / "docs/operations/monitoring.md").read_text())) == alerts
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["quorate-replica@.service", "quorate-gateway.service"])
+def test_systemd_accepts_the_units_and_finds_them_confined(name: str, tmp_path: Path) -> None:
+    unit = tmp_path / name.replace("@", "@0")
+    text = (DEPLOY / "systemd" / name).read_text()
+    unit.write_text(text.replace("/opt/quorate/bin/quorate", sys.executable))  # it checks that the program is there
+    assert unit.name not in tool("systemd-analyze", "verify", unit)
+    tool("systemd-analyze", "security", "--offline=true", "--threshold=25", unit)
+
+
+@pytest.mark.long
+def test_compose_accepts_its_file() -> None:
+    tool("docker-compose", "--file", DEPLOY / "container/compose.yaml", "config", "--quiet")
+
+
+@pytest.mark.long
+def test_the_manifests_fit_the_schemas_of_kubernetes() -> None:
+    tool("kubernetes-validate", "--strict", DEPLOY / "kubernetes/quorate.yaml")
+
+
+def test_every_command_line_in_the_files_is_understood() -> None:
+    services = yaml.safe_load((DEPLOY / "container/compose.yaml").read_text())["services"]
+    *_, stateful_set = yaml.safe_load_all((DEPLOY / "kubernetes/quorate.yaml").read_text())
+    lines = [services[name]["command"] for name in ("replica-3", "gateway")]
+    lines.append(stateful_set["spec"]["template"]["spec"]["containers"][0]["args"])
+    for unit in (DEPLOY / "systemd").iterdir():
+        [line] = re.findall(r"^ExecStart=\S+ (.*)", unit.read_text(), re.MULTILINE)
+        lines.append(re.sub(r"\$\{\w+\}", "127.0.0.1:1", line).split())
+    for words in lines:
+        command: Any = cli
+        while isinstance(command, click.Group):
+            command, words = command.get_command(click.Context(command), words[0]), words[1:]
+        command.make_context("quorate", list(words))
+
+
+@pytest.mark.long
+@pytest.mark.skipif(os.geteuid() != 0, reason="the script gives files to another user")
+def test_compose_gives_each_member_its_own_folder_once(tmp_path: Path) -> None:
+    init = yaml.safe_load((DEPLOY / "container/compose.yaml").read_text())["services"]["init"]
+    for volume in init["volumes"]:
+        (tmp_path / volume.partition(":/")[2]).mkdir(parents=True)
+    script = re.sub(r" /(cluster|members)", rf" {tmp_path}/\1", init["command"][0].replace("$$", "$"))
+    script = script.replace("quorate init", f"{sys.executable} -m quorate init")
+    tool(*init["entrypoint"], script)
+    assert [load_replica(tmp_path / f"members/replica-{n}").replica_id for n in range(4)] == [0, 1, 2, 3]
+
+    (tmp_path / "members/replica-1/private.key").unlink()
+    tool(*init["entrypoint"], script)
+    assert not (tmp_path / "members/replica-1/private.key").exists()

@@ -70,7 +70,7 @@ def client() -> None:
 @click.option(
     "--monitor",
     is_flag=True,
-    help="It may only use `quorate status` and `doctor`. Its key goes into the file `monitors` of each replica.",
+    help="It may only ask how the replicas are. Its key goes into the file `monitors` of each replica.",
 )
 @click.option(
     "--encrypt-keys",

@@ -28,6 +28,7 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.folder import CLIENT_FOLDER, CLUSTER_FILE, load_client
 from quorate.local.addresses import LOOPBACK, parse_address
+from quorate.monitor.service_manager import notify
 from quorate.redis.engine.limits import LONGEST_STRING_BY_DEFAULT, limits_for
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
 from quorate.redis.engine.settings import LONGEST
@@ -358,6 +359,7 @@ async def connects(client: AsyncClient, seconds: float, is_over: asyncio.Event) 
 
 def _announce(server: RespServer, as_json: bool) -> None:
     host, port = server.address
+    notify("READY=1")
     if as_json:
         print_json({"protocol": REDIS, "host": host, "port": port, "pid": os.getpid()})
         return

@@ -39,6 +39,7 @@ from quorate.files.protocol.operations import DEFAULT_VOLUME, GetRoot
 from quorate.folder import load_client
 from quorate.gateways.traffic import Traffic
 from quorate.local.addresses import LOOPBACK, parse_address
+from quorate.monitor.service_manager import notify
 from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import FILES, need_service
 
@@ -160,6 +161,7 @@ async def _serve(listener: _Listener, client_dir: Path, handles: Handles, volume
             await _check_volume(client, volume, patience)
             advice = "The export's name works once. To mount it, or to list it with libnfs:"
             listener.announce(f"NFS protocol at {host}:{port}\n{advice}", name.current)
+            notify("READY=1")
             await is_over.wait()
 
 

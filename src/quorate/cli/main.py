@@ -59,6 +59,7 @@ GROUPS: Final = {
     "Operate it": {
         "status": _Command("quorate.cli.status:status", "Show the health of each replica, and what to do."),
         "doctor": _Command("quorate.cli.doctor:doctor", "Examine links, disks, clocks and backups; pack a bug report."),
+        "rolling": _Command("quorate.cli.rolling:rolling", "Restart the replicas one at a time, without downtime."),
         "client": _Command("quorate.cli.client:client", "Access control: add, list and revoke clients."),
         "stage": _Command("quorate.cli.versions:stage", "Stage a new version of replicated classes."),
         "upgrade": _Command("quorate.cli.upgrade:upgrade", "Switch to staged classes, or finish a rolling upgrade."),

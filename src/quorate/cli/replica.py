@@ -21,6 +21,7 @@ from quorate.errors import ConfigurationError, UnknownStateFormat
 from quorate.folder import load_replica
 from quorate.messages.records import RecoveryRecord
 from quorate.monitor.pulse import Pulse
+from quorate.monitor.service_manager import keep_informed, notify
 from quorate.runtime.bootstrap import Assembly, Fittings, run_replica
 from quorate.runtime.crashes import (
     first_failure,
@@ -72,6 +73,7 @@ def replica(folder: Path, log_format: LogFormat, log_level: str, metrics: Addres
             _leave_compiled_parts(loaded.replica_id, crash)
         watch_for_crashes(loaded.path)
     fittings = _Watched()
+    keep_informed(fittings.pulse, _describe)
     try:
         with replica_metrics(metrics, loaded, fittings.pulse, fittings.disk):
             if uvloop.run(run_replica(loaded, fittings)):
@@ -90,6 +92,14 @@ def replica(folder: Path, log_format: LogFormat, log_level: str, metrics: Addres
         fields = {"replica": loaded.replica_id, "error": f"{type(error).__name__}: {error}"}
         logging.getLogger("quorate").critical("replica-stopped-by-defect", exc_info=error, extra={"fields": fields})
         sys.exit(DEFECT)
+
+
+def _describe(report: Mapping[str, Any]) -> str:
+    """One line for `systemctl status`."""
+    if report["not_ready"] is not None:
+        return f"not ready: {report['not_ready']}"
+    role = "primary" if report["is_primary"] else "backup"
+    return f"{role} in view {report['view']}, at sequence number {report['last_executed']}"
 
 
 class _Watched(Fittings):
@@ -112,6 +122,7 @@ class _Watched(Fittings):
 
     def has_started(self, assembly: Assembly) -> None:
         self.pulse.start(assembly.inspector.report)
+        notify("READY=1")
 
     def disk(self) -> Disk:
         """What is known of its disk. Any thread may ask."""

@@ -1,0 +1,184 @@
+"""`quorate rolling`: restarts one replica after the other."""
+
+from __future__ import annotations
+
+import asyncio
+import shlex
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from quorate.cli.options import Seconds
+from quorate.cli.output import print_json, printable, say
+from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.client.aio import AsyncClient, connect
+from quorate.config import ClusterConfiguration
+from quorate.core.quorum import quorums_of
+from quorate.errors import ConfigurationError
+from quorate.folder import load_client
+from quorate.monitor.health import assess
+from quorate.monitor.rolling import doubt, doubt_after, next_of
+from quorate.monitor.survey import survey
+
+STOPPED: Final = 1
+_FIRST_SECONDS: Final = 10.0
+"""A cluster that is not healthy to begin with gets only so long to become so."""
+_STEADY_SECONDS: Final = 1.5
+"""So long the cluster has to stay healthy. A replica that exits soon after its start must not pass."""
+_POLL_SECONDS: Final = 0.25
+Report = Mapping[str, Any]
+
+
+class _Doubt(Exception):
+    """Why no further replica is restarted."""
+
+
+@click.command()
+@click.argument("directory", type=click.Path(path_type=Path))
+@click.argument("command", nargs=-1, required=True)
+@click.option(
+    "--replica", "chosen", multiple=True, type=click.IntRange(0), help="Restart only this one; may be repeated."
+)
+@click.option(
+    "--wait",
+    "patience",
+    default=600.0,
+    show_default=True,
+    type=Seconds(),
+    help="Seconds that COMMAND may take, and then again the replica to catch up.",
+)
+@click.option(
+    "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
+)
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON document at the end, for programs.")
+@passphrase_option
+def rolling(
+    directory: Path, command: tuple[str, ...], chosen: tuple[int, ...], patience: float, timeout: float, as_json: bool
+) -> None:
+    """Restart the replicas one at a time, backups first, and stop at the first doubt.
+
+    DIRECTORY is the cluster's folder, a client's or a monitor's. COMMAND restarts one replica and returns. In its
+    words {n} stands for the replica's id, and {host} for its host. No shell reads it.
+
+    The next replica is restarted only when the last one has really restarted and caught up, and `quorate status`
+    finds the cluster healthy.
+
+    \b
+    Example:  quorate rolling shop -- ssh {host} sudo systemctl restart quorate-replica@{n}
+
+    Exit codes: 0 all have restarted; 1 it stopped, and says why and how to go on; 2 an option or DIRECTORY is wrong,
+    or the cluster is too small to do without a replica.
+    """
+    _, configuration = load_client(directory, ask_passphrase)
+    _check(configuration, command, chosen)
+    left = sorted(set(chosen)) or list(range(configuration.replica_count))
+    restart = _Restart(command, left, patience, timeout, (lambda line: None) if as_json else say)
+    reason = None
+    try:
+        asyncio.run(restart.run(directory))
+    except _Doubt as error:
+        reason = str(error)
+    except KeyboardInterrupt:
+        reason = "it was interrupted"
+    if as_json:
+        print_json({"restarted": restart.done, "left": left, "stopped_because": reason})
+    elif reason is None:
+        say("done: the cluster is healthy")
+    else:
+        say(f"stopped: {printable(reason)}")
+        say(f"`quorate doctor` says more. To go on, add before `--`: {' '.join(f'--replica {n}' for n in left)}")
+    sys.exit(0 if reason is None else STOPPED)
+
+
+def _check(configuration: ClusterConfiguration, command: Sequence[str], chosen: Sequence[int]) -> None:
+    quorums = quorums_of(configuration.replica_count)
+    count = quorums.replica_count
+    if count == quorums.quorum:
+        raise ConfigurationError("this cluster needs all its replicas: restart them yourself, at a quiet time")
+    if configuration.settings.durability == "memory" and not quorums.faults:
+        raise ConfigurationError("with fewer than four replicas in memory, one that restarts never comes back")
+    if max(chosen, default=0) >= count:
+        raise ConfigurationError(f"--replica {max(chosen)}: the cluster has the replicas 0 to {count - 1}")
+    if len({_words(command, configuration, replica_id) for replica_id in range(count)}) < count:
+        raise ConfigurationError("COMMAND has to differ for each replica: write {n} where the replica's id belongs")
+
+
+def _words(command: Sequence[str], configuration: ClusterConfiguration, replica_id: int) -> tuple[str, ...]:
+    host = configuration.replicas[replica_id].host
+    return tuple(word.replace("{n}", str(replica_id)).replace("{host}", host) for word in command)
+
+
+class _Restart:
+    """One rolling restart. It moves replicas from *left* to `done`."""
+
+    def __init__(
+        self, command: Sequence[str], left: list[int], patience: float, timeout: float, tell: Callable[[str], None]
+    ) -> None:
+        self.done: list[int] = []
+        self._command = command
+        self._left = left
+        self._patience = patience
+        self._timeout = timeout
+        self._tell = tell
+
+    async def run(self, directory: Path) -> None:
+        """Raises _Doubt."""
+        async with connect(directory, wait_seconds=0) as client:
+            report = await self._until_calm(client, lambda now, _: doubt(now), min(self._patience, _FIRST_SECONDS))
+            while self._left:
+                report = await self._restart(client, next_of(report, self._left))
+
+    async def _restart(self, client: AsyncClient, replica_id: int) -> Report:
+        words = _words(self._command, client.configuration, replica_id)
+        self._tell(f"replica {replica_id}: {shlex.join(words)}")
+        began = time.monotonic()
+        await _execute(words, self._patience)
+        report = await self._until_calm(
+            client, lambda now, at: doubt_after(now, replica_id, at - began), self._patience
+        )
+        self._left.remove(replica_id)
+        self.done.append(replica_id)
+        self._tell(f"replica {replica_id} has caught up, after {time.monotonic() - began:.0f} seconds")
+        return report
+
+    async def _until_calm(
+        self, client: AsyncClient, judge: Callable[[Report, float], str | None], seconds: float
+    ) -> Report:
+        """Wait until *judge*, who gets the status and the time at which it was asked for, has had no doubt for a
+        while."""
+        end = time.monotonic() + seconds
+        calm_since: float | None = None
+        while True:
+            asked = time.monotonic()
+            report = assess(client.configuration, await survey(client, self._timeout))
+            if (reason := judge(report, asked)) is not None:
+                calm_since = None
+                if time.monotonic() >= end:
+                    raise _Doubt(reason)
+            elif calm_since is None:
+                calm_since = time.monotonic()
+            elif asked - calm_since >= _STEADY_SECONDS:
+                return report
+            await asyncio.sleep(_POLL_SECONDS)
+
+
+async def _execute(words: Sequence[str], seconds: float) -> None:
+    """Run the command. What it prints goes to standard error, so that the output of --json stays one document."""
+    try:
+        process = await asyncio.create_subprocess_exec(*words, stdout=2)
+    except OSError as error:
+        raise _Doubt(f"{words[0]} cannot be run: {error.strerror}") from error
+    try:
+        code = await asyncio.wait_for(process.wait(), seconds)
+    except TimeoutError:
+        with suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+        raise _Doubt(f"the command has not returned within {seconds:g} seconds, and was killed") from None
+    if code != 0:
+        raise _Doubt(f"the command has failed with exit code {code}")
