@@ -312,6 +312,34 @@ def test_arguments_keep_their_meaning_for_clients_of_an_earlier_version(bank_of)
         earlier.pay(5)
 
 
+STAYS = {
+    "@dataclasses.dataclass\nclass Stay:": "def __post_init__(self): {}",
+    "@attrs.define\nclass Stay:": "def __attrs_post_init__(self): {}",
+    "class Stay(pydantic.BaseModel):": "@pydantic.model_validator(mode='after')\n    def _(self): {}; return self",
+}
+
+
+@pytest.mark.parametrize("stay", STAYS)
+def test_an_earlier_client_cannot_leave_out_a_field_that_the_constructor_computes(bank_of, stay):
+    bank = bank_of(book := "def book(self, stay) -> int: return stay.price")
+
+    def stay_of(source):
+        exec(source, names := {"__name__": bank.path.stem})  # noqa: S102
+        return names["Stay"](nights=3)
+
+    head = f"import attrs, dataclasses, pydantic\n{stay}\n    nights: int\n"
+    checking, computing = (
+        f"{head}    price: int = 0\n    {STAYS[stay].format(code)}"
+        for code in ("assert self.nights > 0", "self.price = 80 * self.nights")
+    )
+    bank.switch(book, checking + HEAD)
+    assert bank["a"].book(stay_of(head)) == 0
+    bank.switch(book, computing + HEAD)
+    with pytest.raises(TypeError, match=r"lacks `Stay\.price`.*client"):
+        bank["a"].book(stay_of(head))
+    assert bank["a"].book(stay_of(computing)) == 240
+
+
 def test_a_timer_calls_the_version_that_is_in_force_when_it_is_due(bank):
     bank["a"].do("quorate.call_later(1, self.do, 'self.cents += 1')")
     bank.switch(CENTS)

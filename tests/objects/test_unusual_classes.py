@@ -292,7 +292,7 @@ def test_a_collection_of_garbage_is_not_taken_for_a_part_of_a_check():
     gc.callbacks.append(look_at_the_clock)
     gc.set_threshold(1)
     try:
-        validate(SimpleNamespace(validate=check), None)
+        validate(SimpleNamespace(cls=object, validate=check), None, ())
     finally:
         gc.set_threshold(*thresholds)
         gc.callbacks.remove(look_at_the_clock)

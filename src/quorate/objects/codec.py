@@ -127,10 +127,20 @@ def read_arguments(written: bytes | msgspec.Raw, scope: Scope, *, is_strict: boo
     reader = _Reader(scope, _REPEATED_MAX, refuses_renames=is_strict)
     value = reader.read(written)
     if reader.to_validate:
-        for layout, made in reader.to_validate:
-            validate(layout, made)
+        for layout, made, missing in reader.to_validate:
+            _check_argument(layout, made, missing if is_strict else [])
         value = _Reader(scope).read(written)
     return value, reader.problem
+
+
+def _check_argument(layout: Layout, made: Any, missing: list[str]) -> None:
+    """The fields that an earlier client does not know have their defaults, which is wrong if a check computes them."""
+    defaults = {name: write(getattr(made, name)) for name in missing}
+    checked = validate(layout, made, missing)
+    for name in (name for name in missing if write(getattr(checked, name)) != defaults[name]):
+        raise TypeError(
+            f"an argument lacks `{layout.name}.{name}`, which its constructor computes: give the client this version"
+        )
 
 
 def mutables_in(value: Any) -> list[Any]:
@@ -322,7 +332,8 @@ class _Reader:
         """With the number of their parts."""
         self._parts = 0
         self._repeated = 0
-        self.to_validate: list[tuple[Layout, Any]] = []
+        self.to_validate: list[tuple[Layout, Any, list[str]]] = []
+        """With the fields that were not sent."""
         self.problem = ""
 
     def read(self, written: bytes | msgspec.Raw) -> Any:
@@ -434,7 +445,8 @@ class _Reader:
                 unknown.later_names = self._scope.renamed[parts.name]
             return unknown
         if self._repeated_max is not None and layout.validate is not None:
-            self.to_validate.append((layout, made))
+            missing = [] if parts.base else [name for name in layout.fields if name not in (parts.attributes or ())]
+            self.to_validate.append((layout, made, missing))
         return made
 
 

@@ -315,7 +315,7 @@ class Layout:
         return is_written_out(cls.__init__) or has_hooks or converts
 
     @cached_property
-    def validate(self) -> Callable[[Any], object] | None:
+    def validate(self) -> Callable[..., object] | None:
         """Runs the checks of the constructor again, and may spoil the instance. None: there are none."""
         cls = self.cls
         if is_model(cls):  # `FutureDatetime` and its like read the clock in compiled code
@@ -371,12 +371,13 @@ def is_written_out(function: Any) -> bool:
     return not getattr(getattr(function, "__code__", None), "co_filename", "<").startswith("<")
 
 
-def _validate_model(made: Any) -> None:
+def _validate_model(made: Any, missing: set[str]) -> Any:
     """Validators may expect a value as it is written, as those of `Json` do, or as it is held."""
     try:
-        made.model_validate(made.model_dump(round_trip=True, warnings=False), by_name=True)
+        dumped = made.model_dump(round_trip=True, warnings=False, **({"exclude": missing} if missing else {}))
+        return made.model_validate(dumped, by_name=True)
     except (ValueError, TypeError, AttributeError):
-        made.model_validate(vars(made), by_name=True)
+        return made.model_validate({name: one for name, one in vars(made).items() if name not in missing}, by_name=True)
 
 
 class StandIn:

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import gc
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from traceback import walk_stack
 from typing import Any, Final
 
 from quorate.objects.instances import Layout
+from quorate.objects.records import is_model
 
 _DIFFER: Final = frozenset({
     *("time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "localtime", "gmtime"),
@@ -27,11 +28,16 @@ class _WouldDiffer(BaseException):
     """It is no `Exception`, so that a check which catches those does not go on."""
 
 
-def validate(layout: Layout, made: Any) -> None:
-    """Raise what the checks raise. They may spoil the instance."""
-    assert layout.validate is not None
+def validate(layout: Layout, made: Any, missing: Collection[str]) -> Any:
+    """Raise what the checks raise. They may spoil the instance. Returns it as they leave it. The *missing* fields were
+    not given."""
+    check, results = layout.validate, [made]
+    assert check is not None
     try:
-        _run_while_deterministic(layout.validate, made)
+        if is_model(layout.cls):
+            _run_while_deterministic(lambda model: results.append(check(model, set(missing))), made)
+        else:
+            _run_while_deterministic(check, made)
     except AttributeError:
         raise TypeError(
             f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
@@ -41,6 +47,7 @@ def validate(layout: Layout, made: Any) -> None:
         if type(error).__module__.startswith("pydantic"):  # its text names its version
             raise ValueError(f"an argument is no valid {layout.name}: make it with its constructor") from None
         raise
+    return results[-1]
 
 
 def _run_while_deterministic(check: Callable[[Any], object], made: Any) -> None:
