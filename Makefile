@@ -148,9 +148,9 @@ rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier c
 	@$(BIN)/python tools/rolling_upgrade.py $(ARGS)
 
 .PHONY: deploy-check
-deploy-check: $(VENV)/.installed-for-development  ## Check the files in deploy with promtool and whichever other tools are installed.
+deploy-check: $(VENV)/.installed-for-development  ## Check the files in deploy with the tools that are installed; as root also raise alerts in a real Prometheus.
 	@type -P promtool >/dev/null || $(call apt_install,prometheus)
-	$(BIN)/pytest tests/monitor/test_deploy.py $(ARGS)
+	$(BIN)/pytest tests/monitor/test_deploy.py tests/end_to_end/test_alerts.py $(ARGS)
 
 # Others' tests of file systems: from the PATH, or else built into the virtual environment.
 with_judge = export PATH="$$PATH:$(abspath $(VENV))/judges/bin"; \

@@ -81,7 +81,7 @@ def test_a_scrape_and_the_doctor_show_work_and_failures(start_cluster: Any, help
 
     found = doctor(cluster.directory, "--timeout", "20")
     assert {check["name"] for check in found["checks"] if check["answer"] == "no"} <= {"disks"}  # they may be busy
-    assert found["progress"]["answer"] == "yes"
+    assert (found["progress"]["answer"], found["states"]["answer"]) == ("yes", "yes")
     assert [(link["up"], link["round_trip_seconds"] is None) for link in found["links"]] == [(True, False)] * 12
 
     cluster.kill_replica(3)

@@ -36,6 +36,7 @@ from quorate.runtime.monitors import without_data
 ACT_NOW: Final = 1
 ACT_SOON: Final = 3
 _VERDICTS: Final = {0: "Nothing to do.", ACT_NOW: "Act now.", ACT_SOON: "Act soon."}
+_POLL_SECONDS: Final = 0.01
 _BACKUP_DAYS: Final = 2
 """A daily backup that is older has failed at least once."""
 _TIMEOUTS_TO_ORDER: Final = 4
@@ -118,11 +119,16 @@ def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:
 async def _ask(directory: Path, is_administrator: bool, timeout: float) -> tuple[list[Answer | NoAnswer], Trial]:
     async with connect(directory, wait_seconds=0) as client:
         answers = await survey(client, timeout)
-        report: Mapping[str, Any] = assess(client.configuration, answers)
-        if report["faults_left"] < 0:
-            return answers, Trial(False, [Finding("note", "not tried, as no quorum is in sight")])
-        if not is_administrator:
-            return answers, Trial(False, [Finding("note", "not tried: that takes an administrator's folder")])
+    report: Mapping[str, Any] = assess(client.configuration, answers)
+    if report["faults_left"] < 0:
+        return answers, Trial(False, [Finding("note", "not tried, as no quorum is in sight")])
+    if not is_administrator:
+        return answers, Trial(False, [Finding("note", "not tried: that takes an administrator's folder")])
+    # Backups send no replies by a link that has only asked how they are, so the first client would have to repeat.
+    async with connect(directory, wait_seconds=0) as client:
+        end = time.monotonic() + timeout
+        while not set(report["voting"]) <= set(client.connected) and time.monotonic() < end:
+            await asyncio.sleep(_POLL_SECONDS)
         return answers, await _try_ordering(client, timeout)
 
 

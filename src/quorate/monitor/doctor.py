@@ -169,6 +169,8 @@ def _states(case: _Case) -> Trial:
     classes = (text for _, text in diagnosis.differing_classes(in_step, case.quorums))
     signed = Counter(number for replica in case.answering for number in replica["checkpoints"] or ())
     common = [int(number) for number, count in signed.items() if count >= case.quorums.quorum]
+    stable = Counter((each["stable_checkpoint"], each["state_digest"]) for each in in_step if each["state_digest"])
+    common += [number or 0 for (number, _), count in stable.items() if count == len(in_step) >= case.quorums.quorum]
     remark = f"compared at sequence number {max(common)}" if common else "no quorum has a checkpoint in common yet"
     problems = _all("now", [*diagnosis.disagreeing(case.replicas, case.terms), *classes])
     return Trial(bool(common), problems or [Finding("note", remark)])
