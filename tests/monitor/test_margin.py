@@ -113,3 +113,10 @@ def test_who_only_this_client_cannot_reach_is_told_apart(cluster_folder: Cluster
 )
 def test_when_a_disk_is_nearly_full(free: float, size: float, is_full: bool) -> None:
     assert is_nearly_full(int(free * 2**30), int(size * 2**30)) is is_full
+
+
+@pytest.mark.parametrize("interval", [10**400, -5, "soon", True])
+def test_a_senseless_status_interval_breaks_nothing(cluster_folder: ClusterFolder, interval: object) -> None:
+    answers = answers_of(4)
+    answers[2]["settings"] = {"status_interval_ms": interval}
+    assert found(cluster_folder, answers)["dead_links"] == []

@@ -50,4 +50,5 @@ class Hearing:
 
 def is_silent(seconds: float, status_interval_ms: int) -> bool:
     """Whether a replica with this setting should have been heard within so many seconds."""
-    return seconds > max(_SILENT_SECONDS_MIN, _SILENT_INTERVALS * status_interval_ms / 1000)
+    # No division: a liar may name an interval that no float holds.
+    return seconds > _SILENT_SECONDS_MIN and 1000 * seconds > _SILENT_INTERVALS * status_interval_ms
