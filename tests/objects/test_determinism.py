@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from quorate.cli.check import _describe
 from quorate.cli.main import cli
 from quorate.objects.determinism import examine
 
@@ -216,3 +217,24 @@ def test_a_module_that_cannot_be_used_is_refused_with_the_reason(
 def test_a_helper_that_changes_its_default_argument_is_found(helper, count):
     source = f"import quorate\n{helper}\n@quorate.replicated\nclass A:\n    def go(self, own=[]): walk(own.pop())"
     assert ["the default of seen" in one.reason for one in examine(source)] == [True] * count
+
+
+@pytest.mark.parametrize(
+    ("member", "given"),
+    [
+        ("id: str = field(default_factory=uuid.uuid4)", "id='a'"),
+        ("id: str = field(default_factory=lambda: uuid.uuid4().hex)", "'a'"),
+        ("at: float = Field(default_factory=helper)", "at=1"),
+        ("at: float = attrs.field(factory=moment.now)", "1"),
+        ("def __post_init__(self): self.at = time.time()", None),
+    ],
+)
+def test_what_a_constructor_draws_or_reads_is_found(member, given):
+    classes = f"@dataclass\nclass Order:\n    n: int\n    {member}\n@replicated\nclass A:\n    def go(self): "
+    assert len(examine(f"{HEAD}\n{classes}Order(1)")) == 1
+    assert given is None or not examine(f"{HEAD}\n{classes}Order(1, {given})")
+
+
+@pytest.mark.parametrize("answer", [b"a", b"'", b"'\""])
+def test_a_difference_is_described_without_its_bytes(answer):
+    assert _describe("A.go", f"two processes answer {answer!r} and b''") == "A.go answers differently in two processes"

@@ -123,6 +123,9 @@ def _run(module: str) -> list[str]:
 
 def _describe(method: str, problem: str) -> str:
     """A difference, without the bytes of the answers, which nobody can read."""
-    if " answers b'" in problem:
+    text = problem.replace('"', "'")  # `repr` chooses by the bytes
+    if " answers b'" in text:
         return f"{method} answers something else after a restart"
-    return f"{method} answers differently in two processes" if " answer b'" in problem else f"{method}: {problem}"
+    if " answer b'" in text:
+        return f"{method} answers differently in two processes"
+    return f"{method}: {problem}"

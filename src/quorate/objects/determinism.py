@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from quorate.objects.outline import Function, Outline
@@ -69,6 +70,7 @@ _STILL_SETS: Final = frozenset({"union", "intersection", "difference", "symmetri
 _CHANGE: Final = frozenset(
     {"append", "extend", "insert", "add", "update", "pop", "popitem", "remove", "discard", "clear", "setdefault"}
 )
+_HOOKS: Final = ("__init__", "__post_init__", "__attrs_post_init__", "model_post_init")
 _A_COPY: Final = "but a value that was stored or sent is a copy"
 _ORDER: Final = ("depends on the order of a set, which differs from process to process", "use sorted(...)")
 
@@ -176,6 +178,8 @@ class _Reader:
         match self._definition_of(node.func):
             case (home, ast.FunctionDef() | ast.AsyncFunctionDef() as called):
                 self.called.append((home, called))
+            case (home, ast.ClassDef() as cls):
+                self.called += _run_by_constructor(home, cls, node)
         if name == "decimal.setcontext" and not self._has_own_context:
             yield _CONTEXT
         if name in _HIDE_ORDER:
@@ -208,7 +212,7 @@ class _Reader:
             yield from (doubt for part in target.elts for doubt in self._of_target(part))
             return
         if isinstance(target, ast.Attribute) and isinstance(target.value, ast.Name) and target.value.id == "self":
-            if target.attr not in self._fields:
+            if target.attr not in self._fields and self._function.name not in _HOOKS:  # these belong to a value
                 yield (
                     f"sets self.{target.attr}, which is no field",
                     f"declare it in the class, `{target.attr}: int = 0`",
@@ -269,6 +273,27 @@ class _Reader:
             case ast.Call(func=ast.Attribute(attr=name, value=value)) if name in _STILL_SETS:
                 return self._is_set(value)
         return False
+
+
+def _run_by_constructor(module: Outline, cls: ast.ClassDef, call: ast.Call) -> Iterator[tuple[Outline, Function]]:
+    """The hooks of a class, and the factories of the fields that this call leaves out."""
+    members = [(home, node) for home, known in reversed(list(module.lineage(cls))) for node in known.body]
+    yield from ((home, node) for home, node in members if isinstance(node, Function) and node.name in _HOOKS)
+    fields = {ast.unparse(node.target): (home, node) for home, node in members if isinstance(node, ast.AnnAssign)}
+    given = {*list(fields)[: len(call.args)], *(one.arg for one in call.keywords)}
+    for name, (home, node) in fields.items():
+        options = node.value.keywords if name not in given and isinstance(node.value, ast.Call) else []
+        for factory in (one.value for one in options if one.arg in ("default_factory", "factory")):
+            yield home, _as_function(factory, f"the default of {cls.name}.{name}")
+
+
+@lru_cache(maxsize=1024)  # each is read once, by its identity
+def _as_function(factory: ast.expr, name: str) -> Function:
+    function = ast.parse("def _(): pass").body[0]
+    assert isinstance(function, ast.FunctionDef)
+    function.name, function.lineno = name, factory.lineno
+    function.body = [ast.copy_location(ast.Expr(ast.copy_location(ast.Call(factory, [], []), factory)), factory)]
+    return function
 
 
 def _with_mutable_defaults(function: Function) -> set[str]:
