@@ -148,7 +148,7 @@ RENAMED = {
     "named tuple": (named_tuple("Sku")(1), named_tuple("Article")(1)),
     "enum": (Enum("State", "NEW").NEW, Enum("Phase", "NEW").NEW),
 }
-CONVERTED = RENAMED | {
+CONVERTED = {
     "number": (Decimal("19.99"), 19.99),
     "annotation": (record("User", list[str])(["x", "x"]), record("User", set[str])({"x"})),
 }
@@ -190,7 +190,9 @@ def test_the_ready_made_classes_refuse_keys_whose_class_a_client_has_renamed(quo
     for use in (values.get, lambda key: values.set(key, 2), items.has, items.add):
         with pytest.raises(TypeError, match="use keys of one class"):
             use(new)
-    assert values.items() == [(new, 1)]
+    with pytest.raises(TypeError, match="open the object with the types that it holds"):
+        values.items()
+    assert quorate_cluster.open(quorate.Dict[type(old), int], "d").items() == [(old, 1)]
 
 
 def test_two_enums_with_equal_values_may_be_parts_of_one_key(quorate_cluster):

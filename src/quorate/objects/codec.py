@@ -20,7 +20,18 @@ import msgspec
 from msgspec.msgpack import Ext
 
 from quorate.objects.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
-from quorate.objects.instances import MEMBER, Layout, Parts, StandIn, has_names, layout_of, parts_of, plain, stand_in
+from quorate.objects.instances import (
+    MEMBER,
+    Layout,
+    Parts,
+    StandIn,
+    has_names,
+    layout_of,
+    member_name,
+    parts_of,
+    plain,
+    stand_in,
+)
 from quorate.objects.renamed_fields import has_renamed_field
 from quorate.objects.rows import encode
 from quorate.objects.scopes import Scope
@@ -115,9 +126,11 @@ def read_and_judge(
     return value, reader.problem
 
 
-def read_answer(written: bytes | msgspec.Raw, scope: Scope) -> Any:
-    """`read` for what a method has returned or raised. A record with a renamed field is read as a stand-in."""
-    return _Reader(scope, refuses_renames=True).read(written)
+def read_answer(written: bytes | msgspec.Raw, scope: Scope, *, refuses_renames: bool = True) -> tuple[Any, str]:
+    """`read` for what a method has returned or raised, and the name of a member in it that its enum lacks here, if
+    any. If it *refuses_renames*, a record with a renamed field is read as a stand-in."""
+    reader = _Reader(scope, refuses_renames=refuses_renames)
+    return reader.read(written), reader.unknown_member
 
 
 def read_arguments(written: bytes | msgspec.Raw, scope: Scope, *, is_strict: bool = True) -> tuple[Any, str]:
@@ -335,6 +348,7 @@ class _Reader:
         self.to_validate: list[tuple[Layout, Any, list[str]]] = []
         """With the fields that were not sent."""
         self.problem = ""
+        self.unknown_member = ""
 
     def read(self, written: bytes | msgspec.Raw) -> Any:
         try:
@@ -440,6 +454,8 @@ class _Reader:
             unknown = plain(parts) if self._is_plain else stand_in(parts, is_mutable=bool(is_mutable))
             if layout is not None:
                 self.problem = self.problem or f"a `{parts.name}` does not fit the present class of that name"
+                if member := member_name(unknown):
+                    self.unknown_member = f"{parts.name}.{member}"
             elif not self._is_plain and parts.name in self._scope.renamed:
                 self.problem = self.problem or f"a `{parts.name}` is of a class that the service no longer has"
                 unknown.later_names = self._scope.renamed[parts.name]

@@ -45,7 +45,7 @@ def _sendable(value: Any, error: Exception) -> Any:
 
 def read_exception(written: msgspec.Raw, scope: Scope, title: str) -> Exception:
     """The exception that the method *title* raised. If this program lacks its class, it is a `MethodFailed`."""
-    name, module, attributes, base, built_in = codec.read_answer(written, scope)
+    (name, module, attributes, base, built_in), _ = codec.read_answer(written, scope)
     layout = scope.find(name, module)
     error = None if layout is None else layout.try_to_put_together(Parts(name, module, attributes, (base,)))
     if is_validation_error(name, module):

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from copy import deepcopy
 from decimal import Decimal
-from enum import Enum, EnumType
+from enum import Enum, EnumType, auto
 from fractions import Fraction
 from functools import cache, cached_property, partial
 from types import NoneType, UnionType
@@ -63,6 +63,23 @@ class Misfit(TypeError):
         return f"{self.args[0]} - at `{title}{self.args[1]}`"
 
 
+class Strictly(Enum):
+    """What may stand for a record or for the member of an enum (`Type.adapt`)."""
+
+    NOT = auto()
+    """All that has its fields or its name. State format 2 stored records as dictionaries."""
+    BY_NAME = auto()
+    """No instance of a class with another name."""
+    FULLY = auto()
+    """No instance of another class, unless that may be its own under a new name. A dictionary only if the constructor
+    would do nothing but take its items, as a program has made it."""
+
+    @classmethod
+    def unless(cls, is_lenient: bool) -> Strictly:
+        """That of stored values."""
+        return cls.NOT if is_lenient else cls.FULLY
+
+
 class Type:
     """An annotation. This class itself is `Any`."""
 
@@ -85,13 +102,9 @@ class Type:
             return False
         return True
 
-    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
+    def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         """The value of this type that *value* stands for, as a set for a list. Otherwise *value* itself. One
-        that is mutable and keeps its class is changed in place, as it may be in several places.
-
-        A dictionary stands for a record, as state format 2 stored records so. *strictly* is for dictionaries that a
-        program has made: one stands for a record only if the constructor would do nothing but take its items. Nor
-        does an instance stand for one of another class then, unless that may be its own under a new name."""
+        that is mutable and keeps its class is changed in place, as it may be in several places."""
         return value
 
     def describe(self, inside: frozenset[type] = frozenset()) -> str:
@@ -154,11 +167,11 @@ class Scalar(Type):
         if not isinstance(value, self._classes) or (isinstance(value, StandIn) and layout_of(self.hint) is not None):
             raise self._misfit(value)
 
-    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
+    def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         if isinstance(value, self.hint):
             return value
         parts, layout = parts_of(value), layout_of(self.hint)
-        if strictly and _is_of_other_class(value, parts, layout):
+        if _is_of_other_class(value, parts, layout, strictly):
             return value
         if parts is not None and layout is not None and layout.base is Enum and MEMBER in (parts.attributes or ()):
             made = layout.try_to_put_together(parts)
@@ -170,10 +183,12 @@ class Scalar(Type):
         return value
 
 
-def _is_of_other_class(value: Any, parts: Parts | None, declared: Layout | None) -> bool:
+def _is_of_other_class(value: Any, parts: Parts | None, declared: Layout | None, strictly: Strictly) -> bool:
     """A `Debit` is no `Credit`, although it has the same fields."""
-    if parts is None or declared is None:
+    if parts is None or declared is None or strictly is Strictly.NOT:
         return False
+    if strictly is Strictly.BY_NAME:
+        return parts.name.rpartition(".")[2] != declared.name.rpartition(".")[2]
     if isinstance(value, StandIn):
         return declared.name not in (parts.name, *value.later_names)
     return (parts.name, parts.module) != (declared.name, declared.module)
@@ -215,7 +230,7 @@ class Either(Type):
                 return
         raise inner or self._misfit(value)
 
-    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
+    def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         """A value stays if it is of one of the types. A record is not guessed among several."""
         own = [part for part in self.parts if type(value) is (get_origin(part.hint) or part.hint)]
         parts = [part for part in own or self.parts if part.hint is not NoneType]
@@ -239,7 +254,7 @@ class Constrained(Type):
         except msgspec.ValidationError:
             raise Misfit(f"Expected `{self.name}` within the limits of its annotation") from None
 
-    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
+    def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         return self.parts[0].adapt(value, strictly=strictly)
 
     def describe(self, inside: frozenset[type] = frozenset()) -> str:
@@ -262,7 +277,7 @@ class Collection(Type):
             raise Misfit(f"Expected `{self.name}`, got a set, which has no order: use `sorted`")
         _check_all(self.parts[0], value[:1] if isinstance(value, range) else value, "[...]")
 
-    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
+    def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         if type(value) not in _COLLECTIONS:
             return value
         items = [self.parts[0].adapt(item, strictly=strictly) for item in value]
@@ -293,7 +308,7 @@ class Row(Collection):
         for number, part in enumerate(self.parts):
             _check_all(part, (value[number],), f"[{number}]")
 
-    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
+    def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         if type(value) not in (tuple, list) or len(value) != len(self.parts):
             return value
         return tuple(part.adapt(item, strictly=strictly) for part, item in zip(self.parts, value, strict=True))
@@ -308,7 +323,7 @@ class Dictionary(Collection):
         _check_all(self.parts[0], value.keys(), ".keys()")
         _check_all(self.parts[1], value.values(), "[...]")
 
-    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
+    def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         if type(value) not in _MAPPINGS:
             return value
         adapt_key, adapt_item = (partial(part.adapt, strictly=strictly) for part in self.parts)
@@ -375,12 +390,12 @@ class Record(Type):
             elif name in self.cls.__required_keys__:
                 raise Misfit(f"Expected `{self.name}`, got a dict without {name!r}")
 
-    def adapt(self, value: Any, *, strictly: bool = False) -> Any:
+    def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         layout = self._layout
         if layout is not None and isinstance(value, self.cls) and type(value) is not self.cls:
             return record_of(type(value)).adapt(value, strictly=strictly)
         parts = parts_of(value)
-        if strictly and _is_of_other_class(value, parts, layout):
+        if _is_of_other_class(value, parts, layout, strictly):
             return value
         found: Any = value if parts is None else parts.base[0] if parts.base else parts.attributes
         if layout is not None and layout.base is tuple and type(found) in (list, tuple):
@@ -392,7 +407,8 @@ class Record(Type):
             items = tuple(field.adapt(item, strictly=strictly) for field, item in pairs)
             made = layout.try_to_put_together(Parts("", "", None, (items + tuple(found[len(items) :]),)))
             return value if made is None else made
-        if not isinstance(found, dict) or (strictly and parts is None and self._needs_constructor(found)):
+        is_handmade = strictly is Strictly.FULLY and parts is None
+        if not isinstance(found, dict) or (is_handmade and self._needs_constructor(found)):
             return value
         fields = {name: self.fields.get(name, ANY).adapt(item, strictly=strictly) for name, item in found.items()}
         if isinstance(value, dict if layout is None else self.cls) and all(fields[one] is found[one] for one in found):

@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.nesting import call_nested
 from quorate.objects import calls, codec
-from quorate.objects.hints import ANY, Given, Misfit, Type, type_of
+from quorate.objects.hints import ANY, Given, Misfit, Strictly, Type, type_of
 from quorate.objects.scopes import Scope
 
 READS: Final = "__quorate_reads__"
@@ -146,13 +146,17 @@ class Method:
 
     def read_result(self, written: msgspec.Raw, scope: Scope, *, has_types: bool) -> Any:
         """The result that travelled. The items of a `Queue[Job]` may be from older clients, or from programs whose
-        class has another name: they are converted to `Job`."""
+        `Job` is in another module: they are converted."""
         is_ready_made = self.owner.__module__ == "quorate.batteries"
-        read = codec.read if is_ready_made else codec.read_answer
-        result = read(written, scope) if has_types else self.returns.read_format_2(written)
+        if has_types:
+            result, member = codec.read_answer(written, scope, refuses_renames=not is_ready_made)
+            if member:  # its stand-in would pass for another member, or miss its own under an earlier name
+                raise TypeError(f"{self.title} has returned `{member}`, which is unknown here: use the newer class")
+        else:
+            result = self.returns.read_format_2(written)
         if not self._is_generic:
             return result
-        result = self.returns.adapt(result)
+        result = self.returns.adapt(result, strictly=Strictly.BY_NAME)
         try:
             if is_ready_made:  # others return what they like, as in Python
                 self.returns.check(result)

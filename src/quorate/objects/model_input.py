@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final
 
-from quorate.objects.hints import record_of
+from quorate.objects.hints import Strictly, record_of
 from quorate.objects.instances import Layout, Parts, StandIn, layout_of, parts_of
 from quorate.objects.scopes import Scope
 
@@ -80,7 +80,7 @@ class _Validator:
             made = self._put_together(layout, parts) if value.keys() >= layout.fields.keys() else None
             if made is None or not _is_unchanged(layout, parts, made):  # its validators may know the old form
                 return getattr(layout.cls, _VALIDATOR).validate_python(value, by_name=True)
-            return record_of(layout.cls).adapt(made, strictly=True)
+            return record_of(layout.cls).adapt(made, strictly=Strictly.FULLY)
         if layout is None or (made := self._put_together(layout, parts)) is None:
             raise TypeError(
                 f"a `{parts.name}` of `old` has lost its class, or does not fit it, and pydantic would guess another: "

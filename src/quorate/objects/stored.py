@@ -24,7 +24,7 @@ from quorate.objects.classes import Kind, no_field
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents
 from quorate.objects.format_2.classes import SHAPE
-from quorate.objects.hints import ANY, Misfit, check_classes, type_of
+from quorate.objects.hints import ANY, Misfit, Strictly, check_classes, type_of
 from quorate.objects.instances import UnknownRecord
 from quorate.objects.migrations import Declared, History, Migration
 from quorate.objects.model_input import classes_kept, models_among
@@ -230,7 +230,7 @@ class StoredClass:
         declared = self.kind.types[name]
         if not self.is_lenient and declared.fits(value):
             return value
-        return declared.adapt(value, strictly=not self.is_lenient)
+        return declared.adapt(value, strictly=Strictly.unless(self.is_lenient))
 
     def read(self, row: bytes, mutables: list[Any] | None = None) -> Fields:
         """The fields of a row. One whose annotation has changed is converted, if that is possible."""
@@ -264,7 +264,7 @@ class StoredClass:
         """What a field holds once its annotation has changed. Only the default knows the factory of a `defaultdict`
         and the length of a `deque`. Raises Misfit."""
         declared = self.kind.types[name]
-        adapted, cls = declared.adapt(value, strictly=not self.is_lenient), getattr(declared, "cls", None)
+        adapted, cls = declared.adapt(value, strictly=Strictly.unless(self.is_lenient)), getattr(declared, "cls", None)
         if cls not in (defaultdict, deque) or isinstance(value, cls) or not declared.fits(adapted):
             return adapted
         default = self.kind.defaults[name]()

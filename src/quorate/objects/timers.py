@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from quorate.objects import codec
-from quorate.objects.hints import ANY, Misfit, check_classes
+from quorate.objects.hints import ANY, Misfit, Strictly, check_classes
 from quorate.objects.methods import Method
 from quorate.objects.rows import Rows, encode, next_number
 from quorate.objects.scopes import Scope
@@ -65,7 +65,7 @@ def arguments_of(timer: Timer, method: Method, scope: Scope, *, is_strict: bool)
     bound, problem = codec.read_and_judge(timer.arguments, scope)
     types = {name: method.types.get(name, ANY) for name in timer.parameters}
     changed = {name: one for name, one in types.items() if one.shape != timer.parameters[name]}
-    bound |= {name: one.adapt(bound[name], strictly=True) for name, one in changed.items()}
+    bound |= {name: one.adapt(bound[name], strictly=Strictly.FULLY) for name, one in changed.items()}
     method.check(bound)
     for name, value in bound.items() if problem and is_strict else ():
         try:

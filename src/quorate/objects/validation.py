@@ -43,9 +43,10 @@ def validate(layout: Layout, made: Any, missing: Collection[str]) -> Any:
             f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
             "itself: let it accept that"
         ) from None
-    except ValueError as error:
-        if type(error).__module__.startswith("pydantic"):  # its text names its version
+    except (ValueError, TypeError) as error:
+        if isinstance(error, ValueError) and type(error).__module__.startswith("pydantic"):  # its text has its version
             raise ValueError(f"an argument is no valid {layout.name}: make it with its constructor") from None
+        error.add_note(f"replicas check a {layout.name} again: let its constructor accept what it has made itself")
         raise
     return results[-1]
 

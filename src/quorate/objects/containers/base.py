@@ -13,7 +13,7 @@ from typing import Any, Final, Self
 import msgspec
 
 from quorate.objects import codec
-from quorate.objects.hints import ANY, Misfit, Type, check_classes, classes_of, type_of
+from quorate.objects.hints import ANY, Misfit, Strictly, Type, check_classes, classes_of, type_of
 from quorate.objects.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
 from quorate.objects.scopes import OpenScope, Scope
@@ -65,7 +65,7 @@ class Contents:
         else:
             value, problem = codec.read_and_judge(entry.value, self.scope)
             if entry.stamp[1] != self.value.shape:
-                value = self.value.adapt(value, strictly=not self.is_lenient)
+                value = self.value.adapt(value, strictly=Strictly.unless(self.is_lenient))
         try:
             self.value.check(value)
             if problem and self.is_strict:
@@ -94,7 +94,7 @@ class Contents:
             if self.converts or self.is_migrating:
                 value = codec.read(codec.write(value, self.scope), self.scope)
                 if self.converts or not self.value.fits(value):
-                    value = self.value.adapt(value, strictly=not self.is_lenient)
+                    value = self.value.adapt(value, strictly=Strictly.unless(self.is_lenient))
             written = codec.write(value, self.scope, owners, self.title)
             self.value.check(value)
         except Misfit as misfit:

@@ -1,0 +1,46 @@
+"""A client never takes a value for another one because its own classes are older."""
+
+import pytest
+
+import quorate
+from objects.conftest import Replica
+from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
+
+IMPORTS = "import dataclasses, enum, pydantic, typing\n"
+KINDS = {
+    "@dataclasses.dataclass\nclass {}:\n    cents: int": "{}(cents=5)",
+    "class {}(pydantic.BaseModel):\n    cents: int": "{}(cents=5)",
+    "class {}(typing.NamedTuple):\n    cents: int": "{}(cents=5)",
+    "class {}(enum.Enum):\n    DUE = 1": "{}.DUE",
+}
+
+
+def defined(source, module):
+    exec(IMPORTS + source, names := {"__name__": module})  # noqa: S102
+    return names
+
+
+@pytest.mark.parametrize("wrapped", ["{}", "{} | None", "list[{}]"])
+@pytest.mark.parametrize("kind", KINDS)
+def test_an_item_keeps_the_name_of_its_class(kind, wrapped):
+    replica, worker = Replica(quorate.Queue), defined(kind.format("Charge"), "worker")
+    producer = defined(f"{kind.format('Charge')}\n{kind.format('Refund')}", "producer")
+    item = f"[{KINDS[kind]}]" if "list" in wrapped else KINDS[kind]
+    for name in ("Charge", "Refund"):
+        replica.open(quorate.Queue, "q").put(eval(item.format(name), producer))  # noqa: S307
+    queue = replica.open(quorate.Queue[eval(wrapped.format("Charge"), worker)], "q")  # noqa: S307
+    assert queue.take(30).item == eval(item.format("Charge"), worker)  # noqa: S307
+    with pytest.raises(TypeError, match="Refund"):
+        queue.take(30)
+
+
+@pytest.mark.parametrize("base", ["Enum", "IntEnum", "StrEnum", "Flag", "IntFlag"])
+@pytest.mark.parametrize("result", ["Status.FAILED", "{Status.FAILED: 1}", "[(Status.FAILED,)]"])
+def test_a_member_that_the_client_lacks_is_an_error(bank_of, base, result):  # noqa: F811
+    bank, status = bank_of("def get(self, known): pass"), f"class Status(enum.{base}):\n"
+    failed, paid = "    FAILED = enum.auto()\n", "    PAID = enum.auto()\n"
+    bank.switch(f"def get(self, known): return known or {result}", IMPORTS + status + failed + paid + HEAD)
+    account, earlier = bank["a"], defined(status + paid, bank.path.stem)["Status"]
+    assert account.get(earlier.PAID) is earlier.PAID
+    with pytest.raises(TypeError, match=r"`Status\.FAILED`, which is unknown here"):
+        account.get(None)
