@@ -172,7 +172,8 @@ class TestAbstractPatterns(Abstract):
 def test_another_process_uses_pandas_a_pickle_and_a_fork(rig, volume, fs):
     command = [sys.executable, "-c", PROGRAM, rig.client, volume]
     done = subprocess.run(command, input=pickle.dumps(fs), stderr=subprocess.PIPE, timeout=4 * SECONDS, check=False)
-    assert (done.returncode, done.stderr) == (0, b"quorate: /forgotten was left open, and is not stored: close it\n")
+    assert done.returncode == 0, done.stderr
+    assert done.stderr.startswith(b"quorate: /forgotten is not stored: the interpreter is exiting")
     lines = fs.read_text("sales/2026.csv", encoding="utf-8").splitlines()
     assert (len(lines), lines[0], lines[-1]) == (1002, "city,sold", "Köln,0")
     assert fs.cat(["/child", "/parent"]) == {"/child": b"city", "/parent": b"before and after"}
@@ -226,6 +227,31 @@ def test_a_writer_that_is_dropped_is_closed_at_once(fs, mode, path):
         assert fs.cat(path) == b"text"
     finally:
         gc.enable()
+
+
+@pytest.mark.parametrize("size", [100_000, MIB + 1, 6 * MIB])
+@pytest.mark.parametrize("mode", ["wb", "ab"])
+def test_a_write_that_fails_keeps_no_other_writer_open(admin, volume, fs, mode, size):
+    def work():
+        status = fs.open("status", "wb")
+        status.write(b"text")
+        with suppress(OSError), fs.open("large", mode) as file:
+            file.write(noise(size))
+
+    admin.run(SetVolume(volume.encode(), 65536, 9))
+    gc.disable()
+    try:
+        work()
+        assert fs.cat("status") == b"text"
+    finally:
+        gc.enable()
+
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")  # as newer Pythons report it too
+def test_a_dropped_text_file_that_finds_no_room_is_reported(admin, volume, fs, caplog):
+    admin.run(SetVolume(volume.encode(), 65536, 9))
+    fs.open("notes", "w").write("a" * 100_000)
+    assert "/notes is not stored: [Errno 28]" in caplog.text
 
 
 def test_an_append_does_not_seek_and_no_writer_goes_before_the_start(fs):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import io
+import logging
 import operator
 import os
 import posixpath
@@ -23,7 +24,7 @@ from quorate.client.aio import CONNECT_SECONDS
 from quorate.client.timeouts import checked
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal
-from quorate.files.paths.connection import CALL_SECONDS, Connection, about
+from quorate.files.paths.connection import CALL_SECONDS, Connection, about, detached
 from quorate.files.paths.local import Local, Stat
 from quorate.files.paths.remote import Remote, Volume, umask
 from quorate.files.paths.streams import Appender, Draft
@@ -44,6 +45,7 @@ _LEADS_NOWHERE: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, err
 _TRIES: Final = 8
 _LINE_BYTES: Final = 4096
 
+_log: Final = logging.getLogger("quorate")
 _volumes: Final[dict[tuple[str, str, float | None], Volume]] = {}
 """fsspec makes an instance for each thread. They share a connection, as replicas keep few sessions for one key."""
 
@@ -428,7 +430,6 @@ class _Writer(AbstractBufferedFile):  # type: ignore[misc]
         self, fs: QuorateFileSystem, place: Remote, mode: str, sink: Draft | Appender, options: dict[str, Any]
     ) -> None:
         self._path = place.path
-        self._connection = place.connection
         self._sink = sink
         self._pid = os.getpid()
         self._failure: BaseException | None = None
@@ -517,19 +518,19 @@ class _Writer(AbstractBufferedFile):  # type: ignore[misc]
         if self._pid != os.getpid():
             raise ValueError(f"{self.path} was opened for writing before a fork: open it in this process")
         if self.closed:
-            raise self._failure or ValueError("I/O operation on closed file.")
+            raise detached(self._failure or ValueError("I/O operation on closed file."))
 
     @contextmanager
     def _sending(self) -> Iterator[None]:
         if self._failure is not None:
-            raise self._failure
+            raise detached(self._failure)
         try:
             with about(self._path):
                 yield
         except BaseException as error:
-            self._failure = error
-            if self._connection.is_out_of_reach:  # the finalizer of a text file swallows the error
-                print(f"quorate: {self.path} was left open, and is not stored: close it", file=sys.stderr)
+            self._failure = detached(error)
+            if isinstance(error, Exception):  # the finalizer of a text file that is not closed swallows it
+                _log.warning("quorate: %s is not stored: %s", self.path, str(error))
             self.discard()
             raise
 

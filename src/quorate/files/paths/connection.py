@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import os
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from copy import copy
@@ -15,7 +14,7 @@ from quorate.client.client_thread import Job
 from quorate.client.request_sizes import largest_operation
 from quorate.client.sync import Client
 from quorate.client.waiting import ClientLimits
-from quorate.errors import PermissionDenied
+from quorate.errors import PermissionDenied, RequestFailed
 from quorate.files.calling import CALLS_MAX, Calls, Steps
 from quorate.files.client import AsyncFiles, R, refusal, this_process
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
@@ -68,18 +67,23 @@ class Connection(Client):
         """The result of a call."""
         job = self.start(operation, after)
         try:
-            job.wait()
+            return result_of(job)
         finally:
             job.cancel()  # after Ctrl-C
-        if isinstance(job.error, OSError):
-            # The job's own error would form a cycle with the callers' frames, and keep a file open that they drop.
-            raise copy(job.error)
-        return job.result()
 
-    @property
-    def is_out_of_reach(self) -> bool:
-        """Whether the caller is a finalizer that runs where no call can be made."""
-        return sys.is_finalizing() or self._thread.is_current()
+
+def result_of(job: Job[R]) -> R:
+    """Wait for the result of a call, or raise its error."""
+    job.wait()
+    if job.error is not None:
+        raise detached(job.error)
+    return job.result()
+
+
+def detached(error: BaseException) -> BaseException:
+    """The error without its traceback. One that is both kept and raised forms a cycle with the callers' frames, and
+    keeps a file open that they drop."""
+    return copy(error) if isinstance(error, OSError | RequestFailed) else error
 
 
 @contextmanager

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from quorate.client.client_thread import Job
 from quorate.errors import RequestFailed
-from quorate.files.paths.connection import Connection
+from quorate.files.paths.connection import Connection, result_of
 from quorate.files.protocol.operations import (
     FOUND,
     Create,
@@ -54,7 +54,7 @@ def read(connection: Connection, inode: int, start: int, end: int) -> Iterator[b
             jobs.extend(map(connection.start, islice(reads, _READS_MAX - len(jobs))))
             if not jobs:
                 return
-            block = jobs[0].result().data
+            block = result_of(jobs[0]).data
             yield block
             if len(block) < step:
                 return
@@ -194,5 +194,5 @@ class Draft:
 
     def _wait(self, until: int) -> None:
         while len(self._jobs) > until:
-            self._jobs[0].result()
+            result_of(self._jobs[0])
             self._jobs.popleft()
