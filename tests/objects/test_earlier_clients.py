@@ -6,7 +6,7 @@ import quorate
 from objects.conftest import Replica
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
 
-IMPORTS = "import dataclasses, enum, pydantic, typing\n"
+IMPORTS = "import attrs, dataclasses, enum, msgspec, pydantic, typing\n"
 KINDS = {
     "@dataclasses.dataclass\nclass {}:\n    cents: int": "{}(cents=5)",
     "class {}(pydantic.BaseModel):\n    cents: int": "{}(cents=5)",
@@ -42,5 +42,21 @@ def test_a_member_that_the_client_lacks_is_an_error(bank_of, base, result):  # n
     bank.switch(f"def get(self, known): return known or {result}", IMPORTS + status + failed + paid + HEAD)
     account, earlier = bank["a"], defined(status + paid, bank.path.stem)["Status"]
     assert account.get(earlier.PAID) is earlier.PAID
-    with pytest.raises(TypeError, match=r"`Status\.FAILED`, which is unknown here"):
+    with pytest.raises(TypeError, match=r"`Status\.FAILED` that does not fit"):
         account.get(None)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "@dataclasses.dataclass(slots=True)\nclass Line:",
+        "@attrs.define\nclass Line:",
+        "class Line(msgspec.Struct):",
+        "class Line(typing.NamedTuple):",
+    ],
+)
+def test_a_record_that_the_clients_class_cannot_hold_is_an_error(bank_of, line):  # noqa: F811
+    bank, line = bank_of("def get(self, known): pass"), line + "\n    cents: int\n"
+    bank.switch("def get(self, known): return [known]", IMPORTS + line + "    note: str = ''\n" + HEAD)
+    with pytest.raises(TypeError, match="`Line` that does not fit its class here"):
+        bank["a"].get(defined(line, bank.path.stem)["Line"](5))

@@ -1,5 +1,7 @@
 """Clusters, data and clients from before state format 3, as commit af37676 has them (`objects.shop`)."""
 
+import dataclasses
+import enum
 import lzma
 import subprocess
 import sys
@@ -9,6 +11,7 @@ from copy import copy
 from dataclasses import make_dataclass
 from decimal import Decimal
 from types import SimpleNamespace
+from typing import Any
 from uuid import UUID
 
 import msgspec
@@ -200,13 +203,36 @@ print(encode([User(names), Names([names]), Roles(names), collections.OrderedDict
     assert len({subprocess.check_output(run, env={"PYTHONHASHSEED": seed}) for seed in "123"}) == 1
 
 
-def test_a_named_tuple_that_was_stored_by_position_keeps_its_order():
-    def served(*fields):
-        pair = namedtuple("Pair", fields)
-        kinds = {
-            "Till": kind_of(quorate.replicated(type("Till", (), {"__annotations__": {"x": pair | None}, "x": None})))
-        }
+def pair(names):
+    return namedtuple("Pair", names)
+
+
+def line(hint):
+    return dataclasses.make_dataclass("Line", [("price", hint)])
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "objection"),
+    [
+        (pair("a b"), pair("a b c"), ""),
+        (pair("a b"), pair("b a"), "by position"),
+        (enum.Enum("Status", "NEW PAID"), enum.Enum("Status", "NEW PAID LOST"), ""),
+        (enum.Enum("Status", "NEW PAID"), enum.Enum("Status", {"NEW": 1, "SETTLED": 2, "PAID": 2}), ""),
+        (enum.Enum("Status", "NEW PAID"), enum.Enum("Status", "NEW LOST PAID"), "by value"),
+        (enum.Flag("Right", "READ WRITE"), enum.Flag("Right", "READ LIST WRITE"), "by value"),
+        (int, int | str, ""),
+        (Decimal, str, ""),
+        (list[int], list[Any], ""),
+        (Decimal, Decimal | str, "without types"),
+        (list[Decimal], list[Any], "without types"),
+        (quorate.Map[str, line(Decimal)], quorate.Map[str, line(Decimal | str)], "without types"),
+    ],
+)
+def test_what_was_stored_without_types_keeps_its_meaning(before, after, objection):
+    def served(hint):
+        namespace = {"__annotations__": {"x": hint | None}, "x": None}
+        kinds = {"Till": kind_of(quorate.replicated(type("Till", (), namespace)))}
         return Served(kinds, updated(Catalogue(lenient="first"), kinds, "second")[0], lambda _: kinds)
 
-    assert list(losses_of_upgrade(MemoryRows(), served("a", "b"), served("a", "b", "c"))) == []
-    assert "by position" in next(losses_of_upgrade(MemoryRows(), served("a", "b"), served("b", "a")))
+    found = "".join(losses_of_upgrade(MemoryRows(), served(before), served(after)))
+    assert objection in found if objection else not found

@@ -307,6 +307,11 @@ def test_arguments_keep_their_meaning_for_clients_of_an_earlier_version(bank_of)
     assert [earlier.pay(5, fee=2), earlier.pay(5, 2)] == ["5 0 2", "5 0 2"]
     by_position = bank.ask(encode([Call("Account", "a", "pay", msgspec.Raw(encode([5, 2])))]), False)
     assert msgspec.msgpack.decode(decode_answer(by_position).values[0]) == "5 0 2"
+    for _ in range(2):
+        bank.switch(f"def pay(self, fee: int, amount: int) -> str: return f'{{amount}} {{fee}}'  # {_}")
+        assert earlier.pay(5, 2) == "5 2"
+        by_position = bank.ask(encode([Call("Account", "a", "pay", msgspec.Raw(encode([5, 2])))]), False)
+        assert b"in another order" in by_position
     bank.switch("def pay(self, cents: int) -> None: ...")
     with pytest.raises(TypeError, match="Unexpected keyword argument 'amount'"):
         earlier.pay(5)

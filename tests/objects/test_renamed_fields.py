@@ -55,9 +55,10 @@ def test_in_a_result_and_in_an_exception(bank_of, library):  # noqa: F811
     account, _ = client_from_before(bank_of, [RECORDS[library]] * 2, ["euros", "cents"])
     with pytest.raises(ValueError) as declined:
         account.decline()
-    for payment in (account.last(), declined.value.args[0]):
-        with pytest.raises(AttributeError):
-            _ = payment.euros
+    with pytest.raises(AttributeError):
+        _ = declined.value.args[0].euros
+    with pytest.raises(TypeError, match="`Payment` that does not fit"):
+        account.last()
 
 
 def test_in_a_watched_object(bank_of):  # noqa: F811

@@ -127,10 +127,10 @@ def read_and_judge(
 
 
 def read_answer(written: bytes | msgspec.Raw, scope: Scope, *, refuses_renames: bool = True) -> tuple[Any, str]:
-    """`read` for what a method has returned or raised, and the name of a member in it that its enum lacks here, if
-    any. If it *refuses_renames*, a record with a renamed field is read as a stand-in."""
+    """`read` for what a method has returned or raised, and the name of a record or member in it that does not fit its
+    class here, if any. If it *refuses_renames*, a record with a renamed field is read as a stand-in."""
     reader = _Reader(scope, refuses_renames=refuses_renames)
-    return reader.read(written), reader.unknown_member
+    return reader.read(written), reader.misfit
 
 
 def read_arguments(written: bytes | msgspec.Raw, scope: Scope, *, is_strict: bool = True) -> tuple[Any, str]:
@@ -348,7 +348,7 @@ class _Reader:
         self.to_validate: list[tuple[Layout, Any, list[str]]] = []
         """With the fields that were not sent."""
         self.problem = ""
-        self.unknown_member = ""
+        self.misfit = ""
 
     def read(self, written: bytes | msgspec.Raw) -> Any:
         try:
@@ -454,8 +454,7 @@ class _Reader:
             unknown = plain(parts) if self._is_plain else stand_in(parts, is_mutable=bool(is_mutable))
             if layout is not None:
                 self.problem = self.problem or f"a `{parts.name}` does not fit the present class of that name"
-                if member := member_name(unknown):
-                    self.unknown_member = f"{parts.name}.{member}"
+                self.misfit = self.misfit or ".".join(filter(None, (parts.name, member_name(unknown))))
             elif not self._is_plain and parts.name in self._scope.renamed:
                 self.problem = self.problem or f"a `{parts.name}` is of a class that the service no longer has"
                 unknown.later_names = self._scope.renamed[parts.name]

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterable, Iterator
+from enum import Enum
+from itertools import product
 from operator import itemgetter
+from types import NoneType
 from typing import Any, Final
 
 from quorate.objects import codec, timers
-from quorate.objects.hints import Scalar
+from quorate.objects.hints import ANY, Collection, Either, Record, Scalar, Type, classes_of
 from quorate.objects.instances import Layout, layout_of
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
@@ -20,6 +23,7 @@ from quorate.objects.stored import StoredClass
 _TIMERS_TRIED: Final = 10_000
 """An upgrade tries the arguments of so many timers. That takes a part of a second. One of the others that does not
 fit waits for a later version (`objects.outdated`)."""
+_PLAIN: Final = frozenset({NoneType, bool, int, float, str, bytes})
 _KEEP_IT: Final = "keep that method as it is until they have run, if only to call a new one"
 
 
@@ -30,7 +34,7 @@ def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str
     yield from _fields_behind_properties(before, after)
     yield from filter(None, (one.kind.descriptor_problem for one in after.classes.values()))
     if before.began_in_format_2:
-        yield from _reordered_tuples(before, after)
+        yield from _misread_without_types(before, after)
     yield from _stranded_timers(rows, before, after)
 
 
@@ -76,10 +80,46 @@ def _has_new_migration(stored: StoredClass, before: Served) -> bool:
     return any(one not in known for one in stored.kind.migrations.items())
 
 
-def _reordered_tuples(before: Served, after: Served) -> Iterator[str]:
+def _misread_without_types(before: Served, after: Served) -> Iterator[str]:
+    """A row of state format 2 has no types, and is read by the annotations that are in force."""
     for old, new in _classes_in_both(before, after):
         if new.base is tuple and list(new.fields)[: len(old.fields)] != list(old.fields):
             yield f"state format 2 stored a {new.name} by position: keep its fields in order, and add to the end"
+        if old.base is Enum and new.base is Enum and (name := _renumbered(old.cls, new.cls)):
+            yield f"state format 2 stored a {new.name} by value: let `{name}` keep its own, and add members to the end"
+    for stored in (one for one in after.classes.values() if one.name in before.classes):
+        types = before.classes[stored.name].kind.types
+        for name, declared in stored.kind.types.items() if not _has_new_migration(stored, before) else ():
+            if name in types and _is_widened(types[name], declared):
+                title = f"{stored.kind.cls.__name__}.{name}"
+                yield f"state format 2 stored {title} without types: keep its annotation, or set it in a migration"
+
+
+def _renumbered(old: Any, new: Any) -> str | None:
+    """A member that has another value now, while another member has its former one."""
+    for name, member in old.__members__.items():
+        heirs = (one for one in new.__members__.values() if one._value_ == member._value_)
+        if name in new.__members__ and any(one is not new.__members__[name] for one in heirs):
+            return str(name)
+    return None
+
+
+def _is_widened(old: Type, new: Type, inside: frozenset[type] = frozenset()) -> bool:
+    """Whether a value that is stored as text or as a number, such as a `Decimal`, could now be taken for that."""
+    olds, news = (one.parts if isinstance(one, Either) else (one,) for one in (old, new))
+    if not (disguised := set(classes_of([old])) - _PLAIN):
+        return False
+    gained = {one.hint for one in news if isinstance(one, Scalar)} - set(classes_of([old])) - {NoneType}
+    if ANY in news or (gained & _PLAIN and disguised & set(classes_of([new]))):
+        return ANY not in olds
+    pairs: list[tuple[Type, Type]] = []
+    for one, other in product(olds, news):
+        if isinstance(one, Record) and isinstance(other, Record) and one.cls not in inside:
+            pairs += ((field, other.fields[name]) for name, field in one.fields.items() if name in other.fields)
+        elif isinstance(one, Collection) and isinstance(other, Collection):
+            pairs += zip(reversed(one.parts), reversed(other.parts), strict=False)
+    inside |= {one.cls for one in olds if isinstance(one, Record)}
+    return any(_is_widened(*pair, inside) for pair in pairs)
 
 
 def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]:

@@ -102,7 +102,9 @@ class Method:
         the newest to the oldest, the client has."""
         try:
             parts = _read_list(written)
-            names = next((names for names in signatures if len(names) == len(parts)), list(self.types))
+            names, *others = [names for names in signatures if len(names) == len(parts)] or [list(self.types)]
+            if others:
+                raise TypeError(f"{self.title} had its parameters in another order: give the client a newer Quorate")
             bound = {
                 name: self.types.get(name, ANY).read_format_2(one) for name, one in zip(names, parts, strict=False)
             }
@@ -149,9 +151,9 @@ class Method:
         `Job` is in another module: they are converted."""
         is_ready_made = self.owner.__module__ == "quorate.batteries"
         if has_types:
-            result, member = codec.read_answer(written, scope, refuses_renames=not is_ready_made)
-            if member:  # its stand-in would pass for another member, or miss its own under an earlier name
-                raise TypeError(f"{self.title} has returned `{member}`, which is unknown here: use the newer class")
+            result, misfit = codec.read_answer(written, scope, refuses_renames=not is_ready_made)
+            if misfit and not (is_ready_made and self._is_generic):  # `==` and `isinstance` would miss its stand-in
+                raise TypeError(f"the call has returned a `{misfit}` that does not fit its class here: use its version")
         else:
             result = self.returns.read_format_2(written)
         if not self._is_generic:

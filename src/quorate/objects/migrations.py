@@ -153,9 +153,15 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
         if kind.used_by_migrations & _FUNCTIONS_OF_METHODS:  # a use that is hidden from this raises when it runs
             objections.append(f"{kind.cls.__name__}: {ONLY_IN_METHODS}")
         for name, method in kind.methods.items():
-            earlier = [names for names in history.signatures.get(name, ()) if len(names) != len(method.types)]
-            history.signatures[name] = [list(method.types), *earlier]
+            history.signatures[name] = _with_signature(list(method.types), history.signatures.get(name, []))
     return new, objections + misplaced(own)
+
+
+def _with_signature(names: list[str], earlier: list[list[str]]) -> list[list[str]]:
+    """It replaces those of its length. But if one has a name in another place, that stays: a call could mean either."""
+    rivals = (one for one in earlier if len(one) == len(names))
+    moved = [one for one in rivals if any(name in names and names[place] != name for place, name in enumerate(one))]
+    return [names, *moved[:1], *(one for one in earlier if len(one) != len(names))]
 
 
 def history_of_built_in(kind: Kind) -> History:
