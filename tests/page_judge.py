@@ -211,6 +211,8 @@ class Judge:
             "the primary's clock seems wrong": "clock is wrong",
             "proposals were missing too often": "does not reach",
             "a replica that has recovered cannot enter the present view": "cannot enter it",
+            "the primary has asked for a later view": "the primary left the view",
+            "another replica waits alone for the next view": "waits alone",
             "the NEW-VIEW was wrong": "NEW-VIEW was wrong",
         }
         return words.get(reason, reason) in noted

@@ -120,6 +120,11 @@ class CompiledReplica(Replica):
         self.rules.give_back()
         super().greet(replica)
 
+    def step_down(self, now: int, wall: int) -> None:
+        """This replica is about to stop."""
+        self.rules.give_back()
+        super().step_down(now, wall)
+
     def worked(self, took: int) -> None:
         """The last turn took so many microseconds, which `now` leaves out."""
         self.rules.give_back()

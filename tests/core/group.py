@@ -125,7 +125,7 @@ class Group:
         self.reaches: Filter = lambda sender, receiver, message: True
         self.stopped: set[int] = set()
         self.waits_for_quorum = False
-        """Whether TIMER-12 holds. Most tests withhold messages to make timers ring at known times."""
+        """Whether TIMER-12 and TIMER-13 hold. Most tests withhold messages to make timers ring at known times."""
         self.unauthentic = 0
         self.turns: Counter[int] = Counter()
 

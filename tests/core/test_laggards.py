@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bugs_of_others.staging import Stage
-from quorate.core import checkpoints
+from quorate.core import checkpoints, hand_over
 from quorate.core.state_transfer import believed_checkpoint
 from quorate.core.vouchers import NAMED_MAX
 from quorate.messages.codec import decode, decode_envelope
@@ -34,6 +34,7 @@ def test_a_laggard_whose_peers_restarted_fetches_the_state() -> None:
 
 def test_it_would_ask_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(checkpoints, "STUCK_ROUNDS_MAX", 10**9)
+    monkeypatch.setattr(hand_over, "TIMEOUTS", 10**9)  # a new view would name the checkpoint
     with pytest.raises(AssertionError):
         behind_peers_that_restarted().assert_recovers()
 

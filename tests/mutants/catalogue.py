@@ -304,6 +304,7 @@ MUTANTS = [
         "exile",
         rule="DISK-2",
         budget=150,
+        played="test_q_would_lose_its_newest_digest_at_a_restart",
     ),
     mutant(
         "P names the wrong view",
@@ -438,6 +439,7 @@ MUTANTS = [
         "partitions",
         budget=100,
         rule="STAT-1",
+        played="test_a_laggard_would_wait_for_the_next_view",
     ),
     # State transfer (facts 4.4)
     mutant(

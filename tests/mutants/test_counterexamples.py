@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from bugs_of_others.staging import Stage
 from bugs_of_others.test_environment import new_primary_behind
+from core import test_q_after_restart
 from core.group import Group, key_pair
 from mutants.catalogue import named
 from mutants.mutation import mutated
@@ -165,6 +166,28 @@ def test_a_lost_vote_would_cost_a_view() -> None:
     assert gets_on_in_its_view()
     with mutated(named("votes are sent once")):
         assert not gets_on_in_its_view()
+
+
+def laggard_catches_up() -> bool:
+    """Nothing of the primary reaches replica 3, and no votes either."""
+    group = Group()
+    group.reaches = lambda sender, receiver, message: (
+        receiver != 3 or (sender != 0 and not isinstance(message, Prepare | Commit))
+    )
+    group.submit(group.request((), 0, 1), 0)
+    group.advance(1500)
+    return group.core(3).last_executed == 1
+
+
+def test_a_laggard_would_wait_for_the_next_view() -> None:
+    assert laggard_catches_up()
+    with mutated(named("decisions are not told to laggards")):
+        assert not laggard_catches_up()
+
+
+def test_q_would_lose_its_newest_digest_at_a_restart() -> None:
+    with mutated(named("Q is restored in any order")), pytest.raises(AssertionError):
+        test_q_after_restart.test_disk_2_q_is_the_same_after_a_restart()
 
 
 # The order in which claims are looked at

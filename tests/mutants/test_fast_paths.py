@@ -750,8 +750,9 @@ def test_a_primary_that_omits_another_one_each_time_would_stay() -> None:
         assert view_when_omitted_in_turn() == 0
 
 
-def test_the_first_to_leave_would_leave_the_others_behind() -> None:
+def test_the_first_to_leave_would_leave_the_others_behind(monkeypatch: pytest.MonkeyPatch) -> None:
     """Replica 3 was the first. Every batch needs the other two now, and each has only one that could tell it."""
+    monkeypatch.setattr("quorate.core.hand_over.TIMEOUTS", 10**9)  # a lying primary does not hand over
 
     def view() -> int:
         omitting = Omitting()

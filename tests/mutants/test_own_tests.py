@@ -10,6 +10,7 @@ import pytest
 from core import (
     test_busy_replicas,
     test_guard,
+    test_hand_over,
     test_large_nodes,
     test_large_results,
     test_lying_primaries,
@@ -57,6 +58,25 @@ OWN_TESTS: dict[str, Callable[[], None]] = {
     ),
     "a view is left while no quorum is there for the next": partial(
         test_busy_replicas.test_timer_12_replicas_that_are_needed_for_a_quorum_are_waited_for, (2, 3), 1990
+    ),
+    "a backup follows its primary to any view": (
+        test_hand_over.test_vc_7_backups_follow_to_the_next_view_whichever_the_primary_names
+    ),
+    "a primary is followed whose view has not begun": (
+        test_hand_over.test_vc_7_a_replica_that_waits_alone_does_not_follow_the_next_primary
+    ),
+    "a replica that left alone stays out": test_hand_over.test_vc_8_the_primary_hands_over_after_four_timeouts,
+    "a STATUS without a VIEW-CHANGE gets a hand-over": (
+        test_hand_over.test_vc_8_a_status_or_a_view_change_alone_ends_no_view
+    ),
+    "the pause between hand-overs stays short": test_hand_over.test_vc_8_the_pause_between_hand_overs_doubles,
+    "a backup that is asked to stop leaves the view": test_hand_over.test_vc_9_a_backup_just_stops,
+    "hand-overs of an idle group double the timeout": (
+        test_hand_over.test_timer_3_hand_overs_of_an_idle_group_leave_the_timeout_as_it_is
+    ),
+    "dead primaries double the timeout": test_hand_over.test_timer_13_each_dead_primary_costs_one_timeout,
+    "any number of silent primaries is excused": (
+        test_hand_over.test_timer_13_only_f_silent_primaries_are_excused_until_something_is_executed
     ),
     "the others are given no time for long work": partial(
         test_busy_replicas.test_timer_9_a_long_command_costs_no_view, is_dead=False

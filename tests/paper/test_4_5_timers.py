@@ -92,10 +92,10 @@ def test_timer_1_only_the_oldest_request_restarts_it() -> None:
 
 def test_timer_2_it_starts_at_a_quorum_of_view_changes() -> None:
     """4.5.2: "after multicasting a VIEW-CHANGE for v + 1 a replica waits for 2f + 1 VIEW-CHANGEs for v + 1 before
-    starting its timer". One replica alone waits for ever, in its one view."""
+    starting its timer". One replica alone waits for ever, in its one view, unless the primary hands over (VC-8)."""
     group = Group(4, FAST)
     group.open_session()
-    group.reaches = lambda sender, receiver, message: not isinstance(message, Request)
+    group.reaches = lambda sender, receiver, message: not isinstance(message, Request | StatusMessage)
     # Only replica 3 hears of a request, and nobody else hears from it.
     group.submit(group.request((), 0, 2), 3)
     group.advance(30_000)

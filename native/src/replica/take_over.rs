@@ -145,6 +145,9 @@ impl Replica {
         if state.leavers.count_ones() as usize >= self.python.settings.weak {
             return Ok(None); // this replica joins them (VC-5)
         }
+        if state.leavers & (1 << self.primary_of(state.view)) != 0 {
+            return Ok(None); // this replica follows its primary (VC-7)
+        }
         let has_entropy = !get!(core, entropy).is_none();
         let keys_due: Option<i64> = read!(get!(core, keys), due);
         state.keys_due = keys_due.or((self.python.settings.key_refresh > 0).then_some(0)).filter(|_| has_entropy);

@@ -22,6 +22,7 @@ from quorate.core.recoveries import Recoveries
 from quorate.core.replay import Replay
 from quorate.core.state import (
     Checkpoints,
+    HandOvers,
     Interval,
     Mode,
     OwnRecovery,
@@ -104,6 +105,7 @@ class Core:
         self.replay = Replay()
         self.checkpoints = Checkpoints()
         self.views = Views()
+        self.hand_overs = HandOvers()
         self.timers = Timers(
             self.settings.view_change_timeout_ms * MILLISECOND, self.settings.view_change_timeout_max_ms * MILLISECOND
         )

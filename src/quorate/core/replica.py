@@ -14,6 +14,7 @@ from quorate.core import (
     epochs,
     execution,
     guard,
+    hand_over,
     large_requests,
     normal_case,
     reads,
@@ -152,6 +153,12 @@ class Replica:
     def greet(self, replica: int) -> None:
         """A link to another replica opened, which has to know this replica's keys to believe anything (KEY-4)."""
         session_keys.greet(self._core, replica)
+
+    def step_down(self, now: int, wall: int) -> None:
+        """This replica is about to stop (VC-9). Call `settle` afterwards."""
+        core = self._core
+        core.now, core.wall = now, wall
+        hand_over.step_down(core)
 
     def worked(self, took: int) -> None:
         """The last turn took so many microseconds, which `now` leaves out (TIMER-9)."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from quorate.core import admission, allowance, large_requests, session_keys, state_transfer
+from quorate.core import admission, allowance, hand_over, large_requests, session_keys, state_transfer
 from quorate.core.context import Core
 from quorate.core.log import Phase, Slot, open_batch
 from quorate.core.normal_case import decide
@@ -127,6 +127,7 @@ def on_status(core: Core, opened: Opened) -> None:
     peer = message.replica
     hear_marks(core, message)
     unequal_primary.heard_status(core, message)
+    hand_over.heard_status(core, message)
     if core.now < core.answered_status.get(peer, -core.status_interval) + core.status_interval // 2:
         return
     core.answered_status[peer] = core.now

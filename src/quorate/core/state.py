@@ -106,6 +106,20 @@ class Views:
         """How many views were left since the start. For people."""
 
 
+class HandOvers:
+    """The views that this replica ended as their primary, of its own accord. See `core/hand_over.py`."""
+
+    def __init__(self) -> None:
+        self.view: int | None = None
+        """The last of them."""
+        self.waiting_since: dict[int, int] = {}
+        """By replica when it first said, in the present view, that it waits for a later one."""
+        self.count = 0
+        """How many views were ended for such a replica since the start."""
+        self.paused_until = 0
+        """No other is ended for that before this time."""
+
+
 class SessionKeys:
     """The session keys of this replica and of the others. See `core/session_keys.py`."""
 
@@ -148,11 +162,13 @@ class Timers:
         self.lagged_since: int | None = None
         """When it got the first one, for that or for TIMER-12, since the timer was started."""
         self.waits_for_quorum = True
-        """Whether TIMER-12 holds. It is not in the paper, so lessons do without it."""
+        """Whether TIMER-12 and TIMER-13 hold. They are not in the paper, so lessons do without them."""
         self.heard_at: dict[int, int] = {}
         """By peer when its last STATUS came."""
         self.lacked_quorum = False
         """Whether too many were silent when the timer rang last (TIMER-12)."""
+        self.silent_primaries = 0
+        """How many views did not double the timeout, for their silent primaries, since the last progress (TIMER-13)."""
         self.left_at: int | None = None
         """When the last view was left."""
         self.view_change_deadline: int | None = None

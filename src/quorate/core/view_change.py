@@ -11,6 +11,7 @@ from quorate.core.quorum import primary_of
 from quorate.core.recoveries import AHEAD, OUTDATED
 from quorate.core.state import Interval, Mode
 from quorate.core.suspicion import timers
+from quorate.core.suspicion.unequal_primary import leavers
 from quorate.errors import AuthenticationFailed, MalformedMessage, require
 from quorate.messages.protocol import (
     CheckpointClaim,
@@ -39,19 +40,20 @@ def leave(core: Core, view: int) -> None:
 
     Its primary forgets the clients whose requests it proposed without getting them prepared. One of these requests
     may be authentic at this replica only, and would end every view that it leads (C1). A correct client asks again,
-    asks all, and signs."""
+    asks all, and signs. A primary that hands over doubts nobody: its proposals had no time to prepare."""
     require(view > core.view, "views only grow")
     send_commits(core)
     if core.is_primary:
         for request, frame in core.log.unprepared_requests():
             core.waiting.forget(request.client)
-            if not core.auth.is_signed_request(frame):
+            if not core.auth.is_signed_request(frame) and core.hand_overs.view != core.view:
                 core.doubt(request.client)
     timers.on_view_left(core)
     core.mode = Mode.VIEW_CHANGE
     core.views.view = view
     core.views.changes += 1
     core.views.pending_new_view = None
+    core.hand_overs.waiting_since.clear()
     core.parked.clear()
 
 
@@ -95,6 +97,7 @@ def conclude(core: Core) -> None:
     """See what follows from the VIEW-CHANGEs: join the others, start the timer (TIMER-2), lead the new view, or
     enter it."""
     join(core)
+    follow_primary(core)
     if core.mode is not Mode.VIEW_CHANGE:
         return
     wanted = sum(1 for message, _ in core.views.view_changes.values() if message.view >= core.view)
@@ -120,6 +123,15 @@ def join(core: Core) -> None:
     ]
     if len(wanted) >= core.quorums.weak:
         start(core, min(wanted), "f + 1 others left the view")
+
+
+def follow_primary(core: Core) -> None:
+    """VC-7: a view that its primary has left orders nothing more, so go to the next one at once.
+
+    The view that the primary names does not count, or a liar could choose the next primary. Nor is a primary followed
+    whose view has not begun here: a replica that waits alone would run ahead of the others."""
+    if core.mode is Mode.NORMAL and core.primary in leavers(core):
+        start(core, core.view + 1, "the primary left the view")
 
 
 def lead_new_view(core: Core) -> None:

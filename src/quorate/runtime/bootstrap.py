@@ -45,6 +45,7 @@ from quorate.runtime.ports import Clock, SystemClock
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.results_file import ResultsFile
 from quorate.runtime.schedule import Schedule, may_be_spared
+from quorate.runtime.stopping import Stopping
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
 
 NORMAL: Final = "normal"
@@ -236,6 +237,7 @@ async def _work(assembly: Assembly, end: asyncio.Future[bool], fittings: Fitting
         mark_started(folder.path, folder.configuration.incarnation)
         slow_calls.start()
         assembly.node.start()
+        Stopping(assembly.replica, assembly.node, assembly.roster, end).take_signals()
         _watch_storage(assembly)
         _announce(assembly)
         _settle_memory()

@@ -46,6 +46,9 @@ class Core(Protocol):
     def greet(self, replica: int) -> None:
         """A link to another replica opened."""
 
+    def step_down(self, now: int, wall: int) -> None:
+        """The replica is about to stop."""
+
     def worked(self, took: int) -> None:
         """The last turn took long, and is left out of the times that the replica gets."""
 
@@ -86,6 +89,7 @@ class Node:
         self._call_soon: Callable[[Callable[[], None]], object] | None = None
         """Calls the next turn; None: the node is not running."""
         self._is_turn_due = False
+        self._has_to_step_down = False
         self._began: int | None = None
         """When the next turn has begun already."""
         driver.when_free = self._schedule
@@ -96,6 +100,11 @@ class Node:
             self._driver.start(self)
         call_soon = asyncio.get_running_loop().call_soon
         self._call_soon = call_soon if self._switchboard is None else self._switchboard.turn_soon
+        self._schedule()
+
+    def step_down(self) -> None:
+        """In the next turn, tell the replica that it is about to stop."""
+        self._has_to_step_down = True
         self._schedule()
 
     def stop(self) -> None:
@@ -205,6 +214,9 @@ class Node:
             self._core.receive(opened, now, wall)
         while self._newcomers:
             self._core.greet(self._newcomers.pop())
+        if self._has_to_step_down:
+            self._has_to_step_down = False
+            self._core.step_down(now, wall)
         effects = self._core.settle(now, wall)
         raise_if_failed()
         self._driver.perform(effects)

@@ -6,7 +6,8 @@ TIMER-1  In a view, the timer runs for the client that has waited longest, until
          client waits, it runs for the lowest number that is proposed and not executed. Nothing else restarts it (P7).
 TIMER-2  In a view change, the timer starts when a quorum wants the view, not when this replica sends its VIEW-CHANGE.
 TIMER-3  A view in which nothing new was executed doubles the timeout, up to a limit. So does leaving a view long before
-         a quorum does. Time with progress halves the timeout, down to its first value (P9).
+         a quorum does. Time with progress halves the timeout, down to its first value (P9). A view that its primary
+         ends while nothing waits does not double it.
 TIMER-4  A primary is left whose proposed times are behind this replica's clock, or ahead of it, by more than
          `clock_skew_ms` for a whole timeout (P12).
 TIMER-5  A slow primary is left: see `slow_primary` (P8).
@@ -20,6 +21,7 @@ TIMER-11 The timer also runs for a tick that is overdue (TIME-2). Else the servi
          primary while no client asks for anything.
 TIMER-12 While so many others are silent that no quorum is left, the primary gets another timeout, and one more when
          they are back: no new view could begin without them. The limit is that of TIMER-8.
+TIMER-13 A view whose primary is silent does not double the timeout, at most f times until something new is executed.
 """
 
 from __future__ import annotations
@@ -30,6 +32,7 @@ from quorate.core import guard
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.log import OpenBatch, Phase
 from quorate.core.state import Mode
+from quorate.core.suspicion.unequal_primary import leavers
 
 TIME_FOR_A_MEBIBYTE: Final = 250_000
 """Microseconds. In that time all replicas receive, check and write a mebibyte of requests, also on a busy machine."""
@@ -40,7 +43,9 @@ SILENT_INTERVALS: Final = 3
 def on_view_left(core: Core) -> None:
     """The view is left. If nothing new was executed in it, the timeout doubles."""
     timers = core.timers
-    if timers.progress_since is None:
+    if timers.progress_since is not None:
+        timers.silent_primaries = 0
+    elif not is_handed_over_idle(core) and not excuses_silence(core):
         _double(core)
     timers.left_at = core.now
     timers.view_change_deadline = None
@@ -49,6 +54,38 @@ def on_view_left(core: Core) -> None:
     timers.timed = None
     core.pace.begin(core.now)
     core.reach.begin()
+
+
+def is_handed_over_idle(core: Core) -> bool:
+    """Whether the primary ends this view while nothing waits here. Then nothing was late (TIMER-3)."""
+    is_handed_over = core.hand_overs.view == core.view or core.primary in leavers(core)
+    return is_handed_over and core.mode is Mode.NORMAL and not has_work(core)
+
+
+def has_work(core: Core) -> bool:
+    """Whether a request or a proposal waits to be executed."""
+    return len(core.waiting) > 0 or core.log.highest_proposed > core.last_executed
+
+
+def excuses_silence(core: Core) -> bool:
+    """TIMER-13: whether the view failed for a primary that is silent. More time would not have helped it.
+
+    Example: of 31 replicas the next 10 primaries are dead. They cost 10 timeouts. With doubling they would cost 244.
+
+    A correct primary seems silent too if the timeout is too short for the network. So only f views are excused, and
+    then the timeout grows as in the paper."""
+    timers = core.timers
+    heard_at = timers.heard_at.get(core.primary)
+    is_silent = core.primary != core.replica_id and (heard_at is None or heard_at < core.now - silence(core))
+    if not timers.waits_for_quorum or not is_silent or timers.silent_primaries >= core.quorums.faults:
+        return False
+    timers.silent_primaries += 1
+    return True
+
+
+def silence(core: Core) -> int:
+    """A replica is silent if no STATUS of it has come for so long."""
+    return max(core.timers.timeout // 2, SILENT_INTERVALS * core.status_interval)
 
 
 def on_view_wanted(core: Core) -> None:
@@ -188,10 +225,9 @@ def awaits_quorum(core: Core) -> bool:
     up. An idle one does so less often, which is why whoever was heard once since the first ring is silent no more."""
     timers = core.timers
     since = core.now if timers.lagged_since is None else timers.lagged_since
-    has_work = len(core.waiting) > 0 or core.log.highest_proposed > core.last_executed
-    if not timers.waits_for_quorum or not has_work or not timers.heard_at or core.now >= since + timers.limit:
+    if not timers.waits_for_quorum or not has_work(core) or not timers.heard_at or core.now >= since + timers.limit:
         return False
-    lately = since - max(timers.timeout // 2, SILENT_INTERVALS * core.status_interval)
+    lately = since - silence(core)
     was_lacking = timers.lacked_quorum and timers.lagged_since is not None
     timers.lacked_quorum = 1 + sum(time >= lately for time in timers.heard_at.values()) < core.quorums.quorum
     if timers.lacked_quorum:

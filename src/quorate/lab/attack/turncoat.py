@@ -77,6 +77,10 @@ class Turncoat:
         """A link to another replica has opened."""
         self._replica.greet(replica)
 
+    def step_down(self, now: int, wall: int) -> None:
+        """The replica is about to stop."""
+        self._replica.step_down(now, wall)
+
     def worked(self, took: int) -> None:
         """The last turn took long."""
         self._replica.worked(took)

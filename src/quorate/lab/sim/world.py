@@ -119,7 +119,7 @@ class World:
     """Everything of one run. `run` runs it."""
 
     waits_for_quorum = True
-    """Whether its replicas follow TIMER-12."""
+    """Whether its replicas follow TIMER-12 and TIMER-13."""
 
     def __init__(
         self, plan: Plan, recorder: Recorder | None = None, events_max: int = EVENTS_MAX, rules: Rules | None = None

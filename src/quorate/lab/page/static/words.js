@@ -94,6 +94,8 @@ const REASONS = {
   "the primary's clock is wrong": "the primary's clock seems wrong",
   "what the primary proposes to others does not reach this replica": "proposals were missing too often",
   "f + 1 others left the view": "f + 1 others have asked for a later view",
+  "the primary left the view": "the primary has asked for a later view",
+  "a replica waits alone for the next view": "another replica waits alone for the next view",
 };
 
 // Why a replica asks for a view change.
