@@ -254,6 +254,19 @@ def test_a_dropped_text_file_that_finds_no_room_is_reported(admin, volume, fs, c
     assert "/notes is not stored: [Errno 28]" in caplog.text
 
 
+@pytest.mark.parametrize("mode", ["wb", "wt"])
+@pytest.mark.parametrize("compression", ["gzip", "bz2", "xz", "zip"])
+def test_closing_a_compressed_file_stores_it_or_raises(admin, volume, fs, compression, mode):
+    admin.run(SetVolume(volume.encode(), 65536, 9))
+    small, large = (text.encode() if mode == "wb" else text for text in ("text", noise(100_000).hex()))
+    with fs.open("file", mode, compression=compression) as file:
+        file.write(small)
+    with pytest.raises(OSError, match="No space"), fs.open("file", mode, compression=compression) as other:
+        other.write(large)
+    with fs.open("file", "rb", compression=compression) as stored:
+        assert stored.read() == b"text"
+
+
 def test_an_append_does_not_seek_and_no_writer_goes_before_the_start(fs):
     with fs.open("a", "wb") as file:
         file.write(b"one")

@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import errno
-import io
-import logging
-import operator
 import os
 import posixpath
 import shutil
-import sys
 import time
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from datetime import UTC, datetime
 from glob import has_magic
 from itertools import takewhile
@@ -24,16 +20,19 @@ from quorate.client.aio import CONNECT_SECONDS
 from quorate.client.timeouts import checked
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal
-from quorate.files.paths.connection import CALL_SECONDS, Connection, about, detached
+from quorate.files.paths.connection import CALL_SECONDS, Connection
 from quorate.files.paths.local import Local, Stat
 from quorate.files.paths.remote import Remote, Volume, umask
-from quorate.files.paths.streams import Appender, Draft
 from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, NOW, SetAttributes
 
 try:
     from fsspec.callbacks import DEFAULT_CALLBACK
+    from fsspec.compression import compr
+    from fsspec.core import get_compression
     from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
     from fsspec.utils import other_paths
+
+    from quorate.files.fsspec_files import Compressed, Reader, Writer
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError('quorate:// needs fsspec: pip install "quorate[fsspec]"', name=error.name) from error
 
@@ -43,9 +42,7 @@ Info = dict[str, Any]
 _TYPES: Final = {S_IFREG: "file", S_IFDIR: "directory"}
 _LEADS_NOWHERE: Final = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ENAMETOOLONG})
 _TRIES: Final = 8
-_LINE_BYTES: Final = 4096
 
-_log: Final = logging.getLogger("quorate")
 _volumes: Final[dict[tuple[str, str, float | None], Volume]] = {}
 """fsspec makes an instance for each thread. They share a connection, as replicas keep few sessions for one key."""
 
@@ -295,12 +292,28 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     # Contents
 
+    def open(
+        self,
+        path: Path,
+        mode: str = "rb",
+        block_size: int | None = None,
+        cache_options: dict[str, Any] | None = None,
+        compression: str | None = None,
+        **kwargs: Any,
+    ) -> Any:
+        """As fsspec's own, but closing a compressed file stores it."""
+        compression = get_compression(self._strip_protocol(path), compression)
+        if compression is None or mode not in ("wb", "xb", "ab"):
+            return super().open(path, mode, block_size, cache_options, compression, **kwargs)
+        file = super().open(path, mode, block_size, cache_options, **kwargs)
+        return Compressed(compr[compression](file, mode=mode[0]), file)
+
     def _open(self, path: str, mode: str = "rb", **options: Any) -> AbstractBufferedFile:
         if mode == "rb":
             place = self._locate(path)
             place.regular  # noqa: B018 (it raises what `open` would)
             place.need_rights(os.R_OK)
-            return _Reader(self, place, options)
+            return Reader(self, place, _describe(place), options)
         if mode not in ("wb", "xb", "ab"):
             raise NotImplementedError(f"quorate:// has the modes r, w, x and a, not {mode!r}; a mount has all")
         if mode == "ab" and not options.get("autocommit", True):
@@ -309,7 +322,7 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
             raise refusal(errno.EEXIST, self._path(path))
         place = self._volume.locate_new(self._path(path))
         sink = place.append() if mode == "ab" else place.overwrite(is_exclusive=mode == "xb")
-        return _Writer(self, place, mode, sink, options)
+        return Writer(self, place, mode, sink, options)
 
     def cat_file(self, path: Path, start: int | None = None, end: int | None = None, **kwargs: Any) -> bytes:
         """A range, as a slice has it. If the file is replaced meanwhile, the new one is read."""
@@ -395,144 +408,9 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
         target = self._volume.locate_new(self._path(path2))
         if target.file is not None and target.file.inode == inode:
             raise shutil.SameFileError(f"{path1!r} and {path2!r} are the same file")
-        with _Writer(self, target, "wb", target.overwrite(is_exclusive=False), {}) as file:
+        with Writer(self, target, "wb", target.overwrite(is_exclusive=False), {}) as file:
             for block in source.blocks():
                 file.write(block)
-
-
-class _Reader(AbstractBufferedFile):  # type: ignore[misc]
-    """It stays with the file that it opened. Once that is replaced it raises ESTALE, and never mixes the two."""
-
-    def __init__(self, fs: QuorateFileSystem, place: Remote, options: dict[str, Any]) -> None:
-        self._place = place
-        self.details = _describe(place)
-        super().__init__(fs, _text(place.path), "rb", **options)
-
-    def _fetch_range(self, start: int, end: int) -> bytes:
-        return b"".join(self._place.blocks(start, min(end, self.size)))
-
-    def readline(self, size: int | None = -1) -> bytes:
-        """fsspec's own copies a whole block for each line, and takes no size."""
-        start = self.tell()
-        line: bytes = self.readuntil(b"\n", _LINE_BYTES)
-        if size is not None and 0 <= size < len(line):
-            self.seek(start + size)
-            return line[:size]
-        return line
-
-
-class _Writer(AbstractBufferedFile):  # type: ignore[misc]
-    """After a failure it is closed, so that what was written until then cannot pass for the whole."""
-
-    closed: bool
-
-    def __init__(
-        self, fs: QuorateFileSystem, place: Remote, mode: str, sink: Draft | Appender, options: dict[str, Any]
-    ) -> None:
-        self._path = place.path
-        self._sink = sink
-        self._pid = os.getpid()
-        self._failure: BaseException | None = None
-        super().__init__(fs, _text(place.path), mode, **options)
-        self.loc = place.file.size if mode == "ab" and place.file else 0
-
-    def __hash__(self) -> int:
-        return id(self)
-
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if kind is not None and isinstance(self._sink, Draft):
-            self.discard()
-        self.close()
-
-    def seekable(self) -> bool:
-        """An append cannot move. But unless this says yes, Python's text layer does not ask where the file begins, and
-        repeats the byte order mark."""
-        return True
-
-    def seek(self, loc: int, whence: int = os.SEEK_SET) -> int:
-        self._need_open()
-        end = self._sink.size if isinstance(self._sink, Draft) else self.loc
-        if whence not in (os.SEEK_SET, os.SEEK_CUR, os.SEEK_END):
-            raise ValueError(f"invalid whence ({whence}, should be 0, 1 or 2)")
-        offset = self._checked((0, self.loc, end)[whence] + operator.index(loc))
-        if offset != self.loc and isinstance(self._sink, Appender):
-            raise io.UnsupportedOperation("an append always goes to the end, and cannot seek")
-        self.loc = offset
-        return offset
-
-    def truncate(self, size: int | None = None) -> int:
-        self._need_open()
-        if isinstance(self._sink, Appender):
-            raise io.UnsupportedOperation("an append cannot truncate: open the file with mode 'w'")
-        size = self._checked(self.loc if size is None else operator.index(size))
-        with self._sending():
-            self._sink.truncate(size)
-        return size
-
-    def write(self, data: Any) -> int:
-        view = memoryview(data)
-        view = view.cast("B") if view.c_contiguous and view.nbytes else memoryview(view.tobytes())
-        self._need_open()
-        with self._sending():
-            if isinstance(self._sink, Draft):
-                self._sink.write(view, self.loc)
-            else:
-                self._sink.write(view)
-        self.loc += len(view)
-        return len(view)
-
-    def flush(self, force: bool = False) -> None:
-        """Commits appends. New contents appear only when the file is closed."""
-        self._need_open()
-        if isinstance(self._sink, Appender):
-            with self._sending():
-                self._sink.flush()
-
-    def close(self) -> None:
-        """In a forked process it does nothing: the file is the parent's to finish."""
-        was_open, self.closed = not self.closed, True
-        if was_open and self._pid == os.getpid():
-            if self.autocommit:
-                self.commit()
-            elif isinstance(self._sink, Draft):
-                with self._sending():
-                    self._sink.settle()
-
-    def commit(self) -> None:
-        self.closed = True
-        with self._sending():
-            self._sink.commit()
-
-    def discard(self) -> None:
-        self.closed = True
-        self._failure = self._failure or ValueError(f"{self.path} was discarded")
-        if self._pid == os.getpid():
-            self._sink.discard()
-
-    def _checked(self, offset: int) -> int:
-        if not 0 <= offset <= sys.maxsize:
-            raise refusal(errno.EINVAL, self._path)
-        return offset
-
-    def _need_open(self) -> None:
-        if self._pid != os.getpid():
-            raise ValueError(f"{self.path} was opened for writing before a fork: open it in this process")
-        if self.closed:
-            raise detached(self._failure or ValueError("I/O operation on closed file."))
-
-    @contextmanager
-    def _sending(self) -> Iterator[None]:
-        if self._failure is not None:
-            raise detached(self._failure)
-        try:
-            with about(self._path):
-                yield
-        except BaseException as error:
-            self._failure = detached(error)
-            if isinstance(error, Exception):  # the finalizer of a text file that is not closed swallows it
-                _log.warning("quorate: %s is not stored: %s", self.path, str(error))
-            self.discard()
-            raise
 
 
 def _told(blocks: Iterator[bytes], callback: Any) -> Iterator[bytes]:

@@ -1,0 +1,194 @@
+"""The open files of `quorate://`."""
+
+from __future__ import annotations
+
+import errno
+import io
+import logging
+import operator
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import IO, Any, Final
+
+from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
+
+from quorate.files.client import refusal
+from quorate.files.paths.connection import about, detached
+from quorate.files.paths.remote import Remote
+from quorate.files.paths.streams import Appender, Draft
+
+_LINE_BYTES: Final = 4096
+_log: Final = logging.getLogger("quorate")
+
+
+class Reader(AbstractBufferedFile):  # type: ignore[misc]
+    """It stays with the file that it opened. Once that is replaced it raises ESTALE, and never mixes the two."""
+
+    def __init__(self, fs: AbstractFileSystem, place: Remote, details: dict[str, Any], options: dict[str, Any]) -> None:
+        self._place = place
+        self.details = details
+        super().__init__(fs, details["name"], "rb", **options)
+
+    def _fetch_range(self, start: int, end: int) -> bytes:
+        return b"".join(self._place.blocks(start, min(end, self.size)))
+
+    def readline(self, size: int | None = -1) -> bytes:
+        """fsspec's own copies a whole block for each line, and takes no size."""
+        start = self.tell()
+        line: bytes = self.readuntil(b"\n", _LINE_BYTES)
+        if size is not None and 0 <= size < len(line):
+            self.seek(start + size)
+            return line[:size]
+        return line
+
+
+class Writer(AbstractBufferedFile):  # type: ignore[misc]
+    """After a failure it is closed, so that what was written until then cannot pass for the whole."""
+
+    closed: bool
+
+    def __init__(
+        self, fs: AbstractFileSystem, place: Remote, mode: str, sink: Draft | Appender, options: dict[str, Any]
+    ) -> None:
+        self._path = place.path
+        self._sink = sink
+        self._pid = os.getpid()
+        self._failure: BaseException | None = None
+        super().__init__(fs, place.path.decode("utf-8", "surrogateescape"), mode, **options)
+        self.loc = place.file.size if mode == "ab" and place.file else 0
+
+    def __hash__(self) -> int:
+        return id(self)
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not None and isinstance(self._sink, Draft):
+            self.discard()
+        self.close()
+
+    def seekable(self) -> bool:
+        """An append cannot move. But unless this says yes, Python's text layer does not ask where the file begins, and
+        repeats the byte order mark."""
+        return True
+
+    def seek(self, loc: int, whence: int = os.SEEK_SET) -> int:
+        self._need_open()
+        end = self._sink.size if isinstance(self._sink, Draft) else self.loc
+        if whence not in (os.SEEK_SET, os.SEEK_CUR, os.SEEK_END):
+            raise ValueError(f"invalid whence ({whence}, should be 0, 1 or 2)")
+        offset = self._checked((0, self.loc, end)[whence] + operator.index(loc))
+        if offset != self.loc and isinstance(self._sink, Appender):
+            raise io.UnsupportedOperation("an append always goes to the end, and cannot seek")
+        self.loc = offset
+        return offset
+
+    def truncate(self, size: int | None = None) -> int:
+        self._need_open()
+        if isinstance(self._sink, Appender):
+            raise io.UnsupportedOperation("an append cannot truncate: open the file with mode 'w'")
+        size = self._checked(self.loc if size is None else operator.index(size))
+        with self._sending():
+            self._sink.truncate(size)
+        return size
+
+    def write(self, data: Any) -> int:
+        view = memoryview(data)
+        view = view.cast("B") if view.c_contiguous and view.nbytes else memoryview(view.tobytes())
+        self._need_open()
+        with self._sending():
+            if isinstance(self._sink, Draft):
+                self._sink.write(view, self.loc)
+            else:
+                self._sink.write(view)
+        self.loc += len(view)
+        return len(view)
+
+    def flush(self, force: bool = False) -> None:
+        """Commits appends. New contents appear only when the file is closed."""
+        self._need_open()
+        if isinstance(self._sink, Appender):
+            with self._sending():
+                self._sink.flush()
+
+    def close(self) -> None:
+        """In a forked process it does nothing: the file is the parent's to finish."""
+        was_open, self.closed = not self.closed, True
+        if was_open and self._pid == os.getpid():
+            if self.autocommit:
+                self.commit()
+            elif isinstance(self._sink, Draft):
+                with self._sending():
+                    self._sink.settle()
+
+    def commit(self) -> None:
+        self.closed = True
+        with self._sending():
+            self._sink.commit()
+
+    def discard(self) -> None:
+        self.closed = True
+        self._failure = self._failure or ValueError(f"{self.path} was discarded")
+        if self._pid == os.getpid():
+            self._sink.discard()
+
+    def _checked(self, offset: int) -> int:
+        if not 0 <= offset <= sys.maxsize:
+            raise refusal(errno.EINVAL, self._path)
+        return offset
+
+    def _need_open(self) -> None:
+        if self._pid != os.getpid():
+            raise ValueError(f"{self.path} was opened for writing before a fork: open it in this process")
+        if self.closed:
+            raise detached(self._failure or ValueError("I/O operation on closed file."))
+
+    @contextmanager
+    def _sending(self) -> Iterator[None]:
+        if self._failure is not None:
+            raise detached(self._failure)
+        try:
+            with about(self._path):
+                yield
+        except BaseException as error:
+            self._failure = detached(error)
+            if isinstance(error, Exception):  # the finalizer of a text file that is not closed swallows it
+                _log.warning("quorate: %s is not stored: %s", self.path, str(error))
+            self.discard()
+            raise
+
+
+class Compressed(io.BufferedIOBase):
+    """Closes the file below its compressor too. Left to a finalizer, a failure to store it would raise nothing."""
+
+    def __init__(self, compressor: IO[bytes], file: IO[bytes]) -> None:
+        self._compressor = compressor
+        self._file = file
+
+    def writable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return self._compressor.seekable()
+
+    def seek(self, offset: int, whence: int = io.SEEK_SET) -> int:
+        return self._compressor.seek(offset, whence)
+
+    def tell(self) -> int:
+        return self._compressor.tell()
+
+    def write(self, data: Any) -> int:
+        return self._compressor.write(data)
+
+    def flush(self) -> None:
+        if not self._file.closed:
+            self._compressor.flush()
+
+    def close(self) -> None:
+        try:
+            self._compressor.close()
+        finally:
+            try:
+                self._file.close()
+            finally:
+                super().close()
