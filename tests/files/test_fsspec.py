@@ -173,7 +173,7 @@ def test_another_process_uses_pandas_a_pickle_and_a_fork(rig, volume, fs):
     command = [sys.executable, "-c", PROGRAM, rig.client, volume]
     done = subprocess.run(command, input=pickle.dumps(fs), stderr=subprocess.PIPE, timeout=4 * SECONDS, check=False)
     assert done.returncode == 0, done.stderr
-    assert done.stderr.startswith(b"quorate: /forgotten is not stored: the interpreter is exiting")
+    assert done.stderr.startswith(b"quorate: writing /forgotten has failed: the interpreter is exiting")
     lines = fs.read_text("sales/2026.csv", encoding="utf-8").splitlines()
     assert (len(lines), lines[0], lines[-1]) == (1002, "city,sold", "Köln,0")
     assert fs.cat(["/child", "/parent"]) == {"/child": b"city", "/parent": b"before and after"}
@@ -251,7 +251,7 @@ def test_a_write_that_fails_keeps_no_other_writer_open(admin, volume, fs, mode, 
 def test_a_dropped_text_file_that_finds_no_room_is_reported(admin, volume, fs, caplog):
     admin.run(SetVolume(volume.encode(), 65536, 9))
     fs.open("notes", "w").write("a" * 100_000)
-    assert "/notes is not stored: [Errno 28]" in caplog.text
+    assert "/notes has failed: [Errno 28]" in caplog.text
 
 
 @pytest.mark.parametrize("mode", ["wb", "wt"])
@@ -263,6 +263,9 @@ def test_closing_a_compressed_file_stores_it_or_raises(admin, volume, fs, compre
         file.write(small)
     with pytest.raises(OSError, match="No space"), fs.open("file", mode, compression=compression) as other:
         other.write(large)
+    with suppress(KeyError), fs.open("file", "wb", compression=compression) as other:
+        other.write(b"half")
+        raise KeyError
     with fs.open("file", "rb", compression=compression) as stored:
         assert stored.read() == b"text"
 

@@ -9,7 +9,7 @@ import operator
 import os
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import IO, Any, Final
 
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
@@ -153,7 +153,7 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
         except BaseException as error:
             self._failure = detached(error)
             if isinstance(error, Exception):  # the finalizer of a text file that is not closed swallows it
-                _log.warning("quorate: %s is not stored: %s", self.path, str(error))
+                _log.warning("quorate: writing %s has failed: %s", self.path, str(error))
             self.discard()
             raise
 
@@ -161,9 +161,16 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
 class Compressed(io.BufferedIOBase):
     """Closes the file below its compressor too. Left to a finalizer, a failure to store it would raise nothing."""
 
-    def __init__(self, compressor: IO[bytes], file: IO[bytes]) -> None:
+    def __init__(self, compressor: IO[bytes], file: Writer) -> None:
         self._compressor = compressor
         self._file = file
+
+    def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:
+        if kind is not None:
+            with suppress(OSError, ValueError):  # the block's own exception counts
+                self._compressor.close()
+            self._file.__exit__(kind, *details)
+        self.close()
 
     def writable(self) -> bool:
         return True
