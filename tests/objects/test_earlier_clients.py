@@ -1,5 +1,8 @@
 """A client never takes a value for another one because its own classes are older."""
 
+from dataclasses import make_dataclass
+from typing import Any
+
 import pytest
 
 import quorate
@@ -42,7 +45,7 @@ def test_a_member_that_the_client_lacks_is_an_error(bank_of, base, result):  # n
     bank.switch(f"def get(self, known): return known or {result}", IMPORTS + status + failed + paid + HEAD)
     account, earlier = bank["a"], defined(status + paid, bank.path.stem)["Status"]
     assert account.get(earlier.PAID) is earlier.PAID
-    with pytest.raises(TypeError, match=r"`Status\.FAILED` that does not fit"):
+    with pytest.raises(TypeError, match=r"`Status\.FAILED` does not fit"):
         account.get(None)
 
 
@@ -58,5 +61,16 @@ def test_a_member_that_the_client_lacks_is_an_error(bank_of, base, result):  # n
 def test_a_record_that_the_clients_class_cannot_hold_is_an_error(bank_of, line):  # noqa: F811
     bank, line = bank_of("def get(self, known): pass"), line + "\n    cents: int\n"
     bank.switch("def get(self, known): return [known]", IMPORTS + line + "    note: str = ''\n" + HEAD)
-    with pytest.raises(TypeError, match="`Line` that does not fit its class here"):
+    with pytest.raises(TypeError, match="`Line` does not fit"):
         bank["a"].get(defined(line, bank.path.stem)["Line"](5))
+
+
+@pytest.mark.parametrize("cls", [quorate.Queue, quorate.Queue[Any], quorate.Queue[list[Any]]])
+def test_so_is_such_an_item_under_any(cls):
+    replica = Replica(quorate.Queue)
+    earlier, later = (make_dataclass("Job", fields, slots=True) for fields in (["n"], ["n", "note"]))
+    queue = replica.open(cls, "q")
+    queue.put([later(1, "")])
+    queue.put([earlier(1)])
+    with pytest.raises(TypeError, match="`Job` does not fit"):
+        queue.take(30)

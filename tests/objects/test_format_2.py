@@ -10,6 +10,7 @@ from contextlib import suppress
 from copy import copy
 from dataclasses import make_dataclass
 from decimal import Decimal
+from fractions import Fraction
 from types import SimpleNamespace
 from typing import Any
 from uuid import UUID
@@ -220,6 +221,8 @@ def line(hint):
         (enum.Enum("Status", "NEW PAID"), enum.Enum("Status", {"NEW": 1, "SETTLED": 2, "PAID": 2}), ""),
         (enum.Enum("Status", "NEW PAID"), enum.Enum("Status", "NEW LOST PAID"), "by value"),
         (enum.Flag("Right", "READ WRITE"), enum.Flag("Right", "READ LIST WRITE"), "by value"),
+        (enum.Enum("Status", "NEW HELD PAID"), enum.Enum("Status", "NEW PAID"), "by value"),
+        (Decimal, Decimal | Fraction, "without types"),
         (int, int | str, ""),
         (Decimal, str, ""),
         (list[int], list[Any], ""),

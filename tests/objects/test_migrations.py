@@ -317,6 +317,47 @@ def test_arguments_keep_their_meaning_for_clients_of_an_earlier_version(bank_of)
         earlier.pay(5)
 
 
+@pytest.mark.parametrize("decorator", ["", "@quorate.replicated\n"])
+def test_a_class_does_not_begin_to_inherit_an_old_migration(bank, decorator):
+    base = f"{decorator}class Base:\n    euros: int = 0\n    def upgrade(self, old): self.euros *= 100\n"
+    head = HEAD.replace("@quorate.replicated\nclass Account:", base + "@quorate.replicated\nclass Account(Base):")
+    own = "\ndef upgrade(self, old): super().upgrade(old); self.owner = 'bob'"
+    bank.switch(EUROS + own, head)
+    with pytest.raises(Exception, match=r"Account would begin to inherit the earlier migration Base\.upgrade"):
+        bank.switch(EUROS + "\nnote: str = ''", head)
+    bank.switch(EUROS + "\nnote: str = ''\ndef upgrade(self, old): pass", head)
+    assert bank["a"].show("self.euros") == "500"
+
+
+def test_a_migration_that_a_class_keeps_does_not_hide_a_new_one_of_its_base(bank):
+    def head(base):
+        classes = f"class Base:\n    {base}\n@quorate.replicated\nclass Account(Base):"
+        return HEAD.replace("@quorate.replicated\nclass Account:", classes)
+
+    kept, new = EUROS + "\ndef upgrade(self, old): self.owner = 'bob'", "def upgrade(self, old): self.euros *= 100"
+    bank.switch(kept, head("pass"))
+    with pytest.raises(Exception, match=r"hides the new migration Base\.upgrade"):
+        bank.switch(kept, head(new))
+    bank.switch(EUROS + "\n@quorate.migration('cents')\ndef upgrade(self, old): super().upgrade(old)", head(new))
+    assert bank["a"].show("self.euros, self.owner") == "(500, 'bob')"
+
+
+@pytest.mark.parametrize("call", ["{}(old['euros'] * 100)", "Classes.{}(old['euros'] * 100)"])
+def test_a_renamed_class_does_not_make_a_migration_new(bank, call):
+    def switch(name, label=""):
+        head = (
+            f"import dataclasses\n@dataclasses.dataclass\nclass {name}:\n    n: int\nclass Classes: {name} = {name}\n"
+        )
+        upgrade = f"def upgrade(self, old): self.last = {call.format(name)}; self.euros = self.last.n"
+        bank.switch(f"{EUROS}\nlast: {name} | None = None\n{label}\n{upgrade}", head + HEAD)
+
+    switch("Pay")
+    with pytest.raises(Exception, match="has changed only in names") as refused:
+        switch("Payment")
+    switch("Payment", str(refused.value).split("`")[1])
+    assert bank["a"].show("self.euros") == "500"
+
+
 STAYS = {
     "@dataclasses.dataclass\nclass Stay:": "def __post_init__(self): {}",
     "@attrs.define\nclass Stay:": "def __attrs_post_init__(self): {}",

@@ -57,7 +57,7 @@ def test_in_a_result_and_in_an_exception(bank_of, library):  # noqa: F811
         account.decline()
     with pytest.raises(AttributeError):
         _ = declined.value.args[0].euros
-    with pytest.raises(TypeError, match="`Payment` that does not fit"):
+    with pytest.raises(TypeError, match="`Payment` does not fit"):
         account.last()
 
 

@@ -42,6 +42,7 @@ from quorate.objects.containers import Log, Map
 from quorate.objects.descriptors import shows
 from quorate.objects.fingerprints import (
     LABEL,
+    digest_without_names,
     digests_with_helpers,
     fingerprint,
     has_no_result,
@@ -241,6 +242,18 @@ class Kind:
         return {target: fingerprint(function) for target, function in self.upgrades.items()}
 
     @cached_property
+    def migrations_without_names(self) -> dict[str, str]:
+        """A digest of each of its `upgrades` that stays when what they use is renamed."""
+        return {target: digest_without_names(function) for target, function in self.upgrades.items()}
+
+    @cached_property
+    def migrations_of_bases(self) -> dict[tuple[str, str], str]:
+        """The names of its own and its bases' migrations, also of those that it overrides, by class and attribute."""
+        places = ((base, name_of_migration(target)) for base in self.cls.__mro__ for target in (*self.fields, ""))
+        found = {(base.__name__, name): getattr(base, name) for base, name in places if name in vars(base)}
+        return {key: fingerprint(one) for key, one in found.items() if inspect.isfunction(inspect.unwrap(one))}
+
+    @cached_property
     def code_of_migrations(self) -> dict[str, str]:
         """A digest of each of its `upgrades`, with the code that it uses."""
         return digests_with_helpers(self.cls, self.upgrades, self.sources)
@@ -314,6 +327,8 @@ class Kind:
         _ = (
             self.classes,
             self.migrations,
+            self.migrations_without_names,
+            self.migrations_of_bases,
             self.code_of_migrations,
             self.used_by_migrations,
             self.upgrades_without_result,

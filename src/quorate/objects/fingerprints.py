@@ -34,6 +34,17 @@ def digest_of_code(function: Callable[..., Any]) -> str:
     return _digest(words)
 
 
+def digest_without_names(function: Callable[..., Any]) -> str:
+    """The same, and it stays if classes, functions or constants that the code uses are renamed."""
+    definition = definition_of(inspect.unwrap(function))
+    if definition is None:
+        return digest_of_code(function)
+    nodes = [node for statement in definition.body for node in ast.walk(statement)]
+    names = {node.id for node in nodes if isinstance(node, ast.Name)}
+    names |= {node.attr for node in nodes if isinstance(node, ast.Attribute) and node.attr[0].isupper()}
+    return _digest([word for word in _words_of_body(definition) if word not in names])
+
+
 def name_of_migration(target: str) -> str:
     """The attribute that migrates the entries of a field, or with "" the object."""
     return f"upgrade_{target}" if target else "upgrade"

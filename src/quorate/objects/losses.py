@@ -11,6 +11,7 @@ from types import NoneType
 from typing import Any, Final
 
 from quorate.objects import codec, timers
+from quorate.objects.fingerprints import name_of_migration
 from quorate.objects.hints import ANY, Collection, Either, Record, Scalar, Type, classes_of
 from quorate.objects.instances import Layout, layout_of
 from quorate.objects.methods import Method
@@ -32,6 +33,7 @@ def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str
     yield from _renamed_classes(rows, before, after)
     yield from _hidden_members(before, after)
     yield from _fields_behind_properties(before, after)
+    yield from _migrations_of_bases(before, after)
     yield from filter(None, (one.kind.descriptor_problem for one in after.classes.values()))
     if before.began_in_format_2:
         yield from _misread_without_types(before, after)
@@ -75,6 +77,23 @@ def _fields_behind_properties(before: Served, after: Served) -> Iterator[str]:
                 yield f"`{stored.name}.{name}` was a field, and its property would not show what is stored: {remedy}"
 
 
+def _migrations_of_bases(before: Served, after: Served) -> Iterator[str]:
+    """A class may begin to inherit an old migration, as it drops its own or gets another base. Its objects may well
+    have the effect of that already. Or an old one of its own hides a new one of a base, which would never run."""
+    earlier = {one for stored in before.classes.values() for one in stored.kind.migrations_of_bases.values()}
+    for stored in (one for one in after.classes.values() if one.name in before.classes):
+        kind, known = stored.kind, {one.name for one in before.classes[stored.name].history.migrations}
+        for target, effective in kind.migrations.items():
+            own, name = kind.cls.__name__, name_of_migration(target)
+            bases = [(base, one) for (base, attribute), one in kind.migrations_of_bases.items() if attribute == name]
+            if bases and bases[0][0] != own and effective in earlier - known:
+                remedy = f"let {own} keep or get its own `{name}`, which does nothing or calls that one"
+                yield f"{own} would begin to inherit the earlier migration {bases[0][0]}.{name}: {remedy}"
+            for base in (base for base, one in bases[1:] if effective in known and one not in earlier | known):
+                remedy = f"give {own} a new `{name}`, which calls that one if it should run"
+                yield f"an earlier migration of {own} hides the new migration {base}.{name}: {remedy}"
+
+
 def _has_new_migration(stored: StoredClass, before: Served) -> bool:
     known = before.classes[stored.name].kind.migrations.items() if stored.name in before.classes else ()
     return any(one not in known for one in stored.kind.migrations.items())
@@ -89,19 +108,16 @@ def _misread_without_types(before: Served, after: Served) -> Iterator[str]:
             yield f"state format 2 stored a {new.name} by value: let `{name}` keep its own, and add members to the end"
     for stored in (one for one in after.classes.values() if one.name in before.classes):
         types = before.classes[stored.name].kind.types
-        for name, declared in stored.kind.types.items() if not _has_new_migration(stored, before) else ():
+        for name, declared in stored.kind.types.items():
             if name in types and _is_widened(types[name], declared):
                 title = f"{stored.kind.cls.__name__}.{name}"
-                yield f"state format 2 stored {title} without types: keep its annotation, or set it in a migration"
+                yield f"state format 2 stored {title} without types: keep its annotation, or migrate it to a new field"
 
 
 def _renumbered(old: Any, new: Any) -> str | None:
-    """A member that has another value now, while another member has its former one."""
-    for name, member in old.__members__.items():
-        heirs = (one for one in new.__members__.values() if one._value_ == member._value_)
-        if name in new.__members__ and any(one is not new.__members__[name] for one in heirs):
-            return str(name)
-    return None
+    """A member that has another value now."""
+    kept = (name for name in old.__members__ if name in new.__members__)
+    return next((name for name in kept if old[name]._value_ != new[name]._value_), None)
 
 
 def _is_widened(old: Type, new: Type, inside: frozenset[type] = frozenset()) -> bool:
@@ -110,7 +126,7 @@ def _is_widened(old: Type, new: Type, inside: frozenset[type] = frozenset()) -> 
     if not (disguised := set(classes_of([old])) - _PLAIN):
         return False
     gained = {one.hint for one in news if isinstance(one, Scalar)} - set(classes_of([old])) - {NoneType}
-    if ANY in news or (gained & _PLAIN and disguised & set(classes_of([new]))):
+    if ANY in news or (gained and disguised & set(classes_of([new]))):
         return ANY not in olds
     pairs: list[tuple[Type, Type]] = []
     for one, other in product(olds, news):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from copy import deepcopy
+from functools import partial
 from itertools import takewhile
 from typing import Any, Final, NoReturn, get_type_hints
 
@@ -150,20 +151,21 @@ class Method:
         """The result that travelled. The items of a `Queue[Job]` may be from older clients, or from programs whose
         `Job` is in another module: they are converted."""
         is_ready_made = self.owner.__module__ == "quorate.batteries"
+        read, unfit = partial(codec.read_answer, scope=scope, refuses_renames=not is_ready_made), ""
         if has_types:
-            result, misfit = codec.read_answer(written, scope, refuses_renames=not is_ready_made)
-            if misfit and not (is_ready_made and self._is_generic):  # `==` and `isinstance` would miss its stand-in
-                raise TypeError(f"the call has returned a `{misfit}` that does not fit its class here: use its version")
+            result, unfit = read(written)
         else:
             result = self.returns.read_format_2(written)
-        if not self._is_generic:
-            return result
-        result = self.returns.adapt(result, strictly=Strictly.BY_NAME)
+        if self._is_generic:
+            result = self.returns.adapt(result, strictly=Strictly.BY_NAME)
+            unfit = unfit and read(codec.write(result))[1]
         try:
-            if is_ready_made:  # others return what they like, as in Python
+            if is_ready_made and self._is_generic:  # others return what they like, as in Python
                 self.returns.check(result)
         except Misfit as misfit:
             raise TypeError(f"{misfit.at(self.title + '()')}: open the object with the types that it holds") from None
+        if unfit:  # `==` and `isinstance` would miss its stand-in
+            raise TypeError(f"the call was executed, but its `{unfit}` does not fit the class here: use its version")
         return result
 
     def refuse_change(self) -> NoReturn:

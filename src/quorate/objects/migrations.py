@@ -93,6 +93,8 @@ class Migration(msgspec.Struct, array_like=True):
     because the correction may lie in a class that it uses."""
     contained_in: list[str] = []
     """The latest versions that have it."""
+    without_names: str = ""
+    """A digest of its code that stays when a class or function in it is renamed."""
 
 
 class History(msgspec.Struct, array_like=True):
@@ -199,8 +201,10 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
     for target, name in kind.migrations.items():
         earlier = [one for one in migrations if one.target == target]
         found = next((one for one in earlier if one.name == name), None)
-        if found is None and earlier and shapes[target] == earlier[-1].after and not _has_label(kind, target):
-            found = earlier[-1]
+        if found is None and earlier and not _has_label(kind, target):
+            last = earlier[-1]
+            is_alike = shapes[target] == last.after or kind.migrations_without_names[target] == last.without_names
+            found = last if is_alike else None
         if found is not None:
             objections += _doubts(found, history, kind, version)
         else:
@@ -236,7 +240,8 @@ def _doubts(known: Migration, history: History, kind: Kind, version: str) -> lis
     if _has_label(kind, known.target):
         return []
     if known.name != kind.migrations[known.target]:
-        change = f"{title} has changed, and the fields have not"
+        is_renamed = known.without_names == kind.migrations_without_names[known.target]
+        change = f"{title} has changed" + (" only in names" if is_renamed else ", and the fields have not")
     elif known.code != kind.code_of_migrations[known.target]:
         change = f"code that {title} uses has changed"
     elif known in history.migrations[: history.level] and {replaced, version}.isdisjoint(known.contained_in):
@@ -259,6 +264,7 @@ def _named_late(last: Migration, history: History, kind: Kind) -> list[str]:
 def _note_version(migration: Migration, history: History, kind: Kind, version: str, *, is_new: bool) -> None:
     """Note that this version contains a migration. It *is_new* if the replaced version had not run it."""
     migration.contained_in = [*(one for one in migration.contained_in if one != version), version][-_VERSIONS_MAX:]
+    migration.without_names = kind.migrations_without_names[migration.target]
     code = kind.code_of_migrations[migration.target]
     later = history.migrations[migration.level : history.level] if migration.version and not migration.target else []
     changes_types = any(one.before != one.after for one in later)
