@@ -358,6 +358,45 @@ def test_a_renamed_class_does_not_make_a_migration_new(bank, call):
     assert bank["a"].show("self.euros") == "500"
 
 
+def below(*bases):
+    """The head of a module whose class has bases with these bodies."""
+    classes = "".join(f"class Base{number}:\n    {body}\n" for number, body in enumerate(bases))
+    names = ", ".join(f"Base{number}" for number in range(len(bases)))
+    return HEAD.replace("@quorate.replicated\nclass Account:", f"{classes}@quorate.replicated\nclass Account({names}):")
+
+
+TIMES_100 = "def upgrade(self, old): self.euros *= 100"
+WITH_SUPER = EUROS + "\nnote: str = ''\ndef upgrade(self, old): super().upgrade(old); self.owner = 'bob'"
+
+
+def test_a_class_and_its_base_go_back_and_forward_together(bank):
+    for _ in range(2):
+        bank.switch(WITH_SUPER, below(TIMES_100))
+        assert bank["a"].show("self.euros, self.owner") == "(500, 'bob')"
+        bank.switch(EUROS)
+
+
+def test_the_migration_of_one_mixin_does_not_hide_that_of_another(bank):
+    with pytest.raises(Exception, match=r"Base0\.upgrade hides the new migration Base1\.upgrade"):
+        bank.switch(EUROS, below("def upgrade(self, old): self.owner = 'bob'", TIMES_100))
+    bank.switch(EUROS, below("def upgrade(self, old): super().upgrade(old); self.owner = 'bob'", TIMES_100))
+    assert bank["a"].show("self.euros, self.owner") == "(500, 'bob')"
+
+
+def test_a_new_migration_does_not_repeat_that_of_a_base(bank):
+    bank.switch(EUROS, below(TIMES_100))
+    with pytest.raises(Exception, match=r"would run the earlier migration Base0\.upgrade again"):
+        bank.switch(WITH_SUPER, below(TIMES_100))
+
+
+@pytest.mark.parametrize("member", ["factor = {}", "@property\ndef factor(self): return {}"])
+def test_what_a_class_gives_to_an_inherited_migration_is_part_of_it(bank, member):
+    head = below("def upgrade(self, old): self.euros *= self.factor")
+    bank.switch(f"{EUROS}\n{member.format(100)}", head)
+    with pytest.raises(Exception, match=r"code that Account\.upgrade uses has changed"):
+        bank.switch(f"{EUROS}\n{member.format(10)}", head)
+
+
 STAYS = {
     "@dataclasses.dataclass\nclass Stay:": "def __post_init__(self): {}",
     "@attrs.define\nclass Stay:": "def __attrs_post_init__(self): {}",

@@ -50,6 +50,7 @@ from quorate.objects.fingerprints import (
     names_of_quorate,
 )
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
+from quorate.objects.inherited_migrations import Link, chains_of
 from quorate.objects.instances import is_written_out, layout_of, module_of
 from quorate.objects.listed_sets import refuse_sets_without_one_order
 from quorate.objects.methods import READS, Method
@@ -247,11 +248,9 @@ class Kind:
         return {target: digest_without_names(function) for target, function in self.upgrades.items()}
 
     @cached_property
-    def migrations_of_bases(self) -> dict[tuple[str, str], str]:
-        """The names of its own and its bases' migrations, also of those that it overrides, by class and attribute."""
-        places = ((base, name_of_migration(target)) for base in self.cls.__mro__ for target in (*self.fields, ""))
-        found = {(base.__name__, name): getattr(base, name) for base, name in places if name in vars(base)}
-        return {key: fingerprint(one) for key, one in found.items() if inspect.isfunction(inspect.unwrap(one))}
+    def chains(self) -> dict[str, list[Link]]:
+        """For each of its `upgrades`, that one and those of its bases."""
+        return chains_of(self.cls, self.upgrades)
 
     @cached_property
     def code_of_migrations(self) -> dict[str, str]:
@@ -328,7 +327,7 @@ class Kind:
             self.classes,
             self.migrations,
             self.migrations_without_names,
-            self.migrations_of_bases,
+            self.chains,
             self.code_of_migrations,
             self.used_by_migrations,
             self.upgrades_without_result,

@@ -61,6 +61,7 @@ def digests_with_helpers(
     digests = {}
     for target, function in migrations.items():
         parts = [*_helpers_of(inspect.unwrap(function), modules), *_makers_of(cls, target, modules)]
+        parts += () if name_of_migration(target) in vars(cls) else _overrides_for(cls, function, modules)
         words = (_words_of_body(one) if isinstance(one, Function) else _words(one) for one in parts)
         own = digest_of_code(function)
         digests[target] = _digest([own, *sorted(set(map(_digest, words)))]) if parts else own
@@ -74,6 +75,18 @@ def _helpers_of(function: Callable[..., Any], modules: Mapping[str, Outline]) ->
         return []
     classes = (node for node in ast.walk(home.tree) if isinstance(node, ast.ClassDef) and definition in node.body)
     return home.used_by(definition, next(classes, None))
+
+
+def _overrides_for(cls: type, inherited: Callable[..., Any], modules: Mapping[str, Outline]) -> Iterator[ast.AST]:
+    """The methods and constants that a class gives to the migration of its base. Fields do not count."""
+    home, definition = modules.get(cls.__module__), definition_of(inspect.unwrap(inherited))
+    nodes = () if home is None or definition is None else ast.walk(definition)
+    for name in (node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value) == "self"):
+        match home and home.member(cls.__name__, name):
+            case (_, _, ast.AnnAssign(annotation=annotation)) if "ClassVar" not in ast.unparse(annotation):
+                pass
+            case (outline, base, member):
+                yield from (member, *outline.used_by(member, base))
 
 
 def _makers_of(cls: type, target: str, modules: Mapping[str, Outline]) -> list[ast.AST]:

@@ -11,8 +11,8 @@ from types import NoneType
 from typing import Any, Final
 
 from quorate.objects import codec, timers
-from quorate.objects.fingerprints import name_of_migration
 from quorate.objects.hints import ANY, Collection, Either, Record, Scalar, Type, classes_of
+from quorate.objects.inherited_migrations import objections_to
 from quorate.objects.instances import Layout, layout_of
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
@@ -78,20 +78,14 @@ def _fields_behind_properties(before: Served, after: Served) -> Iterator[str]:
 
 
 def _migrations_of_bases(before: Served, after: Served) -> Iterator[str]:
-    """A class may begin to inherit an old migration, as it drops its own or gets another base. Its objects may well
-    have the effect of that already. Or an old one of its own hides a new one of a base, which would never run."""
-    earlier = {one for stored in before.classes.values() for one in stored.kind.migrations_of_bases.values()}
+    chains = (chain for stored in before.classes.values() for chain in stored.kind.chains.values())
+    places = {link.place for chain in chains for link in chain}
     for stored in (one for one in after.classes.values() if one.name in before.classes):
-        kind, known = stored.kind, {one.name for one in before.classes[stored.name].history.migrations}
-        for target, effective in kind.migrations.items():
-            own, name = kind.cls.__name__, name_of_migration(target)
-            bases = [(base, one) for (base, attribute), one in kind.migrations_of_bases.items() if attribute == name]
-            if bases and bases[0][0] != own and effective in earlier - known:
-                remedy = f"let {own} keep or get its own `{name}`, which does nothing or calls that one"
-                yield f"{own} would begin to inherit the earlier migration {bases[0][0]}.{name}: {remedy}"
-            for base in (base for base, one in bases[1:] if effective in known and one not in earlier | known):
-                remedy = f"give {own} a new `{name}`, which calls that one if it should run"
-                yield f"an earlier migration of {own} hides the new migration {base}.{name}: {remedy}"
+        history = before.classes[stored.name].history
+        for target, chain in stored.kind.chains.items():
+            run = {one.name for one in history.migrations if one.target == target}
+            old = [link for link in chain if link.name in history.inherited.get(target, ()) or link.place in places]
+            yield from objections_to(stored.kind.cls, target, chain, run=run, old=old)
 
 
 def _has_new_migration(stored: StoredClass, before: Served) -> bool:

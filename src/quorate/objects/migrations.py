@@ -113,6 +113,8 @@ class History(msgspec.Struct, array_like=True):
     """The parameters that each method had, the newest first, for clients whose arguments travel by position."""
     declared: Declared | None = None
     """The class in the version in force."""
+    inherited: dict[str, list[str]] = {}
+    """By target the names of the migrations that it or its bases ever had, also if they were overridden."""
 
 
 class Catalogue(msgspec.Struct, array_like=True):
@@ -152,6 +154,8 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
             objections += near_misses(kind, history.signatures, have_fields_changed=history.shapes != _shapes_of(kind))
         objections += _note_migrations(history, kind, version, is_of_format_2)
         objections += _note_containers(history, kind, is_of_format_2)
+        for target, chain in kind.chains.items():
+            history.inherited[target] = sorted({*history.inherited.get(target, ()), *(link.name for link in chain)})
         if kind.used_by_migrations & _FUNCTIONS_OF_METHODS:  # a use that is hidden from this raises when it runs
             objections.append(f"{kind.cls.__name__}: {ONLY_IN_METHODS}")
         for name, method in kind.methods.items():
