@@ -7,7 +7,7 @@ import pytest
 
 import quorate
 from objects.conftest import Replica
-from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
+from objects.test_migrations import HEAD, bank_of, with_libraries  # noqa: F401 - a fixture
 
 
 class Positive:
@@ -71,7 +71,7 @@ def test_a_record_with_such_a_field_is_stored_changed_and_returned(record):
 
 
 DESCRIPTORS = """
-import msgspec, pydantic, weakref
+import msgspec, weakref
 from dataclasses import dataclass
 class Under:
     def __init__(self, key, default=int): self.key, self.default = key, default
@@ -105,7 +105,7 @@ LINES = {
 
 def with_line(bank_of, line):  # noqa: F811
     bank = bank_of("")
-    bank.switch("lines: list[Line] = []", DESCRIPTORS + line + HEAD)
+    bank.switch("lines: list[Line] = []", with_libraries(DESCRIPTORS + line + HEAD))
     return bank
 
 
@@ -114,7 +114,7 @@ def test_an_upgrade_may_add_change_or_remove_the_descriptor_of_a_record(bank_of,
     bank = with_line(bank_of, LINES[before])
     bank["a"].do("self.lines.append(Line(count=5))")
     for expected, line in ((6, after), (7, before)):
-        bank.switch("lines: list[Line] = []", DESCRIPTORS + LINES[line] + HEAD)
+        bank.switch("lines: list[Line] = []", with_libraries(DESCRIPTORS + LINES[line] + HEAD))
         bank["a"].do("self.lines[0].count += 1")
         bank.restart()
         assert bank["a"].show("self.lines[0].count") == str(expected)
@@ -125,7 +125,7 @@ def test_a_migration_reads_and_sets_such_a_field_by_its_name(bank_of, line):  # 
     bank = with_line(bank_of, LINES[line])
     bank["a"].do("self.lines.append(Line(count=5))")
     upgrade = "def upgrade(self, old): old['lines'][0]['count'] *= 100; self.lines = old['lines']"
-    bank.switch(f"lines: list[Line] = []\n{upgrade}", DESCRIPTORS + LINES[line] + HEAD)
+    bank.switch(f"lines: list[Line] = []\n{upgrade}", with_libraries(DESCRIPTORS + LINES[line] + HEAD))
     assert bank["a"].show("self.lines[0].count") == "500"
 
 
@@ -145,7 +145,7 @@ def test_a_migration_may_set_such_a_field_to_an_equal_value(bank_of, before):  #
     bank = with_line(bank_of, line)
     bank["a"].do(f"self.lines.append(Line({before}))")
     upgrade = f"def upgrade(self, old): old['lines'][0]['count'] = {EQUAL[before]}; self.lines = old['lines']"
-    bank.switch(f"lines: list[Line] = []\n{upgrade}", DESCRIPTORS + line + HEAD)
+    bank.switch(f"lines: list[Line] = []\n{upgrade}", with_libraries(DESCRIPTORS + line + HEAD))
     assert bank["a"].show("self.lines[0].count") == bank["a"].show(EQUAL[before])
 
 
@@ -191,7 +191,7 @@ def test_a_new_descriptor_gets_a_list_that_equals_its_default(bank_of):  # noqa:
     bank = with_line(bank_of, "@dataclass\nclass Line:\n    tags: list")
     bank["a"].do("self.lines.append(Line([]))")
     line = "@dataclass\nclass Line:\n    tags: list = Under('_tags', list)"
-    bank.switch("lines: list[Line] = []", DESCRIPTORS + line + HEAD)
+    bank.switch("lines: list[Line] = []", with_libraries(DESCRIPTORS + line + HEAD))
     bank["a"].do("self.lines[0].tags.append(1)")
     assert bank["a"].show("self.lines[0].tags") == "[1]"
 
@@ -208,7 +208,7 @@ def test_a_record_that_becomes_a_model_was_given_its_fields(bank_of):  # noqa: F
     bank = with_line(bank_of, LINES["plain"])
     bank["a"].do("self.lines.append(Line(5))")
     line = "class Line(pydantic.BaseModel, extra='allow'):\n    count: int\n    note: str = ''"
-    bank.switch("lines: list[Line] = []", DESCRIPTORS + line + HEAD)
+    bank.switch("lines: list[Line] = []", with_libraries(DESCRIPTORS + line + HEAD))
     bank["a"].do("self.lines[0].more = 1")
     assert bank["a"].show("self.lines[0].model_dump(exclude_unset=True)") == "{'count': 5, 'more': 1}"
 

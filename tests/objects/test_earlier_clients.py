@@ -7,9 +7,9 @@ import pytest
 
 import quorate
 from objects.conftest import Replica
-from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
+from objects.test_migrations import HEAD, bank_of, with_libraries  # noqa: F401 - a fixture
 
-IMPORTS = "import attrs, dataclasses, enum, msgspec, pydantic, typing\n"
+IMPORTS = "import dataclasses, enum, msgspec, typing\n"
 KINDS = {
     "@dataclasses.dataclass\nclass {}:\n    cents: int": "{}(cents=5)",
     "class {}(pydantic.BaseModel):\n    cents: int": "{}(cents=5)",
@@ -19,7 +19,7 @@ KINDS = {
 
 
 def defined(source, module):
-    exec(IMPORTS + source, names := {"__name__": module})  # noqa: S102
+    exec(with_libraries(IMPORTS + source), names := {"__name__": module})  # noqa: S102
     return names
 
 
@@ -60,7 +60,7 @@ def test_a_member_that_the_client_lacks_is_an_error(bank_of, base, result):  # n
 )
 def test_a_record_that_the_clients_class_cannot_hold_is_an_error(bank_of, line):  # noqa: F811
     bank, line = bank_of("def get(self, known): pass"), line + "\n    cents: int\n"
-    bank.switch("def get(self, known): return [known]", IMPORTS + line + "    note: str = ''\n" + HEAD)
+    bank.switch("def get(self, known): return [known]", with_libraries(IMPORTS + line + "    note: str = ''\n" + HEAD))
     with pytest.raises(TypeError, match="`Line` does not fit"):
         bank["a"].get(defined(line, bank.path.stem)["Line"](5))
 

@@ -53,6 +53,12 @@ AMOUNT = (
 )
 
 
+def with_libraries(source):
+    """The source after the imports of the optional libraries that it names. The test is skipped without them."""
+    named = [pytest.importorskip(name).__name__ for name in ("attrs", "pydantic") if f"{name}." in source]
+    return "".join(f"import {name}\n" for name in named) + source
+
+
 class Bank(Replica):
     """One replica's service, and the folder that it is started in."""
 
@@ -412,7 +418,7 @@ def test_an_earlier_client_cannot_leave_out_a_field_that_the_constructor_compute
         exec(source, names := {"__name__": bank.path.stem})  # noqa: S102
         return names["Stay"](nights=3)
 
-    head = f"import attrs, dataclasses, pydantic\n{stay}\n    nights: int\n"
+    head = with_libraries(f"import dataclasses\n{stay}\n    nights: int\n")
     checking, computing = (
         f"{head}    price: int = 0\n    {STAYS[stay].format(code)}"
         for code in ("assert self.nights > 0", "self.price = 80 * self.nights")
