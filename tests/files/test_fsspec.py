@@ -16,6 +16,7 @@ from contextlib import closing, suppress
 from hashlib import sha256
 from itertools import count, repeat
 from random import Random
+from zipfile import ZipFile
 
 import fsspec
 import pytest
@@ -275,13 +276,28 @@ def test_an_append_does_not_seek_and_no_writer_goes_before_the_start(fs):
         file.write(b"one")
         with pytest.raises(OSError, match="Invalid argument"):
             file.seek(-4, os.SEEK_CUR)
-    with fs.open("a", "ab") as file:
-        assert file.seek(0, os.SEEK_END) == 3
-        for move in (file.seek, file.truncate):
+    for move in ("seek", "truncate"):
+        with fs.open("a", "ab") as file:
+            assert file.seek(0, os.SEEK_END) == fs.size("a")
+            file.write(b" more")
             with pytest.raises(OSError, match="an append"):
-                move(0)
-        file.write(b" two")
-    assert fs.cat("a") == b"one two"
+                getattr(file, move)(0)
+    assert fs.cat("a") == b"one more more"
+
+
+def test_an_empty_list_removes_nothing(fs):
+    fs.pipe("a", b"kept")
+    fs.rm([], recursive=True)
+    assert fs.cat("a") == b"kept"
+
+
+def test_an_archive_cannot_be_appended_to_and_stays_whole(fs):
+    with fs.open("a.zip", "wb") as file, ZipFile(file, "w") as archive:
+        archive.writestr("one", "text")
+    before = fs.cat("a.zip")
+    with pytest.raises(OSError, match="an append"), fs.open("a.zip", "ab") as file, ZipFile(file, "a") as archive:
+        archive.writestr("two", "text")
+    assert fs.cat("a.zip") == before
 
 
 def test_threads_append_and_make_the_same_directories(fs):

@@ -228,7 +228,7 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def rm(self, path: Path | list[Path], recursive: bool = False, maxdepth: int | None = None) -> None:
         """A symbolic link is removed itself, never what it leads to."""
-        for one in reversed(self.expand_path(path)):
+        for one in reversed(self.expand_path(path) if path != [] else []):
             place = self._locate(one, follow=False)
             if not recursive or not place.is_directory:
                 place.remove()

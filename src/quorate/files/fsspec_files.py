@@ -10,7 +10,7 @@ import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import IO, Any, Final
+from typing import IO, Any, Final, NoReturn
 
 from fsspec.spec import AbstractBufferedFile, AbstractFileSystem
 
@@ -79,14 +79,14 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
             raise ValueError(f"invalid whence ({whence}, should be 0, 1 or 2)")
         offset = self._checked((0, self.loc, end)[whence] + operator.index(loc))
         if offset != self.loc and isinstance(self._sink, Appender):
-            raise io.UnsupportedOperation("an append always goes to the end, and cannot seek")
+            self._end_append("an append always goes to the end, and cannot seek")
         self.loc = offset
         return offset
 
     def truncate(self, size: int | None = None) -> int:
         self._need_open()
         if isinstance(self._sink, Appender):
-            raise io.UnsupportedOperation("an append cannot truncate: open the file with mode 'w'")
+            self._end_append("an append cannot truncate: open the file with mode 'w'")
         size = self._checked(self.loc if size is None else operator.index(size))
         with self._sending():
             self._sink.truncate(size)
@@ -131,6 +131,12 @@ class Writer(AbstractBufferedFile):  # type: ignore[misc]
         self._failure = self._failure or ValueError(f"{self.path} was discarded")
         if self._pid == os.getpid():
             self._sink.discard()
+
+    def _end_append(self, reason: str) -> NoReturn:
+        """Commit what was written, and take no more. zipfile would ignore the refusal, and damage its archive."""
+        self.flush()
+        with self._sending():
+            raise io.UnsupportedOperation(reason)
 
     def _checked(self, offset: int) -> int:
         if not 0 <= offset <= sys.maxsize:
