@@ -412,6 +412,9 @@ def test_a_failed_write_is_reported_and_ctrl_c_saves_the_last_ones(rig):
     with fails_with(errno.ENOSPC):
         os.close(file)
     assert (small / "full").read_bytes() == b"synced"
+    script = "echo {} >draft; sync draft"  # the shell ignores what `close` says
+    for text, code in (("$(seq 20000)", 1), ("$(seq 20000) >draft; echo short", 0)):
+        assert subprocess.run(["bash", "-c", script.format(text)], cwd=small, check=False).returncode == code
 
     with (small / "unsynced").open("wb", buffering=0) as unsynced:
         unsynced.write(b"last words")

@@ -92,6 +92,23 @@ def test_a_change_whose_answer_is_lost_runs_once(run):
     run(scenario())
 
 
+def test_the_log_says_once_that_the_cluster_does_not_answer(run, monkeypatch, caplog):
+    monkeypatch.setattr("quorate.files.fuse.cluster.SILENCE_SECONDS", 0)
+
+    async def scenario():
+        client = Client()
+        client.quorum.clear()
+        cluster = Cluster(AsyncFiles(client))
+        calls = asyncio.gather(*(cluster.run(op.GetRoot()) for _ in range(3)))
+        while not caplog.messages:
+            await asyncio.sleep(0)
+        client.quorum.set()
+        await calls
+
+    run(scenario())
+    assert caplog.messages == ["cluster-does-not-answer", "cluster-answers-again"]
+
+
 def test_a_lock_whose_answer_is_lost_is_not_taken_again_after_it_was_given_up(run):
     async def scenario():
         client, (_, _, lease, _) = await opened_volume()

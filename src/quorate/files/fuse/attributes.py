@@ -52,8 +52,11 @@ async def get_attributes(job: Job) -> bytes:
 
 
 async def set_attributes(job: Job) -> bytes:
+    wanted = _wanted(job)
     async with job.open_files.turn(job.inode):
-        file = (await job.change(_wanted(job))).after
+        file = (await job.change(wanted)).after
+        if wanted.size == 0:  # a file that is written anew lacks nothing
+            job.open_files.untold.pop(job.inode, None)
     # The kernel takes this mtime without checking its cached contents, and so would miss another mount's write.
     return wire.misleading_attributes(file)
 

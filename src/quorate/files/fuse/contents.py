@@ -127,11 +127,14 @@ async def allocate(job: Job) -> bytes:
 
 
 async def sync(job: Job) -> bytes:
-    """As in Linux, `fsync` tells of a failure once."""
+    """As in Linux, `fsync` tells of a failure once at each handle that was open then, or else at a later one."""
     handle = job.open_files[_HANDLE.unpack_from(job.request.body)[0]]
     await job.open_files.flush(job.inode)
-    if handle.failure and not job.is_abandoned:
-        failure, handle.failure = handle.failure, 0
+    if job.is_abandoned:
+        return b""
+    untold = job.open_files.untold.pop(job.inode, 0)
+    if failure := handle.failure or untold:
+        handle.failure = 0
         raise refusal(failure)
     return b""
 

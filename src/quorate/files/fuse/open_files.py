@@ -72,6 +72,9 @@ class OpenFiles:
         self.unwritten: Final[dict[int, int]] = {}
         """By inode: the bytes that programs have written and the cluster has not answered."""
         self.failed_bytes = 0
+        self.untold: Final[dict[int, int]] = {}
+        """By inode, the oldest first: the errno of a failed write that no `fsync` has told. It outlasts the handles, so
+        that `sync FILE` finds what a shell's `>` has ignored."""
         self.second_tries: Final = SecondTries()
         self._removing: set[asyncio.Task[None]] = set()
         self.waiters = 0
@@ -178,9 +181,15 @@ class OpenFiles:
         except OSError as error:
             log.warning("write-failed", extra={"fields": {"inode": file.inode, "reason": error.strerror}})
             self.failed_bytes += batch.size
-            for handle in file.handles:
-                handle.failure = error.errno or errno.EIO
+            self._keep_failure(file, error.errno or errno.EIO)
         file.cache.doubt()  # reads may go on from here, though the turn is not over
         self.unwritten[file.inode] -= batch.size
         if not self.unwritten[file.inode]:
             del self.unwritten[file.inode]
+
+    def _keep_failure(self, file: OpenFile, failure: int) -> None:
+        for handle in file.handles:
+            handle.failure = failure
+        self.untold[file.inode] = failure
+        if len(self.untold) > HANDLES_MAX:
+            del self.untold[next(iter(self.untold))]
