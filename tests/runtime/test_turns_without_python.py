@@ -320,6 +320,24 @@ def test_a_node_that_was_stopped_takes_no_turn_without_python_either(tmp_path: P
     assert seat.failures == []
 
 
+def test_a_waiting_client_makes_no_turn_need_python(tmp_path: Path) -> None:
+    seat = Seat(tmp_path, status_interval_ms=60_000, scrub_interval_ms=0)
+
+    async def script() -> None:
+        session, waiting = await seat.open_session(0), seat.clients[1]
+        question = Await(waiting.authenticator.client_id, 1, b"get", answer_digest(b"0"))
+        await taken_in(seat, 1, waiting.authenticator.seal_read(question))
+        turns, alone = seat.driver.turn_counts
+        for timestamp in range(1, 51):
+            seat.clients[0].say(seat.request(0, session, timestamp, b"add %d" % (timestamp // 50)))
+            await seat.answer(0, session, timestamp)
+        await eventually(lambda: waiting.heard(ReadReply))
+        assert seat.driver.turn_counts[1] - alone >= 0.95 * (seat.driver.turn_counts[0] - turns)
+
+    seat.play(script)
+    assert seat.failures == []
+
+
 def test_who_waits_for_another_answer_is_told_while_others_write(tmp_path: Path) -> None:
     seat = Seat(tmp_path)
 

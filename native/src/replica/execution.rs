@@ -405,14 +405,19 @@ impl Replica {
                 payload.data.extend_from_slice(&results.written);
             }
             payload.natural(own).data.push(if is_tentative { 0xc3 } else { 0xc2 });
-            let Some((_, to_client)) = self.client_keys(py, &request.client)? else {
-                let reason = ("REPLY", "the client's key is not usable", hex(&request.client[..4]));
-                self.python.objects.core.bind(py).call_method1("refuse", reason)?;
-                continue;
-            };
-            let frame = wire::seal_for_one(&payload.data, to_client);
-            self.effects.push(Effect::Reply(request.client, frame.into()));
+            self.reply(py, &request.client, &payload.data)?;
         }
+        Ok(())
+    }
+
+    /// `Core.reply`.
+    pub fn reply(&mut self, py: Python<'_>, client: &Digest, payload: &[u8]) -> PyResult<()> {
+        let Some((_, to_client)) = self.client_keys(py, client)? else {
+            let reason = ("REPLY", "the client's key is not usable", hex(&client[..4]));
+            return self.python.objects.core.bind(py).call_method1("refuse", reason).map(|_| ());
+        };
+        let frame = wire::seal_for_one(payload, to_client);
+        self.effects.push(Effect::Reply(*client, frame.into()));
         Ok(())
     }
 

@@ -9,6 +9,7 @@
 mod agreement;
 mod allowance;
 mod attempts;
+mod awaits;
 mod batch;
 mod effects;
 mod execution;

@@ -81,10 +81,15 @@ impl Replica {
         Ok(true)
     }
 
+    /// `reads.room`.
+    pub fn room_of_read(&self) -> usize {
+        READ_BYTES_MAX.min(self.python.settings.reply_bytes_max)
+    }
+
     /// The READ-REPLYs to all that wait, by client. None: these are too many for one turn, or Python has to answer one.
     fn answers(&self, py: Python<'_>) -> PyResult<Option<Vec<(Digest, Vec<u8>)>>> {
         let Some(commands) = &self.python.objects.commands else { return Ok(None) };
-        let mut room = READ_BYTES_MAX.min(self.python.settings.reply_bytes_max);
+        let mut room = self.room_of_read();
         let mut operations = 0;
         let mut replies = Vec::with_capacity(self.state.reads.len());
         for waiting in in_turn(&self.state.reads) {

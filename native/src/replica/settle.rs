@@ -3,7 +3,7 @@
 use pyo3::prelude::*;
 
 use super::{Replica, Stop, Turn};
-use crate::python::{dict, get, number};
+use crate::python::{get, number};
 
 const STUCK_ROUNDS_MAX: i64 = 5;
 /// See `checkpoints.present_pace`.
@@ -51,9 +51,7 @@ impl Replica {
         if !self.settle_reads(py)? {
             self.ask(py, |known| &known.settle_reads)?;
         }
-        if self.awaits_due(py)?.is_some_and(|due| self.state.now >= due) {
-            self.ask(py, |known| &known.settle_awaits)?;
-        }
+        self.settle_awaits(py)?;
         if !self.has_nothing_to_repeat() {
             self.ask(py, |known| &known.settle_retransmission)?;
         }
@@ -96,17 +94,6 @@ impl Replica {
 
     pub fn tick_rests_until(&self, py: Python<'_>) -> PyResult<i64> {
         Ok(number!(self.python.objects.guard.bind(py), tick_rests_until))
-    }
-
-    /// When answers for which clients wait are compared with the present state; None: there is nothing to compare.
-    fn awaits_due(&self, py: Python<'_>) -> PyResult<Option<i64>> {
-        if self.state.awaits == 0 {
-            return Ok(None);
-        }
-        let awaits = self.python.objects.awaits.bind(py);
-        let is_behind =
-            number!(awaits, _compared_at) != self.state.changed_at as i64 || !dict!(awaits, _to_compare).is_empty();
-        Ok(if is_behind { Some(number!(awaits, due).max(self.state.now)) } else { None })
     }
 
     /// `replica.reconsider_parked`.
