@@ -36,6 +36,8 @@ SECONDS_MAX: Final = 10**10
 LEASE_SECONDS: Final = 30.0
 _RENEWALS: Final = 3
 """How often a lease is renewed within its length. So one renewal may fail."""
+_LATE_GRANTS_MAX: Final = 3
+"""So often a block asks for a lease, if the answer takes longer than the lease lasts."""
 _LOOK_AGAIN_SECONDS: Final = 1.0
 """Formats 1 and 2 have no timers, so no watch hears that a time is up. A client that waits tries again this often."""
 _BLOCKS: Final = "__quorate_blocks__"
@@ -367,10 +369,16 @@ class Held:
     def _acquire(self) -> Steps[None]:
         if self.token:
             raise RuntimeError("what `hold` returns serves one block: call `hold` again")
-        grant, sent = yield from _tries(self._opened, "acquire", self._seconds, self._wait)
-        if grant is None:
-            raise WatchTimeout(f"{self._opened!r} did not become free in time; `hold(wait=...)` says how long to wait")
-        self.token, self.until, self._sure_until = grant.token, grant.until, sent + self._seconds
+        for _ in range(_LATE_GRANTS_MAX):
+            grant, sent = yield from _tries(self._opened, "acquire", self._seconds, self._wait)
+            if grant is None:
+                remedy = "`hold(wait=...)` says how long to wait"
+                raise WatchTimeout(f"{self._opened!r} did not become free in time; {remedy}")
+            if _now(self._cluster) < sent + self._seconds:
+                self.token, self.until, self._sure_until = grant.token, grant.until, sent + self._seconds
+                return
+            yield from self._give_back(grant)  # somebody else may be inside by now
+        raise LeaseLost(f"each lease on {self._opened!r} had ended when its answer came: hold it for longer")
 
     def _give_back(self, grant: Any) -> Steps[None]:
         if grant is not None:

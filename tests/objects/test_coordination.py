@@ -1,6 +1,7 @@
 """The ready-made classes in time: timers, waiting, `with` blocks, and workers that die."""
 
 import asyncio
+from contextlib import suppress
 from datetime import timedelta
 from random import Random
 from types import SimpleNamespace
@@ -298,3 +299,20 @@ def test_generators_that_share_a_semaphore_release_their_own_permits():
         assert [bool(semaphore.renew(one.token, 30)) for one in (first, second)] == [False, True]
         next(blocks[1], None)
         assert semaphore.available() == 2
+
+
+@pytest.mark.parametrize("cls", LEASED)
+@pytest.mark.parametrize("late", [1, 100])
+def test_no_block_begins_with_a_lease_that_has_ended(cluster, monkeypatch, cls, late):
+    ask, delays = cluster.ask, [3] * late
+
+    def slowly(*arguments):
+        answer = ask(*arguments)
+        cluster.advance(delays.pop() if delays else 0)
+        return answer
+
+    monkeypatch.setattr(cluster, "ask", slowly)
+    entered = []
+    with suppress(quorate.LeaseLost), cluster.open(cls, "a").hold(2) as held:
+        entered.append(held.until > cluster.now)
+    assert entered == ([True] if late == 1 else [])
