@@ -226,6 +226,8 @@ def test_a_helper_that_changes_its_default_argument_is_found(helper, count):
         ("id: str = field(default_factory=lambda: uuid.uuid4().hex)", "'a'"),
         ("at: float = Field(default_factory=helper)", "at=1"),
         ("at: float = attrs.field(factory=moment.now)", "1"),
+        ("id: str = attrs.Factory(uuid.uuid4)", "'a'"),
+        ("at: moment = moment.now()", "1"),
         ("def __post_init__(self): self.at = time.time()", None),
     ],
 )
@@ -233,6 +235,24 @@ def test_what_a_constructor_draws_or_reads_is_found(member, given):
     classes = f"@dataclass\nclass Order:\n    n: int\n    {member}\n@replicated\nclass A:\n    def go(self): "
     assert len(examine(f"{HEAD}\n{classes}Order(1)")) == 1
     assert given is None or not examine(f"{HEAD}\n{classes}Order(1, {given})")
+
+
+@pytest.mark.parametrize(
+    ("top", "member", "count"),
+    [
+        ("import time", "at: float = time.time()", 1),
+        ("import time\nBEGAN = time.time()", "def go(self): return BEGAN", 1),
+        ("import time\nBEGAN = time.time()", "def go(self): return 1", 0),
+        ("import os\nFEE: int = int(os.environ['FEE'])\nALL = [FEE]", "fees: list = ALL", 1),
+        ("from datetime import *", "def go(self): return datetime.now()", 1),
+        ("from datetime import *", "def go(self): return datetime(2030, 1, 1, tzinfo=UTC) + timedelta(1)", 0),
+        ("from datetime import *", "def go(self): return time(12)", 0),
+        ("from uuid import *", "def go(self): return uuid4()", 1),
+        ("from random import *", "def go(self): return choice([1, 2])", 1),
+    ],
+)
+def test_what_is_computed_or_imported_at_the_top_is_followed(top, member, count):
+    assert len(examine(f"import quorate\n{top}\n@quorate.replicated\nclass A:\n    {member}")) == count
 
 
 @pytest.mark.parametrize("answer", [b"a", b"'", b"'\""])

@@ -1,8 +1,8 @@
 """Find what could make replicas come to different results, by reading the source of a service with replicated classes.
 
-Only methods of replicated classes and of their bases are read, and the service's functions that they call, in whichever
-of its files. What is found differs from machine to machine, from process to process, or from one restart to the next.
-What is not found may still differ: the second half of `quorate check` runs the methods.
+Only methods and defaults of replicated classes and of their bases are read, and the service's functions and variables
+that they use, in whichever of its files. What is found differs from machine to machine, from process to process, or
+from one restart to the next. What is not found may still differ: the second half of `quorate check` runs the methods.
 """
 
 from __future__ import annotations
@@ -103,6 +103,9 @@ def _examine_class(module: Outline, cls: ast.ClassDef) -> Iterator[Finding]:
         for node in known.body:
             if isinstance(node, ast.AnnAssign) and isinstance(node.target, ast.Name):
                 fields.setdefault(node.target.id, ast.unparse(node.annotation))
+                for default in _default_of(known, node):
+                    titles[default] = default.name
+                    waiting.append((home, default))
             elif isinstance(node, Function):
                 titles[node] = f"{known.name}.{node.name}"
                 waiting.append((home, node))
@@ -197,7 +200,10 @@ class _Reader:
     def _of_name(self, node: ast.Attribute | ast.Name) -> Iterator[tuple[str, str]]:
         if _equals_only_itself(self._record_class_of(node)):
             yield f"uses {ast.unparse(node)}, which equals only itself, {_A_COPY}", "take `eq=False` from its class"
-        if self._is_local(node) or self._definition_of(node) is not None:
+        match definition := self._definition_of(node):
+            case (home, ast.Assign(value=value) | ast.AnnAssign(value=ast.expr() as value)):
+                self.called.append((home, _as_function(value, ast.unparse(node).rpartition(".")[2])))
+        if self._is_local(node) or definition is not None:
             return
         name = self._module.name_of(node)
         parts = name.split(".")
@@ -282,17 +288,25 @@ def _run_by_constructor(module: Outline, cls: ast.ClassDef, call: ast.Call) -> I
     fields = {ast.unparse(node.target): (home, node) for home, node in members if isinstance(node, ast.AnnAssign)}
     given = {*list(fields)[: len(call.args)], *(one.arg for one in call.keywords)}
     for name, (home, node) in fields.items():
-        options = node.value.keywords if name not in given and isinstance(node.value, ast.Call) else []
-        for factory in (one.value for one in options if one.arg in ("default_factory", "factory")):
-            yield home, _as_function(factory, f"the default of {cls.name}.{name}")
+        yield from ((home, default) for default in _default_of(cls, node) if name not in given)
+
+
+def _default_of(cls: ast.ClassDef, field: ast.AnnAssign) -> list[Function]:
+    """What gives a field its default, if anything."""
+    name = f"the default of {cls.name}.{ast.unparse(field.target)}"
+    return [] if field.value is None else [_as_function(field.value, name)]
 
 
 @lru_cache(maxsize=1024)  # each is read once, by its identity
-def _as_function(factory: ast.expr, name: str) -> Function:
+def _as_function(value: ast.expr, name: str) -> Function:
+    """A function that computes a value. If that is a `field(...)` with a factory, it calls the factory."""
+    if isinstance(value, ast.Call):
+        factories = [one.value for one in value.keywords if one.arg in ("default_factory", "factory")]
+        factories += value.args[:1] if ast.unparse(value.func).endswith("Factory") else []
+        value = ast.copy_location(ast.Call(factories[0], [], []), factories[0]) if factories else value
     function = ast.parse("def _(): pass").body[0]
     assert isinstance(function, ast.FunctionDef)
-    function.name, function.lineno = name, factory.lineno
-    function.body = [ast.copy_location(ast.Expr(ast.copy_location(ast.Call(factory, [], []), factory)), factory)]
+    function.name, function.lineno, function.body = name, value.lineno, [ast.copy_location(ast.Expr(value), value)]
     return function
 
 

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator
+import sys
+from collections.abc import Collection, Iterator
+from contextlib import suppress
 from functools import lru_cache
+from importlib import import_module
 from typing import Final
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
@@ -110,7 +113,8 @@ class Outline:
         for other in [self._modules[one] for one in self._starred if one in self._modules and one not in seen]:
             if name in other._defined or other._meaning(name, seen):
                 return f"{other._name}.{name}"
-        return None
+        libraries = (one for one in reversed(self._starred) if one not in self._modules)
+        return next((f"{one}.{name}" for one in libraries if name in _exports_of(one)), None)
 
     def _follow(self, dotted: str) -> str:
         """Where a name comes from that files of the service pass on."""
@@ -121,6 +125,14 @@ class Outline:
             if module in self._modules:
                 dotted = self._modules[module]._meaning(name, set()) or dotted
         return dotted
+
+
+def _exports_of(module: str) -> Collection[str]:
+    """What `from module import *` brings, if the module is of the standard library."""
+    with suppress(ImportError):
+        names = vars(import_module(module)) if module in sys.stdlib_module_names else {}
+        return names.get("__all__", names)  # type: ignore[no-any-return]
+    return ()
 
 
 def _constants_or_method(statement: ast.stmt) -> set[str]:
