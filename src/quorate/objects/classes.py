@@ -58,7 +58,7 @@ from quorate.objects.module_values import ModuleValues
 from quorate.objects.outline import module_in
 from quorate.objects.records import annotations_of, class_variables_of, maker_of
 from quorate.objects.scopes import OpenScope, classes_in
-from quorate.objects.surroundings import is_of_older_format, pretend
+from quorate.objects.surroundings import is_of_older_format, needs_surroundings, pretend
 
 _Class = TypeVar("_Class")
 _Function = TypeVar("_Function", bound=Callable[..., Any])
@@ -194,6 +194,12 @@ class Kind:
         return {name: _default_of(self.cls, name) for name in self.fields}
 
     @cached_property
+    def varying(self) -> list[str]:
+        """The fields whose defaults differ from call to call, as `quorate.now` does. Nobody may see one unless it is
+        stored."""
+        return [name for name, make in self.defaults.items() if needs_surroundings(make)]
+
+    @cached_property
     def hints(self) -> dict[str, Any]:
         """The annotations of its fields."""
         hints = get_type_hints(self.cls, include_extras=True)
@@ -258,9 +264,9 @@ class Kind:
         return digests_with_helpers(self.cls, self.upgrades, self.sources)
 
     @cached_property
-    def used_by_migrations(self) -> set[str]:
-        """The functions of Quorate that its `upgrades` name."""
-        return {name for function in self.upgrades.values() for name in names_of_quorate(function)}
+    def used_by_migrations(self) -> dict[str, set[str]]:
+        """The functions of Quorate that each of its `upgrades` names."""
+        return {target: names_of_quorate(function) for target, function in self.upgrades.items()}
 
     @cached_property
     def upgrades_without_result(self) -> set[str]:
@@ -348,6 +354,7 @@ class Kind:
             except TypeError as error:
                 text = error.at(f"{self.cls.__name__}.{name}") if isinstance(error, Misfit) else error
                 raise TypeError(f"the default of {self.cls.__name__}.{name} cannot be stored: {text}") from None
+        _ = self.varying
 
     def _classes_that_it_may_dump(self) -> list[type]:
         """The classes of its own modules, if these dump a pydantic model: a method may make one that no annotation

@@ -7,11 +7,13 @@ has stored. So an upgrade may add, change or remove a descriptor.
 
 from __future__ import annotations
 
+import inspect
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
 from datetime import datetime, time
 from decimal import Decimal
-from typing import Any
+from typing import Any, NamedTuple
 
 from quorate.objects.records import fields_of
 
@@ -72,3 +74,26 @@ def assign(instance: Any, name: str, value: Any) -> None:
     is_no_value = isinstance(value, property)  # a dataclass takes a property for a default
     if is_no_value or not shows(instance, name, value, _is_equal):
         raise TypeError
+
+
+@contextmanager
+def unreadable(cls: type, name: str, reason: str) -> Iterator[None]:
+    """Make reading a field raise TypeError at each instance that lacks it."""
+    member, is_inherited = inspect.getattr_static(cls, name), name not in vars(cls)
+    setattr(cls, name, _Unreadable(reason, getattr(cls, name)))
+    try:
+        yield
+    finally:
+        delattr(cls, name) if is_inherited else setattr(cls, name, member)
+
+
+class _Unreadable(NamedTuple):
+    """A descriptor. Python asks it only while the instance has no attribute of its name."""
+
+    reason: str
+    default: Any
+
+    def __get__(self, instance: object, cls: type) -> Any:
+        if instance is None:
+            return self.default
+        raise TypeError(self.reason)

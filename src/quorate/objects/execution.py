@@ -7,7 +7,8 @@ raises changes nothing, and what a method keeps elsewhere is no part of the stat
 from __future__ import annotations
 
 import inspect
-from contextlib import suppress
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
@@ -15,15 +16,16 @@ from quorate.core.ports import Context
 from quorate.objects import calls, codec, timers
 from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
+from quorate.objects.descriptors import unreadable
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.hints import ANY
 from quorate.objects.methods import Method
 from quorate.objects.migrations import ONLY_IN_METHODS
 from quorate.objects.names import Names
 from quorate.objects.outdated import as_one_call, fail_call, mark_outdated
-from quorate.objects.rows import ChangedRows, next_number
+from quorate.objects.rows import ChangedRows, Rows, next_number
 from quorate.objects.served import Served
-from quorate.objects.stored import Loaded, StoredClass
+from quorate.objects.stored import Fields, Loaded, StoredClass, shapes_in
 from quorate.objects.timers import Timer, arguments_of, method_named
 from quorate.objects.upgrade import migrate
 
@@ -36,7 +38,13 @@ _NOT_BY_ITS_NAME: Final = (
     "a timer calls a method under its own name, as in `quorate.call_later(5, self._close)`: not by an alias, and not "
     "one with two leading underscores"
 )
+_NOT_MADE: Final = (
+    "{kind} {name!r} does not exist yet, and `{field}` gets its value when it is created: first call a method "
+    "without `@quorate.reads`"
+)
 _DUE_MAX: Final = 1 << 62
+
+_Step = Callable[[StoredClass, Rows, bytes, bytes], bytes]
 
 
 class Service(Protocol):
@@ -76,6 +84,12 @@ def method_of(served: Served, call: Call) -> tuple[StoredClass, Method]:
     return stored, method
 
 
+def _with_defaults(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
+    """Store an object with the fields that its class has gained. Returns its row."""
+    rows.put(key, row := stored.load(rows, key, row).stored_alone())
+    return row
+
+
 class Execution:
     """Runs the calls of one operation, whose changes go into *rows*. It is a `surroundings.Host`."""
 
@@ -86,6 +100,8 @@ class Execution:
         """How many changes the rows would have if the method had made none."""
         self._is_migrating = False
         self._timer_arguments: list[dict[str, Any]] = []
+        self._hidden: ExitStack | None = None
+        """While a method runs that only reads: the fields that it may not look at."""
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
@@ -148,13 +164,16 @@ class Execution:
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
         self._used, self._changes, self._timer_arguments = {}, self._rows.changes, []
-        target = self._use(stored, name, is_stored=not method.only_reads)
+        self._hidden = ExitStack() if method.only_reads else None
         try:
+            target = self._use(stored, name, is_stored=not method.only_reads)
             result = method.write_result(method.run(target, bound), write)
         except Exception:
             self._refuse_changed_module_values(stored, None)
             raise
         finally:
+            if self._hidden is not None:
+                self._hidden.close()
             if len(self._used) > 1:
                 self._note_assignments()
         if method.only_reads:
@@ -188,24 +207,40 @@ class Execution:
         key, rows = stored.key_of(name), self._rows
         if key not in self._used:
             row = rows.get(key)
-            loaded = stored.load(rows, key, None) if row is None else self._up_to_date(stored, key, row)
+            loaded = self._new(stored, name) if row is None else self._up_to_date(stored, key, row)
             for field in stored.kind.tokens if row is None else ():
                 loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0
             self._used[key] = _Used(name, loaded, row is None, None if is_stored else loaded.row(is_stored=False))
         return self._used[key].loaded.instance
 
+    def _new(self, stored: StoredClass, name: str) -> Loaded:
+        """A read creates no object, as its client may have no right to. So it must not see a default that varies."""
+        key, varying = stored.key_of(name), stored.kind.varying
+        if self._hidden is None or not varying:
+            return stored.load(self._rows, key, None)
+        loaded = stored.assemble(self._rows, key, Fields(dict.fromkeys(varying), {}, {}))
+        for field in varying:
+            del loaded.instance.__dict__[field]
+            reason = _NOT_MADE.format(kind=stored.kind.cls.__name__, name=name, field=field)
+            self._hidden.enter_context(unreadable(stored.kind.cls, field, reason))
+        return loaded
+
     def _up_to_date(self, stored: StoredClass, key: bytes, row: bytes) -> Loaded:
         try:
-            return stored.load(self._rows, key, self._migrate(stored, key, row) if stored.missed_by(row) else row)
+            if stored.missed_by(row):
+                row = self._migrate(migrate, stored, key, row)
+            if stored.kind.varying and not shapes_in(row).keys() >= set(stored.kind.varying):
+                row = self._migrate(_with_defaults, stored, key, row)
+            return stored.load(self._rows, key, row)
         except Exception as error:
             fail_call(error)
             raise
 
-    def _migrate(self, stored: StoredClass, key: bytes, row: bytes) -> bytes:
+    def _migrate(self, step: _Step, stored: StoredClass, key: bytes, row: bytes) -> bytes:
         _ = self._context.sequence_number  # a query has none, and is ordered instead: a migration runs once
         rows, self._is_migrating = ChangedRows(self._rows), True
         try:
-            row = migrate(stored, rows, key, row)
+            row = step(stored, rows, key, row)
         finally:
             self._is_migrating = False
         rows.pass_on()
@@ -240,7 +275,10 @@ class Execution:
             codec.write(self._timer_arguments, None, owners, "the arguments of a timer")
 
     def _fields(self, stored: StoredClass, name: str, has_types: bool) -> Any:
-        self._used = {}
+        self._used, self._hidden = {}, None
+        varying = [field for field in stored.kind.varying if field not in stored.kind.containers]
+        if varying and self._rows.get(stored.key_of(name)) is None:
+            raise TypeError(_NOT_MADE.format(kind=stored.kind.cls.__name__, name=name, field=varying[0]))
         own = self._use(stored, name).__dict__
         fields = {name: own[name] for name in stored.kind.fields if name not in stored.kind.containers}
         return fields if has_types else in_format_2(stored.kind).write(fields)
@@ -267,7 +305,7 @@ class Execution:
         stored = self._served.of_class(cls)
         is_first_use = stored.key_of(name) not in self._used
         instance, used = self._use(stored, name), self._used[stored.key_of(name)]
-        if is_first_use and used.is_new:
+        if is_first_use and used.is_new and not stored.kind.varying:
             used.is_unassigned = True
             unassigned.add(id(instance))
         return instance

@@ -7,7 +7,7 @@ happens when it is used next, which keeps an upgrade quick at any size.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from enum import Enum
 from typing import Any, Final
@@ -30,6 +30,7 @@ CATALOGUE: Final = b"\0classes"
 """The key of its row."""
 ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers, nor `name_of`: do that in an ordinary method"
 _FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call", "name_of"})
+_FUNCTIONS_OF_CALLS: Final = frozenset({"now", "random", "caller"})
 _VERSIONS_MAX: Final = 100
 """A migration remembers so many of its versions. Whoever goes back to an older one has to name the migration."""
 _UNCLEAR: Final = (
@@ -156,11 +157,19 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
         objections += _note_containers(history, kind, is_of_format_2)
         for target, chain in kind.chains.items():
             history.inherited[target] = sorted({*history.inherited.get(target, ()), *(link.name for link in chain)})
-        if kind.used_by_migrations & _FUNCTIONS_OF_METHODS:  # a use that is hidden from this raises when it runs
-            objections.append(f"{kind.cls.__name__}: {ONLY_IN_METHODS}")
+        objections += _forbidden_uses(kind)
         for name, method in kind.methods.items():
             history.signatures[name] = _with_signature(list(method.types), history.signatures.get(name, []))
     return new, objections + misplaced(own)
+
+
+def _forbidden_uses(kind: Kind) -> Iterator[str]:
+    """A use that is hidden from this raises when it runs."""
+    if any(used & _FUNCTIONS_OF_METHODS for used in kind.used_by_migrations.values()):
+        yield f"{kind.cls.__name__}: {ONLY_IN_METHODS}"
+    for target, used in kind.used_by_migrations.items():
+        for name in sorted(used & _FUNCTIONS_OF_CALLS) if target else ():
+            yield f"{_title_of(kind, target)} cannot use `quorate.{name}()`, as it runs at each read: use a constant"
 
 
 def _with_signature(names: list[str], earlier: list[list[str]]) -> list[list[str]]:

@@ -107,6 +107,20 @@ def is_of_older_format() -> bool:
     return _present is not None and _present.context.state_format < 3
 
 
+def needs_surroundings(make: Callable[[], object]) -> bool:
+    """Whether a function asks for the time, for random numbers or the like. It is called to find that out."""
+    before = surround(None)
+    try:
+        make()
+    except RuntimeError as error:
+        if type(error) is not RuntimeError:  # a RecursionError says nothing about the function
+            raise
+        return True
+    finally:
+        surround(before)
+    return False
+
+
 def _ask(name: str) -> Surroundings:
     if _present is None:
         raise RuntimeError(

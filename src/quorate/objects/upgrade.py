@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import inspect
 from collections import deque
-from collections.abc import Callable, Collection, Iterator, Set
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Collection, Set
+from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from quorate.nesting import call_nested
 from quorate.objects import codec
 from quorate.objects.classes import Kind
 from quorate.objects.containers.base import Container
+from quorate.objects.descriptors import unreadable
 from quorate.objects.hints import Misfit
 from quorate.objects.instances import UnknownRecord
 from quorate.objects.methods import finish
@@ -131,7 +132,9 @@ def _left_alone_by(
     immutable = {name: own.pop(name) for name in names if name not in mutable}
     with ExitStack() as each:
         for name in immutable.keys() & misfits:
-            each.enter_context(_unreadable(type(instance), name))
+            # A migration would take the default for the stored value.
+            reason = f'the stored value of `{name}` does not fit its annotation: read `old["{name}"]`'
+            each.enter_context(unreadable(type(instance), name, reason))
         old.looked_at.clear()
         run()
     alone = [name for name in immutable if name not in own]
@@ -139,29 +142,6 @@ def _left_alone_by(
     unseen = set(misfits) - old.looked_at
     kept = (name for name, one in mutable.items() if own.get(name) is one)
     return alone + [name for name in kept if name in unseen or codec.write(own[name]) == written[name]]
-
-
-@contextmanager
-def _unreadable(cls: type, name: str) -> Iterator[None]:
-    """Make reading a field raise until it is set, or a migration would take its default for the stored value."""
-    member, is_inherited = inspect.getattr_static(cls, name), name not in vars(cls)
-    setattr(cls, name, _Unreadable(name, getattr(cls, name)))
-    try:
-        yield
-    finally:
-        delattr(cls, name) if is_inherited else setattr(cls, name, member)
-
-
-class _Unreadable(NamedTuple):
-    """A descriptor. Python asks it only while the instance has no attribute of its name."""
-
-    name: str
-    default: Any
-
-    def __get__(self, instance: object, cls: type) -> Any:
-        if instance is None:
-            return self.default
-        raise TypeError(f'the stored value of `{self.name}` does not fit its annotation: read `old["{self.name}"]`')
 
 
 class _Twins:
