@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import errno
 import json
+import os
 import sys
 from collections.abc import Callable
+from types import FunctionType
 
 import pytest
 
 from core.group import Group
 from quorate.config import Settings
-from quorate.core.guard import NoAttempts
+from quorate.core.guard import FULL, NoAttempts
 from quorate.core.ports import Context
 from quorate.core.state import Mode
 from quorate.errors import NotReady
@@ -130,14 +132,54 @@ def test_a_query_that_raises_or_is_no_bytes_is_not_answered_at_once() -> None:
 # ------------------------------------------------------------------------------------------------ GUARD-2
 
 
-@pytest.mark.parametrize("error", [MemoryError(), OSError(errno.ENOSPC, "No space left on device"), NotReady("a file")])
-def test_guard_2_one_replicas_own_trouble_is_no_result(error: Exception) -> None:
+def fail(error: Exception) -> None:
+    raise error
+
+
+def write_to_full_disk() -> None:
+    with open("/dev/full", "wb", buffering=0) as full:
+        full.write(b"x")
+
+
+def translate_full_disk() -> None:
+    try:
+        write_to_full_disk()
+    except OSError:
+        raise OSError(errno.ENOSPC, "the index cannot grow") from None
+
+
+def fail_in_library() -> None:
+    FunctionType(fail.__code__, {"__name__": "library"})(OSError(errno.ENOSPC, "no room"))
+
+
+@pytest.mark.parametrize("number", sorted(FULL))
+def test_guard_1_an_os_error_that_the_service_makes_up_stops_nobody(number: int) -> None:
+    group = Group(settings=SETTINGS)
+    client = Asking(group)
+    error = OSError(number, os.strerror(number))
+    change(
+        group, "execute", lambda former, operation, context: former(operation, context) if operation else fail(error)
+    )
+
+    assert client.ask(b"", b"add 2") == {(None, b"2")}
+    assert troubles(group) == [None] * 4
+
+
+@pytest.mark.parametrize(
+    ("kind", "act"),
+    [
+        (MemoryError, lambda: fail(MemoryError())),
+        (NotReady, lambda: fail(NotReady("a file"))),
+        *((OSError, act) for act in (write_to_full_disk, translate_full_disk, fail_in_library)),
+    ],
+)
+def test_guard_2_one_replicas_own_trouble_is_no_result(kind: type[Exception], act: Callable[[], None]) -> None:
     """It fails in the middle of a batch: what it did before is undone, and done once when there is memory again."""
     is_short = [True]
 
     def execute(former: Callable[..., bytes], operation: bytes, context: Context) -> bytes:
         if operation == b"add 5" and is_short[0]:
-            raise error
+            act()
         return former(operation, context)
 
     group = Group(settings=SETTINGS)
@@ -150,8 +192,8 @@ def test_guard_2_one_replicas_own_trouble_is_no_result(error: Exception) -> None
     assert executed(group)[3] == 2
     trouble = troubles(group)[3]
     assert trouble is not None
-    assert type(error).__name__ in trouble
-    assert ("quorate skip" in trouble) != isinstance(error, NotReady)
+    assert kind.__name__ in trouble
+    assert ("quorate skip" in trouble) != (kind is NotReady)
     is_short[0] = False
     group.advance(2000)
 

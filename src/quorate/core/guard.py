@@ -7,7 +7,7 @@ GUARD-1  If `execute`, `tick`, `next_deadline` or `only_reads` raises, it does s
 GUARD-2  Too little memory, a full disk and a missing file of the service are the trouble of one replica, whatever
          the operation. They must not
          change any result. The replica goes back to the state before the batch and tries again, after 1 s, 2 s, 4 s
-         ... 60 s.
+         ... 60 s. An OSError that the service makes up itself, as for a quota, comes under GUARD-1.
 GUARD-3  If the service cannot give the digest of a checkpoint, the checkpoint is not taken, and nothing is executed
          beyond the next one. All replicas with this service stop at the same number. Nothing is lost, and a mended
          service goes on from there.
@@ -25,6 +25,7 @@ GUARD-7  If the service's `fetch` fails, this replica has nothing to give to oth
 from __future__ import annotations
 
 import errno
+from dis import opmap
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from quorate.core.ports import Context
@@ -163,8 +164,22 @@ def _foresee(core: Core) -> None:
 
 def raise_own_trouble(error: Exception) -> None:
     """GUARD-2: raise OwnTrouble if this error may be this replica's alone."""
-    if isinstance(error, MemoryError | NotReady) or (isinstance(error, OSError) and error.errno in FULL):
+    is_full = isinstance(error, OSError) and error.errno in FULL and not _is_made_up(error)
+    if is_full or isinstance(error, MemoryError | NotReady):
         raise OwnTrouble(f"{type(error).__name__}: {error}".removesuffix(": ")) from error
+
+
+def _is_made_up(error: OSError) -> bool:
+    """Whether it comes from a `raise` in the service's own package, and not from the system or from a library."""
+    packages, last, traceback = [], None, error.__traceback__
+    while traceback is not None:
+        packages.append(str(traceback.tb_frame.f_globals.get("__name__")).partition(".")[0])
+        last, traceback = traceback, traceback.tb_next
+    own = next((package for package in packages if package != "quorate"), None)
+    cause = error.__cause__ or error.__context__  # the service may pass a library's error on in other words
+    if last is None or packages[-1] != own or not isinstance(cause, LookupError | ValueError | None):
+        return False
+    return last.tb_frame.f_code.co_code[last.tb_lasti] == opmap["RAISE_VARARGS"]
 
 
 def tick(core: Core, context: Context) -> None:
