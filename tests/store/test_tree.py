@@ -4,6 +4,7 @@ import errno
 import os
 from contextlib import closing, suppress
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -170,6 +171,13 @@ def test_a_full_disk_delays_a_checkpoint_and_changes_no_result(tmp_path, monkeyp
         assert (raised.value.errno, store.read_block(7)) == (errno.ENOSPC, model[7])
         engine._database.set_mapsize(1 << 30)
         assert store.tree.write_checkpoint(1) == digest_of(model)
+
+
+@pytest.mark.parametrize(("free", "number"), [(0, errno.ENOSPC), (4096, errno.EIO)])
+def test_a_short_write_to_a_full_disk_is_named_so(tmp_path, monkeypatch, free, number):
+    monkeypatch.setattr(lmdb_engine, "disk_usage", lambda _: SimpleNamespace(free=free))
+    with closing(LmdbEngine(tmp_path)) as engine:
+        assert engine._translated(SimpleNamespace(code=errno.EIO)).errno == number
 
 
 def test_a_service_cannot_turn_damage_into_a_result_or_miss_a_tick():

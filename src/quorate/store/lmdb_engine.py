@@ -6,6 +6,7 @@ import errno
 import os
 from itertools import islice
 from pathlib import Path
+from shutil import disk_usage
 from typing import Final
 
 import lmdb
@@ -114,6 +115,8 @@ class LmdbEngine:
             return OSError(errno.EIO, "a write has failed; restart the replica", os.fspath(self.path))
         else:
             code = getattr(error, "code", 0)
+        if code == errno.EIO and not disk_usage(self.path).free:  # LMDB's word for a short write
+            code = errno.ENOSPC
         if code > 0:
             return OSError(code, os.strerror(code), os.fspath(self.path))
         return Unreadable(f"{self.path}: {str(error).removeprefix(f'{self.path}: ')}")
