@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 from pathlib import Path
 
 import pytest
@@ -68,6 +70,27 @@ def test_renewal_makes_new_certificates_and_keeps_whom_members_believe(secured: 
     assert not set(certificates) & set(member_files(secured, CERTIFICATE_FILE))
     assert member_files(secured, AUTHORITY_FILE) == authorities
     assert f"Copy {CERTIFICATE_FILE} of each folder over the old one" in result.stdout
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+def test_renewal_by_root_leaves_each_certificate_to_its_owner(secured: ClusterFolder) -> None:
+    os.chown(secured.client() / CERTIFICATE_FILE, 65534, 65534)
+
+    assert quorate("init", str(secured.path), "--renew-certificates").exit_code == 0
+
+    assert (secured.client() / CERTIFICATE_FILE).stat()[4:6] == (65534, 65534)
+
+
+def test_a_folder_that_the_user_may_not_enter_is_named(secured: ClusterFolder, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(path: Path) -> bool:
+        raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "exists", refuse)  # root may enter any folder
+        result = quorate("files", "ls", str(secured.client()))
+
+    assert result.exit_code == 2
+    assert f"{secured.client()}/cluster.toml: Permission denied; run the command as its owner" in result.stderr
 
 
 def test_renewal_includes_added_clients(secured: ClusterFolder, tmp_path: Path) -> None:

@@ -38,6 +38,9 @@ def replace_file(path: Path, text: str, mode: int) -> None:
     replacement = path.with_name(f"{path.name}.new")
     replacement.unlink(missing_ok=True)
     write_new(replacement, text, mode)
+    with suppress(FileNotFoundError, PermissionError):  # root must not lock the owner out
+        old = path.lstat()
+        os.lchown(replacement, old.st_uid, old.st_gid)
     replacement.replace(path)
     sync_folder(path.parent)
 

@@ -131,6 +131,11 @@ class LazyGroup(click.Group):
         except QuorateError as error:
             kind = BadInput if isinstance(error, ConfigurationError) else Failure
             raise kind(printable(str(error))) from error
+        except PermissionError as error:
+            if error.filename is None:
+                raise
+            remedy = "run the command as its owner, or give this user access"
+            raise BadInput(printable(f"{os.fsdecode(error.filename)}: {error.strerror}; {remedy}")) from error
 
 
 @click.group(cls=LazyGroup, context_settings={"help_option_names": ["-h", "--help"]})
