@@ -228,6 +228,9 @@ def test_a_helper_that_changes_its_default_argument_is_found(helper, count):
         ("at: float = attrs.field(factory=moment.now)", "1"),
         ("id: str = attrs.Factory(uuid.uuid4)", "'a'"),
         ("at: moment = moment.now()", "1"),
+        ("at: Annotated[float, Field(default_factory=time.time)]", "1"),
+        ("@model_validator(mode='after')\n    def stamp(self): self.at = time.time()", None),
+        ("@at.default\n    def stamp(self): return time.time()", None),
         ("def __post_init__(self): self.at = time.time()", None),
     ],
 )
@@ -235,6 +238,16 @@ def test_what_a_constructor_draws_or_reads_is_found(member, given):
     classes = f"@dataclass\nclass Order:\n    n: int\n    {member}\n@replicated\nclass A:\n    def go(self): "
     assert len(examine(f"{HEAD}\n{classes}Order(1)")) == 1
     assert given is None or not examine(f"{HEAD}\n{classes}Order(1, {given})")
+
+
+RECORD = """import time
+class Order(BaseModel):
+    at: float = Field(default_factory=time.time)
+    def touch(self): self.at = time.time()
+    def count(self): self.n = 1
+    @classmethod
+    def new(cls): return cls()
+"""
 
 
 @pytest.mark.parametrize(
@@ -247,6 +260,12 @@ def test_what_a_constructor_draws_or_reads_is_found(member, given):
         ("from datetime import *", "def go(self): return datetime.now()", 1),
         ("from datetime import *", "def go(self): return datetime(2030, 1, 1, tzinfo=UTC) + timedelta(1)", 0),
         ("from datetime import *", "def go(self): return time(12)", 0),
+        ("import time", "def go(self, at=time.time()): return at", 1),
+        ("import random\nDICE = random.Random()", "def go(self): return DICE.random()", 1),
+        (RECORD, "def go(self, order): order.touch()", 1),
+        (RECORD, "def go(self, order): order.count()", 0),
+        (RECORD, "def go(self): return Order.new()", 1),
+        (RECORD, "def go(self): return Order.model_validate({})", 1),
         ("from uuid import *", "def go(self): return uuid4()", 1),
         ("from random import *", "def go(self): return choice([1, 2])", 1),
     ],

@@ -115,7 +115,7 @@ def _examine_class(module: Outline, cls: ast.ClassDef) -> Iterator[Finding]:
         yield from reader.read()
         for home, called in reader.called:
             if called not in titles:
-                titles[called] = f"{titles[function]}, by {called.name},"
+                titles[called] = f"{titles[function].removesuffix(',')}, by {called.name},"
                 waiting.append((home, called))
 
 
@@ -124,6 +124,7 @@ class _Reader:
 
     def __init__(self, module: Outline, function: Function, title: str, fields: dict[str, str]) -> None:
         self._module, self._function, self._title, self._fields = module, function, title, fields
+        self._is_of_value = function.name in _HOOKS or any(function in cls.body for _, cls in module.records)
         arguments = [*function.args.posonlyargs, *function.args.args, *function.args.kwonlyargs]
         self._sets = {one.arg for one in arguments if one.annotation and _is_set_type(ast.unparse(one.annotation))}
         self._locals = {one.arg for one in arguments}
@@ -146,7 +147,8 @@ class _Reader:
 
     def read(self) -> Iterator[Finding]:
         """What is found in it."""
-        for statement in self._function.body:
+        defaults = filter(None, (*self._function.args.defaults, *self._function.args.kw_defaults))
+        for statement in (*defaults, *self._function.body):
             for node in ast.walk(statement):
                 if isinstance(node, ast.Attribute):
                     self._inner.add(id(node.value))
@@ -192,18 +194,30 @@ class _Reader:
             yield _ORDER
         if not isinstance(node.func, ast.Attribute):
             return
+        self.called += self._methods_of_records(node.func, node)
         if node.func.attr == "pop" and not node.args and self._is_set(node.func.value):
             yield _ORDER
         elif node.func.attr in _CHANGE:
             yield from self._of_change(node.func.value)
 
+    def _methods_of_records(self, method: ast.Attribute, call: ast.Call) -> Iterator[tuple[Outline, Function]]:
+        """Types are not known here, so any record with a method of this name counts. One that is called on its class
+        probably makes an instance."""
+        match self._definition_of(method.value):
+            case (home, ast.ClassDef() as cls) if method.attr.startswith("model_validate") or _makes_one(cls, method):
+                yield from _run_by_constructor(home, cls, ast.Call(call.func, [], call.keywords))
+        if ast.unparse(method.value) != "self" or self._is_of_value:
+            for home, cls in self._module.records:
+                yield from ((home, one) for one in cls.body if isinstance(one, Function) and one.name == method.attr)
+
     def _of_name(self, node: ast.Attribute | ast.Name) -> Iterator[tuple[str, str]]:
         if _equals_only_itself(self._record_class_of(node)):
             yield f"uses {ast.unparse(node)}, which equals only itself, {_A_COPY}", "take `eq=False` from its class"
-        match definition := self._definition_of(node):
-            case (home, ast.Assign(value=value) | ast.AnnAssign(value=ast.expr() as value)):
-                self.called.append((home, _as_function(value, ast.unparse(node).rpartition(".")[2])))
-        if self._is_local(node) or definition is not None:
+        for part in (one for one in ast.walk(node) if isinstance(one, ast.Attribute | ast.Name)):
+            match self._definition_of(part):
+                case (home, ast.Assign(value=value) | ast.AnnAssign(value=ast.expr() as value)):
+                    self.called.append((home, _as_function(value, ast.unparse(part).rpartition(".")[2])))
+        if self._is_local(node) or self._definition_of(node) is not None:
             return
         name = self._module.name_of(node)
         parts = name.split(".")
@@ -218,7 +232,7 @@ class _Reader:
             yield from (doubt for part in target.elts for doubt in self._of_target(part))
             return
         if isinstance(target, ast.Attribute) and isinstance(target.value, ast.Name) and target.value.id == "self":
-            if target.attr not in self._fields and self._function.name not in _HOOKS:  # these belong to a value
+            if target.attr not in self._fields and not self._is_of_value:
                 yield (
                     f"sets self.{target.attr}, which is no field",
                     f"declare it in the class, `{target.attr}: int = 0`",
@@ -284,7 +298,7 @@ class _Reader:
 def _run_by_constructor(module: Outline, cls: ast.ClassDef, call: ast.Call) -> Iterator[tuple[Outline, Function]]:
     """The hooks of a class, and the factories of the fields that this call leaves out."""
     members = [(home, node) for home, known in reversed(list(module.lineage(cls))) for node in known.body]
-    yield from ((home, node) for home, node in members if isinstance(node, Function) and node.name in _HOOKS)
+    yield from ((home, node) for home, node in members if isinstance(node, Function) and _is_hook(node))
     fields = {ast.unparse(node.target): (home, node) for home, node in members if isinstance(node, ast.AnnAssign)}
     given = {*list(fields)[: len(call.args)], *(one.arg for one in call.keywords)}
     for name, (home, node) in fields.items():
@@ -294,7 +308,20 @@ def _run_by_constructor(module: Outline, cls: ast.ClassDef, call: ast.Call) -> I
 def _default_of(cls: ast.ClassDef, field: ast.AnnAssign) -> list[Function]:
     """What gives a field its default, if anything."""
     name = f"the default of {cls.name}.{ast.unparse(field.target)}"
-    return [] if field.value is None else [_as_function(field.value, name)]
+    annotated = (node for node in ast.walk(field.annotation) if isinstance(node, ast.Call))
+    return [_as_function(value, name) for value in (field.value, *annotated) if value is not None]
+
+
+def _is_hook(method: Function) -> bool:
+    """Whether a constructor runs it: also a validator of pydantic or attrs, or `@field.default`."""
+    decorators = (ast.unparse(one.func if isinstance(one, ast.Call) else one) for one in method.decorator_list)
+    return method.name in _HOOKS or any(name.endswith(("validator", ".default")) for name in decorators)
+
+
+def _makes_one(cls: ast.ClassDef, method: ast.Attribute) -> bool:
+    """Whether this method of the class calls `cls()` and leaves all fields to their defaults."""
+    found = (one for one in cls.body if isinstance(one, Function) and one.name == method.attr)
+    return any(ast.unparse(node) == "cls()" for one in found for node in ast.walk(one) if isinstance(node, ast.Call))
 
 
 @lru_cache(maxsize=1024)  # each is read once, by its identity

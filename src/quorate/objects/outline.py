@@ -6,7 +6,7 @@ import ast
 import sys
 from collections.abc import Collection, Iterator
 from contextlib import suppress
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from importlib import import_module
 from typing import Final
 
@@ -52,6 +52,20 @@ class Outline:
         """The replicated classes that it declares."""
         classes = [node for node in self._defined.values() if isinstance(node, ast.ClassDef)]
         return [cls for cls in classes if "quorate.replicated" in map(self.name_of, cls.decorator_list)]
+
+    @cached_property
+    def records(self) -> list[tuple[Outline, ast.ClassDef]]:
+        """The classes of all files whose instances may be stored: those with fields, but for replicated classes and
+        their bases."""
+        outlines = self._modules.values()
+        served = [cls for one in outlines for known in one.replicated() for _, cls in one.lineage(known)]
+        classes = ((one, node) for one in outlines for node in one._defined.values() if isinstance(node, ast.ClassDef))
+        return [
+            (one, cls)
+            for one, cls in classes
+            if cls not in served and (cls.decorator_list or cls.bases)
+            if any(isinstance(node, ast.AnnAssign) for node in cls.body)
+        ]
 
     def name_of(self, node: ast.AST) -> str:
         """The dotted name that an expression stands for, where it is defined; empty if it is no name."""
