@@ -24,7 +24,17 @@ from datetime import datetime
 from typing import Generic, TypeVar
 
 import quorate
-from quorate.blocking import Leased, Steps, in_steps, of_client, or_else, sent_as, span_of, waits
+from quorate.blocking import (
+    Leased,
+    Steps,
+    in_steps,
+    of_client,
+    or_else,
+    sent_as,
+    span_of,
+    waits,
+    without_last_parameter,
+)
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
 from quorate.objects.opened import AsStored, method_of, watched_as, without_types
@@ -47,10 +57,16 @@ class Dict(Generic[K, V]):
         """Set the value of a key."""
         self.entries[key] = value
 
+    def _get(self, key: K, default: V | None = None) -> Steps[V | None]:
+        if default is None:
+            return (yield quorate.call(self.get, key))  # type: ignore[no-any-return]
+        return next(iter((yield from self._found(key))), default)
+
+    @without_last_parameter(_get)
     @quorate.reads
-    def get(self, key: K) -> V | None:
-        """The value of a key, or None if it is absent."""
-        return self.entries.get(key)
+    def get(self, key: K, default: V | None = None) -> V | None:
+        """The value of a key, or *default* if it is absent."""
+        return self.entries.get(key, default)
 
     def delete(self, key: K) -> bool:
         """Remove a key. Returns whether it was there."""

@@ -48,7 +48,7 @@ _LINES: Final[WeakValueDictionary[tuple[object, ...], _Line]] = WeakValueDiction
 
 def span_of(seconds: float) -> timedelta:
     """The length of a lease or of a visibility timeout. Raises ValueError if it is none."""
-    if not 0 <= seconds <= SECONDS_MAX:
+    if not hasattr(seconds, "__float__") or not 0 <= seconds <= SECONDS_MAX:
         raise ValueError(f"`seconds` has to be a number from 0 to {SECONDS_MAX:,} (about 300 years)")
     return timedelta(seconds=seconds)
 
@@ -223,6 +223,17 @@ def in_steps(steps: Callable[..., Steps[Any]]) -> Callable[[_Function], _Functio
     return mark
 
 
+def without_last_parameter(steps: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function]:
+    """Let a client take these steps, and keep the method's last parameter from the replicas."""
+
+    def mark(function: _Function) -> _Function:
+        signature = inspect.signature(function)
+        function.__signature__ = signature.replace(parameters=list(signature.parameters.values())[:-1])  # type: ignore[attr-defined]
+        return in_steps(steps)(function)
+
+    return mark
+
+
 def sent_as(other: Callable[..., Any]) -> Callable[[_Function], _Function]:
     """Let a client call *other* in place of the method. That does the same, and all formats have it."""
 
@@ -271,9 +282,7 @@ def waits(otherwise: str | None = None) -> Callable[[_Function], _Function]:
                 raise TypeError("only a client can wait: leave out `wait`, and try again from a timer")
             return function(self, seconds)
 
-        signature = inspect.signature(function)
-        at_once.__signature__ = signature.replace(parameters=list(signature.parameters.values())[:-1])  # type: ignore[attr-defined]
-        return cast(_Function, in_steps(steps)(at_once))
+        return cast(_Function, without_last_parameter(steps)(at_once))
 
     return mark
 

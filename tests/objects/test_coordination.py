@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import suppress
 from datetime import timedelta
+from itertools import product
 from random import Random
 from types import SimpleNamespace
 
@@ -316,3 +317,11 @@ def test_no_block_begins_with_a_lease_that_has_ended(cluster, monkeypatch, cls, 
     with suppress(quorate.LeaseLost), cluster.open(cls, "a").hold(2) as held:
         entered.append(held.until > cluster.now)
     assert entered == ([True] if late == 1 else [])
+
+
+def test_get_takes_a_default(any_cluster):
+    ours, judge = any_cluster.open(quorate.Dict[str, int | None], "d"), {"one": 1, "none": None}
+    for key, value in judge.items():
+        ours[key] = value
+    for arguments in product(["one", "none", "absent"], [None, 0]):
+        assert ours.get(*arguments) == judge.get(*arguments)
