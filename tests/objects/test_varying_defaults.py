@@ -10,6 +10,11 @@ FIELDS = {
     "now": "x: object = field(default_factory=quorate.now)",
     "random": "x: int = field(default_factory=lambda: quorate.random().getrandbits(60))",
     "caller": "x: str = field(default_factory=quorate.caller)",
+    "caught": """@staticmethod
+def _time():
+    try: return quorate.now()
+    except RuntimeError: return None
+x: object = field(default_factory=_time)""",
     "Log": "x: quorate.Log[object] = field(default_factory=lambda: [quorate.now()])",
 }
 OTHER = 'quorate.open_object(Account, "other")'

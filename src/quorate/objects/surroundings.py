@@ -93,6 +93,8 @@ class Surroundings(msgspec.Struct):
 
 
 _present: Surroundings | None = None
+_refusals: Final = [0]
+"""How often somebody has asked outside of a method. The caller may have caught the error."""
 
 
 def surround(surroundings: Surroundings | None) -> Surroundings | None:
@@ -109,20 +111,20 @@ def is_of_older_format() -> bool:
 
 def needs_surroundings(make: Callable[[], object]) -> bool:
     """Whether a function asks for the time, for random numbers or the like. It is called to find that out."""
-    before = surround(None)
+    before, refusals = surround(None), _refusals[0]
     try:
         make()
-    except RuntimeError as error:
-        if type(error) is not RuntimeError:  # a RecursionError says nothing about the function
+    except Exception:
+        if _refusals[0] == refusals:
             raise
-        return True
     finally:
         surround(before)
-    return False
+    return _refusals[0] != refusals
 
 
 def _ask(name: str) -> Surroundings:
     if _present is None:
+        _refusals[0] += 1
         raise RuntimeError(
             f"quorate.{name}() works inside a replicated method only; in a test, call the method inside "
             "`with quorate.pretend():`"
