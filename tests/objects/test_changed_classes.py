@@ -388,6 +388,30 @@ def test_a_class_is_followed_to_another_module_although_it_has_a_namesake(bank, 
     assert bank["a"].show("[(one.of, one.n) for one in self.typed + self.untyped]") == "[('Bill', 1), ('Bill', 2)]"
 
 
+@pytest.mark.parametrize("declared", ["list[{}]", "quorate.Log[{}]", "list"])
+@pytest.mark.parametrize("names", [["Item", None], ["Item", "Refund"], ["Sale", "Refund"]], ids=str)
+def test_values_do_not_become_those_of_a_namesake_when_their_class_goes(bank, declared, names):
+    def switch(*names):
+        classes = {module: name for module, name in zip(("sales", "refunds"), names, strict=True) if name}
+        for module, name in classes.items():
+            source = f"from dataclasses import dataclass\n@dataclass\nclass {name}:\n    n: int\n    of = {module!r}\n"
+            (bank.path.parent / f"{module}.py").write_text(source)
+        hint = declared.format(" | ".join(f"{module}.{name}" for module, name in classes.items()))
+        bank.switch(f"x: {hint} = []", head(f"import {', '.join(classes)}\n"))
+
+    switch("Item", "Item")
+    bank["a"].do("self.x = [sales.Item(100), refunds.Item(30)]")
+    switch(*names)
+    bank.restart()
+    if names[1] and declared != "list":
+        assert bank["a"].show("[one.of for one in self.x]") == "['sales', 'refunds']"
+        return
+    with pytest.raises(TypeError):
+        bank["a"].do("self.x = list(self.x)")
+    switch("Item", "Item")
+    assert bank["a"].show("[one.of for one in self.x]") == "['sales', 'refunds']"
+
+
 @pytest.mark.parametrize(("sale", "remedy"), [("sales", "one at a time"), ("billing", "another name")])
 def test_a_move_is_refused_where_stored_values_could_get_the_wrong_class(bank, sale, remedy):
     with_items_in(bank, Bill="billing")

@@ -463,6 +463,22 @@ def test_a_class_keeps_its_objects_when_a_namesake_is_added(bank_of, tmp_path, i
         bank.restart()
 
 
+@pytest.mark.parametrize(("kept", "removed"), [("billing", "shipping"), ("shipping", "billing")])
+def test_the_calls_of_a_removed_class_do_not_go_to_its_namesake(bank_of, tmp_path, kept, removed):
+    order = "import quorate\n@quorate.replicated\nclass Order:\n    n: int = 0\n    def add(self) -> int:\n"
+    for name in (kept, removed):
+        (tmp_path / f"{name}.py").write_text(f"{order}        self.n += 1\n        return self.n\n")
+    bank = bank_of("pass")
+    bank.switch("pass", f"from billing import Order\nimport shipping\n{HEAD}")
+    bank["a"].do("pass")
+    stays, goes = (bank.open(sys.modules[name].Order, "x") for name in (kept, removed))
+    assert (stays.add(), goes.add()) == (1, 1)
+    bank.switch("pass", f"from {kept} import Order\n{HEAD}")
+    assert stays.add() == 2
+    with pytest.raises(LookupError, match="no longer have this class Order"):
+        goes.add()
+
+
 def test_a_restore_from_before_the_first_checkpoint_executes_as_the_replicas_did(bank_of):
     bank = bank_of("x: float = 0")
     bank.service.adopt(stage(bank.path))

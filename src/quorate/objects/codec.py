@@ -455,9 +455,9 @@ class _Reader:
             if layout is not None:
                 self.problem = self.problem or f"a `{parts.name}` does not fit the present class of that name"
                 self.misfit = self.misfit or ".".join(filter(None, (parts.name, member_name(unknown))))
-            elif not self._is_plain and parts.name in self._scope.renamed:
+            elif not self._is_plain and (later := self._scope.later_names(parts.name, parts.module)) is not None:
                 self.problem = self.problem or f"a `{parts.name}` is of a class that the service no longer has"
-                unknown.later_names = self._scope.renamed[parts.name]
+                unknown.later_names = later
             return unknown
         if self._repeated_max is not None and layout.validate is not None:
             missing = [] if parts.base else [name for name in layout.fields if name not in (parts.attributes or ())]

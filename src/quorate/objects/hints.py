@@ -190,7 +190,7 @@ def _is_of_other_class(value: Any, parts: Parts | None, declared: Layout | None,
     if strictly is Strictly.BY_NAME:
         return parts.name.rpartition(".")[2] != declared.name.rpartition(".")[2]
     if isinstance(value, StandIn):
-        return declared.name not in (parts.name, *value.later_names)
+        return declared.name not in ([parts.name] if value.later_names is None else value.later_names)
     return (parts.name, parts.module) != (declared.name, declared.module)
 
 

@@ -386,8 +386,8 @@ class StandIn:
 
     parts: Parts
     is_mutable: bool
-    later_names: Sequence[str] = ()
-    """The names that its class may have been given since it was stored."""
+    later_names: Sequence[str] | None = None
+    """If its class has gone since it was stored: the names that it may have been given."""
 
     def __getattr__(self, name: str) -> NoReturn:
         if name.startswith("__") or name in ("parts", "is_mutable"):

@@ -77,7 +77,7 @@ def changed_classes(marks: Sequence[Mark], stored: Mapping[str, int], renamed: R
     for mark in marks:
         if stored.get(mark.name, mark.checksum) != mark.checksum or (
             mark.name not in stored
-            and any(mark.cls in later and _has_class(stored, old) for old, later in renamed.items())
+            and any(mark.cls in later and _has_class(stored, old.rpartition(":")[2]) for old, later in renamed.items())
         ):
             yield mark.cls
 

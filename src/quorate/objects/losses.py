@@ -180,7 +180,7 @@ def _renamed_fields(names: Iterable[tuple[str, str]], before: Scope, after: Scop
     """Timers have no migrations. The new field of a record would have its default, and not the old one's value."""
     for name, module in sorted(names):
         old = before.find(name, module)
-        later = [new for one in (name, *after.renamed.get(name, ())) if (new := after.find(one, module))]
+        later = [new for one in (name, *(after.later_names(name, module) or ())) if (new := after.find(one, module))]
         if old is None or not later:
             continue
         # Of several classes that were renamed at once, it has become the one that is most like it.

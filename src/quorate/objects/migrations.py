@@ -145,7 +145,7 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
     new, own = deepcopy(catalogue), [kind for kind in kinds.values() if not kind.is_built_in]
     new.version = version
     new.homes, objections = homes_after(catalogue.homes, own)
-    new.renamed = renamed_after(catalogue.renamed, catalogue.homes.keys(), new.homes.keys())
+    new.renamed = renamed_after(catalogue.renamed, catalogue.homes, new.homes)
     for name in dict.fromkeys(kind.name for kind in own):
         objections += _give_names(new, [kind for kind in own if kind.name == name], kinds[name])
     for kind in own:

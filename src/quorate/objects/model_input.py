@@ -89,7 +89,7 @@ class _Validator:
         return made
 
     def _class_of(self, parts: Parts) -> Layout | None:
-        later = self._scope.renamed.get(parts.name, ())
+        later = self._scope.later_names(parts.name, parts.module) or ()
         return self._scope.find(later[0] if len(later) == 1 else parts.name, parts.module)
 
     def _put_together(self, layout: Layout, parts: Parts) -> Any:

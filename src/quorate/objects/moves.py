@@ -6,7 +6,7 @@ catalogue remembers, for each of the service's own classes, all modules that it 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Set
+from collections.abc import Iterable
 
 from quorate.objects.classes import Kind
 from quorate.objects.instances import layout_of
@@ -34,16 +34,27 @@ def homes_after(before: Homes, kinds: Iterable[Kind]) -> tuple[Homes, list[str]]
     return homes, objections
 
 
-def renamed_after(renamed: Renamed, before: Set[str], after: Set[str]) -> Renamed:
-    """The later names of classes, once those named *after* have replaced those named *before*. A class is renamed by
-    a version in which it goes and another one comes. Two that were there together are different classes, and where
-    more go than come, two would become one."""
-    gone, new = before - after, after - before
+def renamed_after(renamed: Renamed, before: Homes, after: Homes) -> Renamed:
+    """The later names of classes, once those *after* have replaced those *before*. A class is renamed by a version in
+    which it goes and another one comes. Two that were there together are different classes, and where more go than
+    come, two would become one."""
+    gone = [(name, home) for name, homes in before.items() for home in homes if not _has(after, name, home)]
+    new = after.keys() - before.keys()
     if len(gone) > len(new):
         new = set()
-    earlier = {name: {*later, *(() if gone.isdisjoint(later) else new)} for name, later in renamed.items()}
-    names = earlier | dict.fromkeys(gone, new)
-    return {name: sorted(later) for name, later in sorted(names.items()) if name not in after}
+    lost = {name for name, _ in gone}
+    names = {name: {*later, *(() if lost.isdisjoint(later) else new)} for name, later in renamed.items()}
+    for name, home in gone:
+        names[name] = new
+        if len(before[name]) > 1:  # its values must not be taken for those of its namesake
+            names |= {f"{module}:{name}": {one for one in new if _has(after, one, home)} or new for module in home}
+    present = {*after, *(f"{module}:{name}" for name, homes in after.items() for home in homes for module in home)}
+    return {name: sorted(later) for name, later in sorted(names.items()) if name not in present}
+
+
+def _has(homes: Homes, name: str, modules: list[str]) -> bool:
+    """Whether a class of this name is in one of these modules, or has been."""
+    return any(module in home for home in homes.get(name, ()) for module in modules)
 
 
 def _modules_by_name(kinds: Iterable[Kind]) -> dict[str, set[str]]:

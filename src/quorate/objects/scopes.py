@@ -32,7 +32,8 @@ def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[
 Homes = dict[str, list[list[str]]]
 """By name, for each class of that name, the modules that it has been in (`objects.moves`)."""
 Renamed = dict[str, list[str]]
-"""For the name of a class that is gone, those that it may have had since, if any (`objects.moves`)."""
+"""For the name of a class that is gone, those that it may have had since, if any (`objects.moves`). One that had a
+namesake is under `module:name`."""
 
 
 class Scope:
@@ -69,12 +70,16 @@ class Scope:
             found = getattr(builtins, name, None)
             return layout_of(found) if isinstance(found, type) else None
         known = self._known.get(name, {})
-        if module in known or self._is_exact:
+        if module in known or self._is_exact or f"{module}:{name}" in self.renamed:
             return known.get(module)
         if len(known) == 1:
             return next(iter(known.values()))
         others = (other for home in self._homes.get(name, ()) if module in home for other in home)
         return next((known[other] for other in others if other in known), None)
+
+    def later_names(self, name: str, module: str) -> list[str] | None:
+        """The names that a class may have had since it went. None: no such class has gone."""
+        return self.renamed.get(f"{module}:{name}", self.renamed.get(name))
 
     def admit(self, layout: Layout) -> None:
         """Raise TypeError unless an instance of this class would be read back as one."""

@@ -50,6 +50,12 @@ class Served:
         self._by_name: Final[dict[str, list[StoredClass]]] = {}
         for stored in self.classes.values():
             self._by_name.setdefault(stored.kind.name, []).append(stored)
+        self._removed: Final[dict[str, set[str]]] = {}
+        """By name the modules of classes that are gone; "" for the one that had that name to itself."""
+        for key, history in catalogue.classes.items():
+            if key not in self.classes:
+                module, _, name = key.rpartition(":")
+                self._removed.setdefault(name, set()).update({module, history.module})
 
     def named(self, called: str) -> StoredClass:
         """The class that a call names. Its module counts only where several have its name. Raises LookupError."""
@@ -59,15 +65,22 @@ class Served:
             raise LookupError(
                 f"the replicas have no replicated class {name}; they have {', '.join(sorted(self._by_name)) or 'none'}"
             )
+        is_removed = module in self._removed.get(name, ())
         for stored in found:
-            if len(found) == 1 or stored.kind.module == module or (not module and stored.name == name):
+            if (
+                (len(found) == 1 and not is_removed)
+                or stored.kind.module == module
+                or (not module and stored.name == name)
+            ):
                 return stored
+        if is_removed:
+            raise LookupError(f"the replicas no longer have this class {name}, but only another one of that name")
         modules = " and ".join(sorted(stored.kind.module for stored in found))
         raise LookupError(f"the replicas have a class {name} in {modules}: import it from one of these")
 
     def is_the_only_one(self, stored: StoredClass) -> bool:
-        """Whether no other class has its name."""
-        return len(self._by_name[stored.kind.name]) == 1
+        """Whether no other class has its name, or has had it."""
+        return len(self._by_name[stored.kind.name]) == 1 and stored.kind.name not in self._removed
 
     def of_class(self, cls: type) -> StoredClass:
         """Raises LookupError if the service does not have this class."""
