@@ -5,8 +5,10 @@ from __future__ import annotations
 import errno
 import json
 import os
+import struct
 import sys
 from collections.abc import Callable
+from functools import partial
 from types import FunctionType
 
 import pytest
@@ -148,18 +150,24 @@ def translate_full_disk() -> None:
         raise OSError(errno.ENOSPC, "the index cannot grow") from None
 
 
-def fail_in_library() -> None:
-    FunctionType(fail.__code__, {"__name__": "library"})(OSError(errno.ENOSPC, "no room"))
+def fail_in(module: str, error: Exception) -> None:
+    FunctionType(fail.__code__, {"__name__": module})(error)
+
+
+def fail_after_another_error(error: Exception) -> None:
+    try:
+        struct.unpack("I", b"")
+    except struct.error:
+        raise error from None
 
 
 @pytest.mark.parametrize("number", sorted(FULL))
-def test_guard_1_an_os_error_that_the_service_makes_up_stops_nobody(number: int) -> None:
+@pytest.mark.parametrize("act", [fail, partial(fail_in, "helper"), fail_after_another_error])
+def test_guard_1_an_os_error_that_the_service_makes_up_stops_nobody(number: int, act: Callable[..., None]) -> None:
     group = Group(settings=SETTINGS)
     client = Asking(group)
     error = OSError(number, os.strerror(number))
-    change(
-        group, "execute", lambda former, operation, context: former(operation, context) if operation else fail(error)
-    )
+    change(group, "execute", lambda former, operation, context: former(operation, context) if operation else act(error))
 
     assert client.ask(b"", b"add 2") == {(None, b"2")}
     assert troubles(group) == [None] * 4
@@ -170,7 +178,9 @@ def test_guard_1_an_os_error_that_the_service_makes_up_stops_nobody(number: int)
     [
         (MemoryError, lambda: fail(MemoryError())),
         (NotReady, lambda: fail(NotReady("a file"))),
-        *((OSError, act) for act in (write_to_full_disk, translate_full_disk, fail_in_library)),
+        (OSError, write_to_full_disk),
+        (OSError, translate_full_disk),
+        (OSError, lambda: fail_in("quorate.store", OSError(errno.ENOSPC, "no room"))),
     ],
 )
 def test_guard_2_one_replicas_own_trouble_is_no_result(kind: type[Exception], act: Callable[[], None]) -> None:

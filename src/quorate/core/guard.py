@@ -164,22 +164,23 @@ def _foresee(core: Core) -> None:
 
 def raise_own_trouble(error: Exception) -> None:
     """GUARD-2: raise OwnTrouble if this error may be this replica's alone."""
-    is_full = isinstance(error, OSError) and error.errno in FULL and not _is_made_up(error)
+    is_full = isinstance(error, OSError) and error.errno in FULL and _is_of_system(error)
     if is_full or isinstance(error, MemoryError | NotReady):
         raise OwnTrouble(f"{type(error).__name__}: {error}".removesuffix(": ")) from error
 
 
-def _is_made_up(error: OSError) -> bool:
-    """Whether it comes from a `raise` in the service's own package, and not from the system or from a library."""
-    packages, last, traceback = [], None, error.__traceback__
-    while traceback is not None:
-        packages.append(str(traceback.tb_frame.f_globals.get("__name__")).partition(".")[0])
-        last, traceback = traceback, traceback.tb_next
-    own = next((package for package in packages if package != "quorate"), None)
-    cause = error.__cause__ or error.__context__  # the service may pass a library's error on in other words
-    if last is None or packages[-1] != own or not isinstance(cause, LookupError | ValueError | None):
-        return False
-    return last.tb_frame.f_code.co_code[last.tb_lasti] == opmap["RAISE_VARARGS"]
+def _is_of_system(error: OSError) -> bool:
+    """Whether the system has reported it, or an OSError that led to it. A `raise` outside of Quorate only makes one
+    up."""
+    last = error.__traceback__
+    while last is not None and last.tb_next is not None:
+        last = last.tb_next
+    if last is None or last.tb_frame.f_code.co_code[last.tb_lasti] != opmap["RAISE_VARARGS"]:
+        return True
+    package = str(last.tb_frame.f_globals.get("__name__")).partition(".")[0]
+    cause = error.__context__
+    is_passed_on = isinstance(cause, OSError) and cause.errno in FULL and _is_of_system(cause)
+    return is_passed_on or package == "quorate"
 
 
 def tick(core: Core, context: Context) -> None:
