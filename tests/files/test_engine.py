@@ -242,6 +242,7 @@ def test_a_lease_that_has_ended_locks_nothing_and_writes_nothing(machine):
     assert machine.wait(5) == 1
     assert machine.refusal(op.SetLock(files[-1], lock), lease=other) is None
     assert machine.refusal(op.Write(files[-1], 0, b"late"), lease=frozen) == "ETIME"
+    assert machine.refusal(op.Read(files[-1]), lease=frozen) == "ETIME"
     assert machine.wait(1) == 2
     assert sum(msgspec.msgpack.decode(key)[0] == "claims" for key in machine.stored()[0]) == 1
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import errno
+import fcntl
 import os
 import socket
 import struct
@@ -154,6 +155,20 @@ def test_what_was_written_under_a_lost_lock_is_never_sent(run):
         assert handle.failure == errno.EIO
         await lease.change(op.Write(guarded, None, b"fresh"), Author(MOUNT, lease.epoch))
         assert client.machine.run(op.Read(guarded)).data == b"fresh"
+
+    run(scenario())
+
+
+def test_a_file_whose_lock_is_lost_is_not_read(run):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        read = struct.pack("=QQI", kernel.handle, 0, 10)
+        assert await kernel.flock(1, fcntl.F_RDLCK) == 0
+        client.machine.wait(31)
+        assert await kernel.ask(1, wire.Opcode.READ, kernel.inode, read) == errno.EIO
+        assert await kernel.flock(1, fcntl.F_UNLCK) == 0
+        assert await kernel.ask(1, wire.Opcode.READ, kernel.inode, read) == 0
 
     run(scenario())
 

@@ -101,7 +101,7 @@ class FileService(StoreService):
     def _answer(self, call: Call, context: Context) -> bytes:
         run = Execution(Transaction(self.store), context, call)
         try:
-            if call.lease and not call.only_reads:
+            if call.lease:
                 leases.need_lease(run)
             for step in (*call.after, call.operation):
                 result = HANDLERS[type(step)](run, step)

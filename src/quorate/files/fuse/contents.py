@@ -108,10 +108,10 @@ async def write(job: Job) -> bytes:
         await job.open_files.write(handle.file, job.author, offset, data)
     elif flags & (os.O_APPEND | os.O_DSYNC | os.O_DIRECT):
         async with job.open_files.turn(job.inode):
-            _report_failure(handle)
+            _refuse_write_after_failure(job, handle)
             await job.change(op.Write(job.inode, None if flags & os.O_APPEND else offset, data, op.Opened.YES))
     else:
-        _report_failure(handle)
+        _refuse_write_after_failure(job, handle)
         await job.open_files.write(handle.file, job.author, offset, data)
     return wire.size(len(data))
 
@@ -145,8 +145,8 @@ async def close(job: Job) -> bytes:
     handle = job.open_files[number]
     async with job.open_files.turn(job.inode):
         await job.lease.unlock(job.inode, Locker(owner, is_flock=False))
-    if handle.may_write:
-        _report_failure(handle)
+    if handle.may_write and handle.failure:
+        raise refusal(handle.failure)
     return b""
 
 
@@ -156,6 +156,7 @@ async def release(job: Job) -> bytes:
     return b""
 
 
-def _report_failure(handle: Handle) -> None:
+def _refuse_write_after_failure(job: Job, handle: Handle) -> None:
     if handle.failure:
+        job.open_files.untold.pop(job.inode, None)
         raise refusal(handle.failure)

@@ -16,7 +16,7 @@ from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.open_files import OpenFiles
 from quorate.files.fuse.root import Root
 from quorate.files.protocol.calls import Caller
-from quorate.files.protocol.operations import Operation, Query
+from quorate.files.protocol.operations import GetLock, Operation, Query, Read
 
 _T = TypeVar("_T")
 
@@ -70,7 +70,9 @@ class Job:
 
     async def ask_for_all(self, query: Query[R]) -> R:
         """The same for a query that may outlast this request, as others want its result too."""
-        return await self._cluster.run(query, self.author.caller, lease=self.lease.number)
+        if type(query) in (Read, GetLock):
+            return await self.lease.ask(query, self.inode, self.author.caller)
+        return await self._cluster.run(query, self.author.caller)
 
     async def wait_for(self, work: Callable[[], Awaitable[_T]]) -> _T:
         """The result of work that changes nothing, and so can be abandoned."""

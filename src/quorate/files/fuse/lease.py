@@ -2,7 +2,7 @@
 
 Every change names the lease. If the lease has ended, because the mount was frozen or cut off, a new one takes its
 place, and programs notice nothing. But if a program had a lock, others may have taken it since, and nobody knows which
-files it guards. Then the mount changes nothing until every lost lock is given up.
+files it guards. Then the mount changes nothing, and reads no locked file, until every lost lock is given up.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from quorate.files.client import R, refusal
 from quorate.files.fuse.cluster import MOUNT, Cluster, log
 from quorate.files.fuse.gathering import Author
 from quorate.files.protocol import operations as op
+from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.limits import FILE_BYTES_MAX
 from quorate.files.protocol.results import Attributes
 
@@ -76,6 +77,19 @@ class Lease:
     async def change(self, operation: op.Operation[R], author: Author, after: Steps = ()) -> R:
         """The result of a call that changes something. Raises EIO if its author may count on a lost lock."""
         return (await self._run(operation, author, after))[0]
+
+    async def ask(self, query: op.Query[R], inode: int, caller: Caller) -> R:
+        """The result of a query about a file. Raises EIO if a lock on it is lost, as others may have written since."""
+        while inode in self._lockers:
+            if not (number := self.number):
+                raise refusal(errno.EIO)
+            try:
+                return await self._cluster.run(query, caller, lease=number)
+            except OSError as error:
+                if error.errno != errno.ETIME:
+                    raise
+                self._note_end(number)
+        return await self._cluster.run(query, caller)
 
     # ---------------------------------------------------------------------------------------------- open files
 

@@ -73,8 +73,8 @@ class OpenFiles:
         """By inode: the bytes that programs have written and the cluster has not answered."""
         self.failed_bytes = 0
         self.untold: Final[dict[int, int]] = {}
-        """By inode, the oldest first: the errno of a failed write that no `fsync` has told. It outlasts the handles, so
-        that `sync FILE` finds what a shell's `>` has ignored."""
+        """By inode, the oldest first: the errno of a failed write that no `write` or `fsync` has told. It outlasts the
+        handles, so that `sync FILE` finds what a shell's `>` has ignored."""
         self.second_tries: Final = SecondTries()
         self._removing: set[asyncio.Task[None]] = set()
         self.waiters = 0

@@ -39,7 +39,7 @@ class Call(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     after: Annotated[tuple[AnyOperation, ...], Meta(max_length=limits.STEPS_MAX)] = ()
     """Steps that come first. If any operation of the call is refused, none has an effect."""
     lease: Number = 0
-    """If not 0, the call changes something only while this lease lasts."""
+    """If not 0, the call runs only while this lease lasts."""
     token: Annotated[bytes, Meta(max_length=limits.TOKEN_BYTES_MAX)] = b""
     """If not empty, an equal call of the same client gets this one's answer for a while, and is not executed."""
 
