@@ -57,10 +57,12 @@ MAY_IMPORT: dict[str, set[str]] = {
     "monitor": {"auth", "client", "config", "core", "errors", "folder", "gateways", "net", "runtime", "storage"},
     # The laboratory. `lab.sim` and `runtime` drive the same core, and never meet.
     "lab": set(),
+    "lab.sites": set(),
+    "lab.relay": {"config", "folder", "lab.sites", "local"},
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
     "lab.sim": {
         *("auth", "client", "compiled_replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
-        *("net", "services", "state", "storage", "store"),
+        *("lab.sites", "net", "services", "state", "storage", "store"),
     },
     "lab.run_file": {"core", "errors", "lab.sim", "messages"},
     "lab.page": {
@@ -89,7 +91,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     },
     "lab.chaos": {
         *("client", "config", "core", "errors", "folder", "lab.attack", "lab.sim", "local", "objects", "runtime"),
-        *("services", "storage", "store"),
+        *("lab.relay", "services", "storage", "store"),
     },
     # Outermost: nothing but the command line imports them.
     "gateways": set(),
@@ -119,7 +121,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
         *(
             *("files.client", "files.nfs", "files.protocol"),
-            "lab.run_file",
+            *("lab.relay", "lab.run_file", "lab.sites"),
             "lab.sim",
             "lab.small_worlds",
             "lab.twins",
@@ -165,7 +167,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "services": CORE_PORTS,
     "redis.engine": CORE_PORTS,
     "files.engine": CORE_PORTS,
-    "client": CORE_PORTS,
+    "client": {*CORE_PORTS, "estimates"},
     "objects": CORE_PORTS,
     "cli": CORE_PORTS,
     "monitor": CORE_PORTS,

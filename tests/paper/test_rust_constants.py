@@ -45,7 +45,7 @@ SAME_NAME = {
     "replica/settle": {"core.checkpoints": "STUCK_ROUNDS_MAX PACE_MAX"},
     "replica/suspicion": {
         "core.suspicion.unequal_primary": "SHARE PATIENCE LONGEST LACKS",
-        "core.suspicion.timers": "TIME_FOR_A_MEBIBYTE",
+        "core.suspicion.timers": "TIME_FOR_A_MEBIBYTE ROUND_TRIPS COPIES",
     },
     "replica/turns": {"runtime.awake_clock": "STANDSTILL LONG_TURN"},
     "state/shape": {"messages.tree": "DIGEST_SIZE"},

@@ -12,6 +12,7 @@ mod attempts;
 mod awaits;
 mod batch;
 mod effects;
+mod estimates;
 mod execution;
 mod give_back;
 mod known;
@@ -278,7 +279,7 @@ impl Replica {
 
     /// How long a replica waits for something that may simply be late (`Core.patience`).
     fn patience(&self) -> i64 {
-        self.python.settings.status_interval / 10
+        self.python.settings.status_interval / 10 + self.state.network.round_trip
     }
 
     /// Leaves the rest of the turn to Python.

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use pyo3::prelude::*;
 
 use super::batch::{Batch, Request};
+use super::estimates::BLOCK_BYTES;
 use super::state::{Pace, Sample};
 use super::Replica;
 use crate::python::get;
@@ -15,8 +16,6 @@ const GAPS: usize = 13;
 const HITCHES: usize = 3;
 const CLIENTS_MAX: usize = 64;
 const LEAST: i64 = 10_000;
-/// `slow_primary.BLOCK_BYTES`.
-const BLOCK_BYTES: usize = 64 << 10;
 /// `slow_primary.TIME_FOR_A_BLOCK`.
 const TIME_FOR_A_BLOCK: i64 = 5_000;
 const SLOWER: i64 = 2;
@@ -115,10 +114,10 @@ impl Replica {
             return Ok(());
         }
         let accepted = self.state.now - excused;
-        self.end_gaps(py, accepted, heard)
+        self.end_gaps(py, accepted, heard, self.state.network.carrying(batch.size))
     }
 
-    fn end_gaps(&mut self, py: Python<'_>, accepted: i64, heard: i64) -> PyResult<()> {
+    fn end_gaps(&mut self, py: Python<'_>, accepted: i64, heard: i64, travel: i64) -> PyResult<()> {
         let done = self.state.last_executed + u64::from(self.state.tentative.is_some());
         let ordered = self.state.pace.ordered.clone();
         let mut open_gaps = Vec::new();
@@ -137,7 +136,7 @@ impl Replica {
                 let ended = accepted.min(heard); // from then on the others agreed
                 let began = since.max(pace.busy_until).max(pace.worked_until);
                 let blocks = self.state.waiting.bytes.get(&client).map_or(0, |bytes| bytes / BLOCK_BYTES);
-                pace.note_gap(client, (ended - began - blocks as i64 * TIME_FOR_A_BLOCK).max(0));
+                pace.note_gap(client, (ended - began - blocks as i64 * TIME_FOR_A_BLOCK - travel).max(0));
                 pace.proposed = Some((number, ended));
             }
         }
@@ -192,7 +191,7 @@ impl Replica {
         }
         let median = median_high(pace.agreements.iter().copied().collect());
         let longest = self.python.settings.slow_primary_factor * median + LEAST;
-        Some(if pace.hurried > 0 { longest / 2 } else { longest })
+        Some(if pace.hurried > 0 { longest / 2 } else { longest } + self.state.network.round_trip)
     }
 
     /// `slow_primary.judge`.

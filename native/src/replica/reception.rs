@@ -348,7 +348,7 @@ impl Replica {
             let found = parked.proposal.complete(|digest| state.waiting.large.by_digest.get(digest).cloned());
             batch = found.filter(|batch| self.is_acceptable_batch(batch)).map(Arc::new);
         }
-        let (now, patience) = (self.state.now, self.patience());
+        let (now, patience) = (self.state.now, self.time_for_requests(number));
         let slot = self.known_slot(number);
         let parked = slot.parked.as_mut().expect("the proposal is parked");
         slot.is_changed = true;
@@ -370,6 +370,12 @@ impl Replica {
         parked.batch = Some(batch.clone());
         parked.reconsider_at = None;
         Ok(Some(batch))
+    }
+
+    /// `large_requests.time_for_requests`.
+    fn time_for_requests(&self, number: u64) -> i64 {
+        let size = if self.is_past(number) { 0 } else { self.python.settings.request_bytes_max };
+        self.patience() + self.state.network.carrying(size)
     }
 
     /// How many replicas vouch for a parked proposal by their PREPAREs, or all if it is decided.

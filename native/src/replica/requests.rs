@@ -101,7 +101,8 @@ impl Replica {
         if !self.is_busy() {
             idle_since = idle_since.max(state.pace.busy_until).max(state.pace.worked_until);
         }
-        Some((idle_since + self.keeps_back_for()).min(since + state.timers.timeout / 2))
+        let travel = state.network.answering(state.waiting.total_bytes);
+        Some((idle_since + self.keeps_back_for()).min(since + state.timers.timeout / 2) + travel)
     }
 
     /// `large_requests.keeps_back_for`.
@@ -117,7 +118,7 @@ impl Replica {
         if self.pass_on_at().is_none_or(|due| now < due) {
             return;
         }
-        let then = now - self.keeps_back_for();
+        let then = now - self.keeps_back_for() - self.state.network.answering(self.state.waiting.total_bytes);
         self.state.waiting_is_changed = true;
         for request in self.state.waiting.take_kept_back_until(then, self.python.settings.batch_requests_max) {
             self.pass_on(&request);

@@ -9,6 +9,7 @@ use pyo3::prelude::*;
 
 use super::attempts::Attempts;
 use super::batch::{Batch, Proposal, Request, Session};
+use super::estimates::Estimate;
 use super::lent::Contents;
 use super::ordered::Ordered;
 use super::places::Turn;
@@ -229,6 +230,8 @@ pub struct State {
     pub pace: Pace,
     pub reach: Reach,
     pub timers: Timers,
+    /// `Core.network`. Only Python changes it.
+    pub network: Estimate,
 
     pub time: AgreedTime,
     pub seed: Digest,

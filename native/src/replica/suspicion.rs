@@ -14,6 +14,9 @@ const LONGEST: i64 = 2;
 const LACKS: usize = 3;
 /// Microseconds for each mebibyte of requests that waits (TIMER-10).
 const TIME_FOR_A_MEBIBYTE: i64 = 250_000;
+/// See `timers` (TIMER-14).
+const ROUND_TRIPS: i64 = 4;
+const COPIES: i64 = 2;
 
 impl Replica {
     /// `watch.accepted`.
@@ -101,7 +104,7 @@ impl Replica {
     }
 
     /// `unequal_primary.is_past`.
-    fn is_past(&self, number: u64) -> bool {
+    pub fn is_past(&self, number: u64) -> bool {
         let marks = &self.state.peer_marks;
         if self.python.settings.faults > 0 && marks.len() < self.python.settings.weak {
             return true;
@@ -174,7 +177,15 @@ impl Replica {
     /// `timers.rings_at`.
     pub fn rings_at(&self) -> i64 {
         let (timers, mebibytes) = (&self.state.timers, (self.state.waiting.total_bytes >> 20) as i64);
-        timers.started + timers.timeout + (mebibytes * TIME_FOR_A_MEBIBYTE).min(2 * timers.timeout)
+        let work = (mebibytes * TIME_FOR_A_MEBIBYTE).min(2 * timers.timeout);
+        timers.started + timers.timeout + work + self.time_for_network()
+    }
+
+    /// `timers.time_for_network`.
+    fn time_for_network(&self) -> i64 {
+        let state = &self.state;
+        let lacking = if state.parked.is_empty() { 0 } else { self.python.settings.request_bytes_max };
+        ROUND_TRIPS * state.network.round_trip + COPIES * state.network.carrying(state.waiting.total_bytes + lacking)
     }
 
     /// Whether the view has to be left now: `timers.expired` and EPOCH-5. Python says why.

@@ -11,6 +11,7 @@ use super::allowance::Allowance;
 use super::attempts::Attempts;
 use super::batch::{Proposal, Request, Session};
 use super::effects::Effect;
+use super::estimates::Estimate;
 use super::ordered::Ordered;
 use super::places::{Places, Turn};
 use super::replay::Replay;
@@ -97,6 +98,7 @@ impl Replica {
         let (tables, reads) = (self.python.objects.tables.bind(py), self.python.objects.reads.bind(py));
         let time = get!(tables, _time);
         let (start, size, filled_after, filled_until) = read!(core, interval);
+        let (round_trip, block_time, carrying_max) = read!(core, network);
         let mut state = State {
             view: read!(self.python.objects.views.bind(py), view),
             last_executed: read!(core, last_executed),
@@ -106,6 +108,7 @@ impl Replica {
             pace: read_pace(self.python.objects.pace.bind(py))?,
             reach: read_reach(self.python.objects.reach.bind(py))?,
             timers: read_timers(self.python.objects.timers.bind(py))?,
+            network: Estimate { round_trip, block_time, carrying_max },
             time: AgreedTime { now: field(&time, 0)?.extract()?, proposed: field(&time, 1)?.extract()? },
             seed: read!(tables, seed),
             state_format: read!(tables, state_format),

@@ -20,6 +20,7 @@ from quorate.client.backups import BackupQuestions, Pieces
 from quorate.client.coalescer import Coalescer
 from quorate.client.inspection import Inspections
 from quorate.client.openings import CHANCE_BITS, OPENING_TICKS, opening_timestamp
+from quorate.client.pacing import Pacing
 from quorate.client.queries import Queries
 from quorate.client.reads import NONCE_BITS, Reads
 from quorate.client.replicas import Replicas
@@ -83,6 +84,7 @@ class AsyncClient:
         self._asks_directly = configuration.settings.read_only_path
         self._made_of = (key_pair, configuration, limits, link_limits, credentials)
         self._authenticator = ClientAuthenticator(key_pair, configuration)
+        self._pacing = Pacing(configuration)
         self._replicas = Replicas(
             key_pair,
             configuration,
@@ -101,7 +103,7 @@ class AsyncClient:
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
-        reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS))
+        reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing)
         self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self._inspections.ask)
         self._single_reads = SingleReads(self._authenticator, send)
         self._queries = Queries(reads, send, self._coalescer, configuration, limits, reach, self._mailbox)
@@ -326,7 +328,9 @@ class AsyncClient:
     def _make_session(self) -> Session:
         first_timestamp = 1 + secrets.randbits(_FIRST_TIMESTAMP_BITS)
         first_opening = opening_timestamp(time.time_ns() // 1000, secrets.randbits(CHANCE_BITS))
-        return Session(self._authenticator, self.configuration, first_opening, first_timestamp, OPENING_TICKS)
+        return Session(
+            self._authenticator, self.configuration, first_opening, first_timestamp, OPENING_TICKS, self._pacing
+        )
 
     def _refused(self, reason: str | None) -> None:
         self._coalescer.refuse(reason)

@@ -9,7 +9,8 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from quorate.auth.authenticator import ClientAuthenticator
-from quorate.client.session import SendRequest, first_interval_of
+from quorate.client.pacing import FixedPacing
+from quorate.client.session import SendRequest
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.messages.reads import Read, ReadReply
@@ -107,19 +108,27 @@ class Reads:
     A nonce is never used twice for one key. So an old answer of a replica is no answer to this READ."""
 
     def __init__(
-        self, authenticator: ClientAuthenticator, configuration: ClusterConfiguration, first_nonce: int
+        self,
+        authenticator: ClientAuthenticator,
+        configuration: ClusterConfiguration,
+        first_nonce: int,
+        pacing: FixedPacing | None = None,
     ) -> None:
         self._authenticator = authenticator
         self._quorums = quorums_of(configuration.replica_count)
         self._everyone = tuple(range(configuration.replica_count))
-        self.patience: Final = first_interval_of(configuration)
-        """So many microseconds the replicas get for an answer."""
+        self._pacing = pacing or FixedPacing(configuration)
         self._next_nonce = first_nonce
         self._readings: dict[int, _Reading] = {}
         self._effects: list[ReadEffect] = []
 
     def __len__(self) -> int:
         return len(self._readings)
+
+    @property
+    def patience(self) -> int:
+        """So many microseconds the replicas get for an answer (LINK-6)."""
+        return self._pacing.interval()
 
     def begin(self, operations: tuple[bytes, ...], now: int) -> int:
         """Ask all replicas. Returns the nonce of the READ."""

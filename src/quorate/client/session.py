@@ -29,6 +29,8 @@ from typing import Final, NamedTuple
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.openings import NUMBER_MAX, Openings, Views, number_of
 from quorate.client.outstanding import Outstanding, Step
+from quorate.client.pacing import FixedPacing
+from quorate.client.pacing import first_interval_of as first_interval_of
 from quorate.client.request_sizes import request_bytes
 from quorate.client.silence import Reach, explain
 from quorate.client.votes import Ballot, Results
@@ -41,13 +43,8 @@ IDLE_MICROSECONDS: Final = 2_000_000
 """A session that was not used for so long may be closed by now (see above)."""
 _SPREAD: Final = 1 << 20
 """Processes that share a key, and all have to open above the same timestamp, choose from so many timestamps."""
-_MILLISECOND: Final = 1000
-_RETRANSMISSIONS_PER_VIEW_CHANGE: Final = 4
-"""A request is sent again so many times sooner than a backup suspects the primary."""
 _BACK_OFF_MAX: Final = 16
 """The pauses between copies grow up to so many times the first one."""
-SAMPLE_MICROSECONDS: Final = 100_000
-"""So often a request goes to all replicas at once. By these the backups see how fast the primary proposes (TIMER-5)."""
 SIGNED_AFTERWARDS: Final = 100
 """After a request that had to be sent again, so many of the next ones are signed from the start (REQ-3)."""
 
@@ -104,12 +101,14 @@ class Session:
         first_open_timestamp: int,
         first_timestamp: int = 1,
         ticks: int = 1,
+        pacing: FixedPacing | None = None,
     ) -> None:
         self._authenticator = authenticator
         self._configuration = configuration
         self._quorums = quorums_of(configuration.replica_count)
         self._everyone = tuple(range(configuration.replica_count))
-        self._first_interval = first_interval_of(configuration)
+        self._longest_interval = _BACK_OFF_MAX * first_interval_of(configuration)
+        self._pacing = pacing or FixedPacing(configuration)
         self._views = Views(configuration.replica_count)
         self._openings = Openings(first_open_timestamp, 1 + (first_timestamp - 1) % _SPREAD, ticks)
         self._next_timestamp = first_timestamp
@@ -118,11 +117,12 @@ class Session:
         self._operations: tuple[bytes, ...] | None = None
         self._outstanding: Outstanding | None = None
         self._effects: list[SessionEffect] = []
-        self._next_sample = 0
         self._to_sign = 0
         """How many of the next requests are signed, whatever the policy says."""
         self._lent_at: int | None = None
         """When the present request was left to somebody else (`lend`)."""
+        self._lent_until = 0
+        """When it is taken back if it has no answer. Only then its size is looked at."""
         self._results_due: int | None = None
         """Until when the results of that request have to come, now that enough replicas agree on their digest."""
         self._unreliable: set[int] = set()
@@ -170,7 +170,7 @@ class Session:
     def next_deadline(self) -> int | None:
         """When to call `settle` although nothing came."""
         if self._lent_at is not None:
-            return self._results_due or self._lent_at + self._first_interval
+            return self._results_due or self._lent_until
         return None if self._outstanding is None else self._outstanding.next_deadline()
 
     # ---------------------------------------------------------------------------------------------- inputs
@@ -262,17 +262,19 @@ class Session:
             if designated in self._unreliable:
                 return None
         self._next_timestamp = timestamp + 1
-        self._lent_at = now
+        self._lent_at, self._lent_until = now, now + self._pacing.interval()
         return Loan((self._session, timestamp, self._views.believed), self.primary, self._samples(now))
 
     def await_results(self, now: int) -> None:
         """Of the request that was lent, only the results are missing that one replica has to send (DIG-1). It gets as
         much time again as the others took."""
         if self._lent_at is not None and self._results_due is None:
-            self._results_due = min(2 * now - self._lent_at, self._lent_at + self._first_interval)
+            self._results_due = min(2 * now - self._lent_at, self._lent_until)
 
     def give_back(self, now: int) -> None:
         """The callers of the request that was lent have their results."""
+        if self._lent_at is not None:
+            self._pacing.answered(self._lent_at, 0, now)
         self.abandon()
         self._last_used = now
 
@@ -298,6 +300,7 @@ class Session:
         if has_designated and (outstanding.whole_due is None or now <= outstanding.whole_due):
             self._unreliable.discard(outstanding.designated)
         self._outstanding = None
+        self._pacing.answered(outstanding.began, len(outstanding.frame), now)
         _RULES.get((outstanding.step, ballot.outcome), Session._on_unexpected)(self, ballot, now)
 
     # --------------------------------------------------------------------------------------------- sending
@@ -340,10 +343,8 @@ class Session:
         self._effects.append(self._first_copy(step, frame, now))
 
     def _wait_for(self, step: Step, request: Request, frame: bytes, is_signed: bool, began: int) -> None:
-        has_path = self._configuration.settings.read_only_path
-        self._outstanding = Outstanding(
-            step, request, frame, is_signed, self._quorums, has_path, began, self._first_interval
-        )
+        has_path, interval = self._configuration.settings.read_only_path, self._pacing.interval(len(frame))
+        self._outstanding = Outstanding(step, request, frame, is_signed, self._quorums, has_path, began, interval)
 
     def _first_copy(self, step: Step, frame: bytes, now: int) -> SendRequest:
         """Send the first copy to the probable primary. A large request goes to all (SEP-1), and so does another one
@@ -357,10 +358,7 @@ class Session:
 
     def _samples(self, now: int) -> bool:
         """Whether the request that is sent now goes to all, so that they see how fast the primary is (TIMER-5)."""
-        if self._configuration.settings.slow_primary_factor <= 0 or now < self._next_sample:
-            return False
-        self._next_sample = now + SAMPLE_MICROSECONDS
-        return True
+        return self._pacing.samples(self._views.believed, now)
 
     def _ask_for_results(self, outstanding: Outstanding, now: int) -> None:
         """DIG-4: enough replicas agree on a digest, and the replica that has to send the results has not, or has
@@ -387,7 +385,7 @@ class Session:
                 outstanding.is_signed = True
             self._to_sign = SIGNED_AFTERWARDS
             outstanding.deadline = now + outstanding.interval
-            outstanding.interval = min(2 * outstanding.interval, _BACK_OFF_MAX * self._first_interval)
+            outstanding.interval = max(outstanding.interval, min(2 * outstanding.interval, self._longest_interval))
             self._effects.append(SendRequest(self._everyone, outstanding.frame))
 
     # ------------------------------------------------------------------------------------------ conclusions
@@ -485,9 +483,3 @@ _RULES: Final[dict[tuple[Step, int], Callable[[Session, Ballot, int], None]]] = 
     (Step.ACCESS, Outcome.DENIED): Session._on_no_administrator,
 }
 """What follows from an outcome in each step. Any other pair is unexpected."""
-
-
-def first_interval_of(configuration: ClusterConfiguration) -> int:
-    """How long a client waits before it sends again, in microseconds."""
-    timeout = configuration.settings.view_change_timeout_ms * _MILLISECOND
-    return max(1, timeout // _RETRANSMISSIONS_PER_VIEW_CHANGE)

@@ -12,8 +12,10 @@ from quorate.config import ClusterConfiguration, Settings
 from quorate.core.access import AccessTable
 from quorate.core.awaited import Awaits
 from quorate.core.effects import Broadcast, Effect, Persist, Send, SendReply, Trace
+from quorate.core.estimates import Estimate
 from quorate.core.guard import Guard
 from quorate.core.large_results import LargeResults
+from quorate.core.links import Links
 from quorate.core.log import MessageLog, OpenBatch
 from quorate.core.parts import Parted
 from quorate.core.ports import Authenticator, Entropy, Service
@@ -109,6 +111,7 @@ class Core:
         self.timers = Timers(
             self.settings.view_change_timeout_ms * MILLISECOND, self.settings.view_change_timeout_max_ms * MILLISECOND
         )
+        self.links = Links()
         self.pace = Pace()
         self.reach = Reach()
         self.keys = SessionKeys()
@@ -192,11 +195,16 @@ class Core:
         return self.settings.status_interval_ms * MILLISECOND
 
     @property
+    def network(self) -> Estimate:
+        """The time that the network is given in this view, for the links to the primary and to a quorum (LINK-3)."""
+        return self.links.to(self.primary)
+
+    @property
     def patience(self) -> int:
         """How long a replica waits for something that may simply be late, such as a large request that its client sends
         to all replicas (SEP-3). The time is short: the whole batch waits for it, and only a primary that is asked for
         the request learns that the client is late (SEP-1)."""
-        return self.status_interval // 10
+        return self.status_interval // 10 + self.network.round_trip
 
     def ask_soon(self) -> None:
         """This replica may lag. So it sends a STATUS soon, even if it knows of nothing that it lacks."""

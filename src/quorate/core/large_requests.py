@@ -9,10 +9,12 @@ SEP-1  A client sends a large request to all replicas. Beside the PRE-PREPARE on
 SEP-2  A backup fills in the requests that it has from their clients. If one is missing, the proposal is parked until it
        comes. A parked proposal is no vote.
 SEP-3  If a request does not come soon, the backup fetches the batch. It uses the batch if its requests are authentic
-       here, or if f matching PREPAREs vouch for the digest.
+       here, or if f matching PREPAREs vouch for the digest. The digest does not say how large the request is, so the
+       network gets the time for the largest: a client that is late costs no more than one that sends much.
 SEP-4  A backup passes a client's request on to the primary, which may not have got it. It passes on a small one at
        once, and once more later. It passes on a large one when the client sends it again, or when the primary has been
-       idle for a while and has not proposed it, or after half of the view-change timeout.
+       idle for a while and has not proposed it, or after half of the view-change timeout. The network's time
+       is added, for the client's copy to the primary and for the proposal.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from quorate.core import admission
 from quorate.core.context import Core
 from quorate.core.log import OpenBatch, Parked, Phase, Slim, Slot
 from quorate.core.state import Mode
-from quorate.core.suspicion import slow_primary
+from quorate.core.suspicion import slow_primary, unequal_primary
 from quorate.core.waiting import Waiting
 from quorate.messages.codec import batch_bytes, encode_batch
 from quorate.messages.digests import DIGEST_BYTES
@@ -111,13 +113,29 @@ def fill_in(core: Core, slim: Slim) -> OpenBatch | None:
 
 def await_body(core: Core, slot: Slot, parked: Parked) -> None:
     """SEP-3: wait a little for the missing requests, then fetch the batch."""
-    if parked.digest in core.missing:
+    if parked.digest in core.missing and not is_coming(core, parked.digest):
         slot.parked = parked._replace(reconsider_at=None)
     elif parked.reconsider_at is None:
-        slot.parked = parked._replace(reconsider_at=core.now + core.patience)
+        slot.parked = parked._replace(reconsider_at=core.now + time_for_requests(core, slot))
     elif core.now >= parked.reconsider_at:
         slot.parked = parked._replace(reconsider_at=None)
         core.missing[parked.digest] = 0
+
+
+def is_coming(core: Core, digest: bytes) -> bool:
+    """Whether the requests of this batch are probably on their way from their clients. Others that are nearer to the
+    clients may have decided it already."""
+    for number in core.parked if core.network.block_time else ():
+        parked = core.log.slots[number].parked
+        if parked is not None and parked.digest == digest and isinstance(parked.batch, Slim):
+            return parked.reconsider_at is not None and core.now < parked.reconsider_at
+    return False
+
+
+def time_for_requests(core: Core, slot: Slot) -> int:
+    """How long a backup waits for the requests of a proposal (SEP-3). Nobody is still sending those of an old one."""
+    size = 0 if unequal_primary.is_past(core, slot) else core.settings.request_bytes_max
+    return core.patience + core.network.carrying(size)
 
 
 def take_body(core: Core, batch: OpenBatch) -> bool:
@@ -190,16 +208,16 @@ def pass_on_at(core: Core) -> int | None:
     if since is None or core.timers.timed is None or core.is_primary or core.mode is not Mode.NORMAL:
         return None
     idle_since = since if slow_primary.is_busy(core) else max(since, core.pace.busy_until, core.pace.worked_until)
-    return min(idle_since + keeps_back_for(core), since + core.timers.timeout // 2)
+    travel = core.network.answering(core.waiting.total_bytes)
+    return min(idle_since + keeps_back_for(core), since + core.timers.timeout // 2) + travel
 
 
 def settle(core: Core) -> None:
     """Pass on the requests whose time has come (SEP-4)."""
     due = pass_on_at(core)
     if due is not None and core.now >= due:
-        for waiting in core.waiting.take_kept_back_until(
-            core.now - keeps_back_for(core), core.settings.batch_requests_max
-        ):
+        then = core.now - keeps_back_for(core) - core.network.answering(core.waiting.total_bytes)
+        for waiting in core.waiting.take_kept_back_until(then, core.settings.batch_requests_max):
             core.forward(core.primary, waiting.request, waiting.frame)
             if is_separate(core, waiting.frame):
                 slow_primary.passed_on(core, waiting.request)

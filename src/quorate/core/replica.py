@@ -17,6 +17,7 @@ from quorate.core import (
     hand_over,
     large_requests,
     normal_case,
+    pings,
     reads,
     recovery,
     restart,
@@ -66,6 +67,7 @@ DISPATCH: Final[dict[Mode, dict[type, Handler]]] = {
         protocol.Checkpoint: checkpoints.on_checkpoint,
         protocol.Status: recovery.on_status,
         protocol.Decided: retransmission.on_decided,
+        protocol.FetchBatches: pings.on_ping_or_pong,
         protocol.Batches: retransmission.on_batches,
         protocol.StatePieces: state_transfer.on_state_pieces,
         protocol.NewKey: session_keys.on_new_key,
@@ -151,8 +153,10 @@ class Replica:
         return effects
 
     def greet(self, replica: int) -> None:
-        """A link to another replica opened, which has to know this replica's keys to believe anything (KEY-4)."""
+        """A link to another replica opened, which has to know this replica's keys to believe anything (KEY-4).
+        The link is measured from now on (LINK-1)."""
         session_keys.greet(self._core, replica)
+        pings.opened(self._core, replica)
 
     def step_down(self, now: int, wall: int) -> None:
         """This replica is about to stop (VC-9). Call `settle` afterwards."""

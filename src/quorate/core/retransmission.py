@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from quorate.core import admission, allowance, hand_over, large_requests, session_keys, state_transfer
+from quorate.core import admission, allowance, hand_over, large_requests, pings, session_keys, state_transfer
 from quorate.core.context import Core
 from quorate.core.log import Phase, Slot, open_batch
 from quorate.core.normal_case import decide
@@ -36,6 +36,8 @@ IDLE_FACTOR: Final = 10
 DECIDED_MAX: Final = 256
 FETCH_MAX: Final = 64
 """So many batches are asked for in one message."""
+AHEAD_MAX: Final = 16
+"""The batches of so many numbers are wanted before they can be executed."""
 SLOTS_MAX: Final = 32
 """For so many slots votes are repeated in answer to one STATUS."""
 BATCH_BYTES_MAX: Final = 4 << 20
@@ -50,6 +52,8 @@ def settle(core: Core) -> None:
     """Send a STATUS if it is due, and ask for batches that are missing."""
     if unequal_primary.asks(core):
         say_status(core)
+    if core.missing and core.network.round_trip:
+        want_ahead(core)
     fresh = [digest for digest, asked in core.missing.items() if asked == 0]
     if fresh:
         fetch(core, fresh)
@@ -68,6 +72,14 @@ def settle(core: Core) -> None:
         session_keys.repeat(core)
         say_status(core)
         fetch(core, sorted(core.missing, key=core.missing.__getitem__))  # what nobody has keeps nothing from its turn
+
+
+def want_ahead(core: Core) -> None:
+    """Over long links, want the next batches that are decided too. Else each would take a round trip of its own."""
+    for number in range(core.last_executed + 1, core.last_executed + 1 + AHEAD_MAX):
+        slot = core.log.slots.get(number)
+        if slot is not None and slot.decided is not None and core.log.batch(slot.decided) is None:
+            core.missing.setdefault(slot.decided, 0)
 
 
 def lacks_something(core: Core) -> bool:
@@ -136,13 +148,16 @@ def on_status(core: Core, opened: Opened) -> None:
     help_with_decisions(core, message)
     if message.view == core.view and not message.is_changing_view and core.mode is Mode.NORMAL:
         help_with_votes(core, message)
-    send_batches(core, peer, message.missing)
+    if core.links.measured(peer) is None:  # else the peer asks for them when they are not on their way (LINK-4)
+        send_batches(core, peer, message.missing)
+    pings.follow_repetitions(core, peer)
 
 
 def hear_marks(core: Core, message: Status) -> None:
     """Note how far a peer is. If it is further than this replica, send a STATUS soon."""
     core.peer_marks[message.replica] = (message.last_executed, message.low_watermark)
     core.timers.heard_at[message.replica] = core.now
+    pings.heard(core, message.replica)
     known = max(core.log.slots, default=core.last_executed)
     if message.last_executed > core.last_executed or message.low_watermark + len(message.slots) > known:
         core.ask_soon()
@@ -156,7 +171,8 @@ def help_with_views(core: Core, message: Status) -> None:
         return
     if core.mode is Mode.NORMAL:
         frame = core.views.new_view_frame
-        if frame and core.primary != message.replica and allowance.may_answer(core, message.replica):
+        may_answer = frame and core.primary != message.replica and allowance.may_answer(core, message.replica)
+        if may_answer and pings.may_repeat(core, message.replica, (core.view,), len(frame)):
             allowance.charge(core, message.replica, 1, len(frame))
             core.forward(message.replica, decode(decode_envelope(frame).payload), frame)
         return
@@ -203,7 +219,11 @@ def help_with_votes(core: Core, message: Status) -> None:
         helped += 1
         if helped > SLOTS_MAX:
             return
-        if slot.frame and not flags & SlotFlag.PRE_PREPARED and core.primary != message.replica:
+        lacks_proposal = slot.frame and not flags & SlotFlag.PRE_PREPARED and core.primary != message.replica
+        size = len(slot.frame) if lacks_proposal else 0
+        if not pings.may_repeat(core, message.replica, (core.view, sequence_number), size):
+            continue
+        if lacks_proposal:
             repeat_proposal(core, message.replica, slot)
         if core.replica_id in slot.prepares and not flags & SlotFlag.PREPARED:
             core.send(message.replica, Prepare(core.view, sequence_number, slot.digest, core.replica_id))
@@ -245,15 +265,28 @@ def on_decided(core: Core, opened: Opened) -> None:
 
 def fetch(core: Core, digests: list[bytes]) -> None:
     """Ask for batches: first one replica, then all others if that did not help."""
-    if not digests:
+    wanted = tuple(digest for digest in digests if not is_on_its_way(core, digest))[:FETCH_MAX]
+    if not wanted:
         return
-    message = FetchBatches(tuple(digests[:FETCH_MAX]), core.replica_id)
-    ask_all = any(core.missing[digest] >= ASK_ALL_AFTER for digest in message.digests)
+    ask_all = any(core.missing[digest] >= ASK_ALL_AFTER for digest in wanted)
     others = [replica for replica in range(core.replica_count) if replica != core.replica_id]
-    for replica in others if ask_all or core.primary == core.replica_id else [likely_holder(core, message.digests)]:
-        core.send(replica, message)
-    for digest in message.digests:
+    for replica in others if ask_all or core.primary == core.replica_id else [likely_holder(core, wanted)]:
+        unasked = tuple(digest for digest in wanted if not pings.may_still_answer(core, replica, digest))
+        if unasked:
+            core.send(replica, FetchBatches(unasked, core.replica_id))
+            pings.asked(core, replica, unasked, answer_bytes_max(core))
+    for digest in wanted:
         core.missing[digest] += 1
+
+
+def is_on_its_way(core: Core, digest: bytes) -> bool:
+    """Whether a batch may come without a question: it was asked for (LINK-4), or its clients are still sending it."""
+    return pings.is_expected(core, digest) or large_requests.is_coming(core, digest)
+
+
+def answer_bytes_max(core: Core) -> int:
+    """The batches of one answer are no larger than one batch may be: that is what every link takes."""
+    return min(BATCH_BYTES_MAX, core.settings.batch_bytes_max)
 
 
 def likely_holder(core: Core, digests: tuple[bytes, ...]) -> int:
@@ -272,6 +305,9 @@ def on_fetch_batches(core: Core, opened: Opened) -> None:
     """Send the batches that are here."""
     message = opened.message
     assert isinstance(message, FetchBatches)
+    if pings.is_ping_or_pong(message):
+        pings.on_ping_or_pong(core, opened)
+        return
     reason = admission.accept_fetch(core, message)
     if reason is None and not allowance.may_answer(core, message.replica):
         reason = admission.TOO_MUCH
@@ -283,9 +319,8 @@ def on_fetch_batches(core: Core, opened: Opened) -> None:
 
 
 def send_batches(core: Core, receiver: int, digests: tuple[bytes, ...]) -> None:
-    """BATCHES with those of *digests* that are here. Together they are no larger than one batch may be: that is what
-    every link takes."""
-    room = min(BATCH_BYTES_MAX, core.settings.batch_bytes_max)
+    """BATCHES with those of *digests* that are here, as far as they fit."""
+    room = answer_bytes_max(core)
     bodies: list[bytes] = []
     for digest in digests:
         batch = core.log.batch(digest)
@@ -304,10 +339,12 @@ def on_batches(core: Core, opened: Opened) -> None:
     """FETCH-2: take the batches that were missing. Each proves itself by its digest."""
     message = opened.message
     assert isinstance(message, Batches)
+    pings.answered(core, message.replica, opened.envelope.attachments)
     reason = admission.accept_batches(core, message, opened.envelope)
     if reason is not None:
         admission.refuse(core, message, reason)
         return
+    wanted = 0
     for data in opened.envelope.attachments:
         try:
             batch = open_batch(data)
@@ -317,10 +354,20 @@ def on_batches(core: Core, opened: Opened) -> None:
         if batch.digest not in core.missing or large_requests.take_body(core, batch):
             continue
         del core.missing[batch.digest]
+        wanted += batch.size
         for sequence_number, slot in core.log.slots.items():
             if batch.digest in (slot.digest, slot.decided):
                 core.touched.add(sequence_number)
         core.keep_batch(batch, core.log.high_watermark)
+    if 2 * wanted >= answer_bytes_max(core):
+        ask_anew(core, message.replica)
+
+
+def ask_anew(core: Core, peer: int) -> None:
+    """A peer's answer was full, so it has not failed to send the rest. That is no reason to ask all replicas."""
+    for digest in core.missing:
+        if pings.may_still_answer(core, peer, digest):
+            core.missing[digest] = 0
 
 
 def forget_needless(core: Core) -> None:

@@ -20,7 +20,7 @@ from typing import Final
 
 import msgspec
 
-from quorate.core import admission, allowance, checkpoints, epochs, guard, pieces, staging
+from quorate.core import admission, allowance, checkpoints, epochs, guard, pieces, pings, staging
 from quorate.core.admission import Reason
 from quorate.core.context import Core
 from quorate.core.execution import shut_out, undo_tentative
@@ -70,7 +70,7 @@ def settle(core: Core) -> None:
     staging.notice_damage(core)
     transfer, stable = core.transfer, core.log.low_watermark
     is_passed = transfer is not None and transfer.sequence_number < stable
-    if transfer is None or is_passed or transfer.is_unanswered(core.now):
+    if transfer is None or is_passed or transfer.is_unanswered(core.now - time_for_answer(core, core.replica_id)):
         transfer = begin(core)
     if transfer is None or transfer.sequence_number < stable:
         return
@@ -156,35 +156,56 @@ def believed_checkpoint(core: Core) -> Target | None:
 
 def ask(core: Core, transfer: Transfer) -> None:
     """ST-5: ask for the root entry, then for nodes. Each node is asked of one peer, and of another one if that is
-    late.
+    late. A peer whose answer may still come is asked nothing more (LINK-4).
     """
     for peer, due in list(transfer.questions.items()):
-        if core.now >= due:
+        if core.now >= due or (core.links.measured(peer) and not pings.may_still_answer(core, peer, pings.STATE)):
             transfer.end_question(peer)
-    if transfer.tables is None and core.now >= transfer.root_due:
+    peers = others(core)
+    free = [peer for peer in peers if not pings.may_still_answer(core, peer, pings.STATE)]
+    if transfer.tables is None and core.now >= transfer.root_due and free:
         transfer.root_due = core.now + 5 * core.status_interval
-        for peer in others(core):
-            core.send(peer, FetchState(transfer.sequence_number, (), core.replica_id))
-    if transfer.parted is not None and core.now >= transfer.turns_at:
+        for peer in free:
+            send_question(core, transfer, peer, ())
+    if transfer.parted is not None and core.now >= transfer.turns_at + time_for_answer(core, core.replica_id):
         transfer.turns_at = core.now + 5 * core.status_interval
         transfer.turn_over()
-    peers = others(core)
     first = core.transfer_turn % max(1, len(peers))
     for peer in peers[first:] + peers[:first]:
         if len(transfer.asked) + PATHS_MAX > ASKED_MAX:
             return
-        if peer not in transfer.questions and core.now >= transfer.rests.get(peer, 0):
+        if peer in free and peer not in transfer.questions and core.now >= transfer.rests.get(peer, 0):
             question(core, transfer, peer)
 
 
 def question(core: Core, transfer: Transfer, peer: int) -> None:
     """Ask one peer for the next nodes. Then it has a rest, as it serves others too."""
-    paths = transfer.take(peer, PATHS_MAX)
+    paths = transfer.take(peer, share_of(core, transfer, peer))
     if paths:
         core.transfer_turn += 1
         transfer.rests[peer] = core.now + REST
-        transfer.questions[peer] = core.now + 5 * core.status_interval
-        core.send(peer, FetchState(transfer.sequence_number, paths, core.replica_id))
+        transfer.questions[peer] = core.now + 5 * core.status_interval + time_for_answer(core, peer)
+        send_question(core, transfer, peer, paths)
+
+
+def time_for_answer(core: Core, peer: int) -> int:
+    """The network's time for a full answer of a peer. For this replica's own id it is that of the others in general."""
+    return core.links.to(peer).answering(pieces.PIECES_BYTES_MAX)
+
+
+def share_of(core: Core, transfer: Transfer, peer: int) -> int:
+    """For how many nodes a peer is asked. An answer may have room for only a few of them. Where it takes long, the
+    other links would be idle meanwhile if one peer had all that is wanted."""
+    if not core.links.to(peer).block_time:
+        return PATHS_MAX
+    outstanding = len(transfer.wanted) + len(transfer.asked)
+    return min(PATHS_MAX, 1 + outstanding // (core.replica_count - 1))
+
+
+def send_question(core: Core, transfer: Transfer, peer: int, paths: tuple[Path, ...]) -> None:
+    """FETCH for these nodes, or for the root entry."""
+    core.send(peer, FetchState(transfer.sequence_number, paths, core.replica_id))
+    pings.asked(core, peer, [pings.STATE], pieces.PIECES_BYTES_MAX)
 
 
 def others(core: Core) -> list[int]:
@@ -225,6 +246,7 @@ def on_state_pieces(core: Core, opened: Opened) -> None:
     """ST-3: take the nodes that were asked for. Each must have the digest that its parent names."""
     message = opened.message
     assert isinstance(message, StatePieces)
+    pings.answered(core, message.replica, opened.envelope.attachments)
     transfer = core.transfer
     if transfer is None or transfer.sequence_number != message.sequence_number:
         admission.refuse(core, message, admission.UNWANTED)

@@ -5,8 +5,8 @@ Rule: leave a primary that proposes late although it has nothing else to do.
 1. Now and then each client sends one request to all replicas, so that the backups know that it waits.
 2. The *gap* is the time from that request to its proposal, if no other requests were in progress meanwhile.
 3. The primary is slow if, for more than half of the clients, the mean gap exceeds `slow_primary_factor` times the time
-   that the replicas then need to agree, plus 10 ms. The mean is of the last 13 gaps without the 3 longest, as any
-   machine stands still now and then.
+   that the replicas then need to agree, plus 10 ms, plus the time for a round trip (LINK-3). The mean is of the last 13
+   gaps without the 3 longest, as any machine stands still now and then.
 4. Exception: f + 1 other replicas were the primary before, and not f + 1 of them were much faster. Then the network or
    the machines are slow. The exception ends after `view_change_timeout_max_ms`, as what the others showed may have been
    a passing trouble. So where all are slow, one view is lost in each such time.
@@ -21,7 +21,11 @@ The primary is not blamed for what a client does:
   it, or wait until others vouch for it. The first moments of that (SEP-3) are subtracted from the gap. The gap ends at
   the latest when f + 1 others have the proposal (TIMER-7).
 - Many bytes: the primary has to receive, hash and write them before its proposal leaves, which the agreement does not
-  show. For each 64 KiB of the client's requests that wait, 5 ms are subtracted from the gap.
+  show. For each 64 KiB of the client's requests that wait, 5 ms are subtracted from the gap. So is the network's time
+  for the batch.
+
+A backup beside the client has a request at once, and its proposal a round trip later, with the votes of the others
+right behind. That is why the agreement alone does not show how far away the primary is.
 
 Not noticed: three long gaps of 13, and a delay below the limit. After Aardvark (NSDI'09), which expects a throughput
 that earlier views have shown.
@@ -33,13 +37,13 @@ from statistics import median_high
 from typing import Final
 
 from quorate.core.context import MILLISECOND, Core
+from quorate.core.estimates import BLOCK_BYTES
 from quorate.core.log import OpenBatch
 from quorate.core.state import CLIENTS_MAX, GAPS, Mode, Ordered, Sample
 from quorate.messages.protocol import Request
 
 LEAST: Final = 10 * MILLISECOND
 """A gap below this, beyond what the agreement takes, is nobody's fault."""
-BLOCK_BYTES: Final = 64 << 10
 TIME_FOR_A_BLOCK: Final = 5 * MILLISECOND
 """In that time a primary receives, hashes and writes so many bytes, also on a busy machine."""
 SLOWER: Final = 2
@@ -89,12 +93,13 @@ def proposed(core: Core, sequence_number: int, batch: OpenBatch, excused: int, h
         if sample.timestamp == request.timestamp and len(pace.ordered) < CLIENTS_MAX:
             pace.ordered.append(Ordered(sequence_number, request.client, sample.since))
     if pace.ordered:
-        end_gaps(core, core.now - excused, heard)
+        end_gaps(core, core.now - excused, heard, core.network.carrying(batch.size))
 
 
-def end_gaps(core: Core, accepted: int, heard: int) -> None:
+def end_gaps(core: Core, accepted: int, heard: int, travel: int) -> None:
     """End the gap of each sample whose proposal came, if all proposals before it came too: a primary that holds back an
-    earlier one is late with both. There is no gap if other requests were in progress before it."""
+    earlier one is late with both. There is no gap if other requests were in progress before it. *travel* is
+    the network's time for the batch that has just come."""
     pace, open_gaps = core.pace, []
     done = core.last_executed + (core.tentative is not None)
     for ordered in pace.ordered:
@@ -106,7 +111,7 @@ def end_gaps(core: Core, accepted: int, heard: int) -> None:
         elif ordered.sequence_number > done and not any(batch is not None and batch.frames for batch in batches):
             ended = min(accepted, heard)  # from then on the others agreed
             began = max(ordered.since, pace.busy_until, pace.worked_until)
-            carrying = core.waiting.bytes_of(ordered.client) // BLOCK_BYTES * TIME_FOR_A_BLOCK
+            carrying = core.waiting.bytes_of(ordered.client) // BLOCK_BYTES * TIME_FOR_A_BLOCK + travel
             pace.note_gap(ordered.client, max(0, ended - began - carrying))
             pace.proposed = (ordered.sequence_number, ended)
     pace.ordered = open_gaps
@@ -136,7 +141,7 @@ def allowed(core: Core) -> int | None:
     if len(pace.agreements) < GAPS or not core.settings.slow_primary_factor:
         return None
     longest = core.settings.slow_primary_factor * median_high(pace.agreements) + LEAST
-    return longest // 2 if pace.hurried else longest
+    return (longest // 2 if pace.hurried else longest) + core.network.round_trip
 
 
 def judge(core: Core) -> bool:

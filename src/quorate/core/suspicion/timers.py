@@ -22,6 +22,7 @@ TIMER-11 The timer also runs for a tick that is overdue (TIME-2). Else the servi
 TIMER-12 While so many others are silent that no quorum is left, the primary gets another timeout, and one more when
          they are back: no new view could begin without them. The limit is that of TIMER-8.
 TIMER-13 A view whose primary is silent does not double the timeout, at most f times until something new is executed.
+TIMER-14 The primary has more time where the network is measured to be slow (`estimates`).
 """
 
 from __future__ import annotations
@@ -36,6 +37,10 @@ from quorate.core.suspicion.unequal_primary import leavers
 
 TIME_FOR_A_MEBIBYTE: Final = 250_000
 """Microseconds. In that time all replicas receive, check and write a mebibyte of requests, also on a busy machine."""
+ROUND_TRIPS: Final = 4
+"""A request may wait for the batches before it, and then needs its own three phases."""
+COPIES: Final = 2
+"""A request may have to travel once more: from a backup to the primary (SEP-4), or the other way (SEP-3)."""
 SILENT_INTERVALS: Final = 3
 """A replica is silent if no STATUS has come for half a timeout, and for at least so many status intervals."""
 
@@ -180,7 +185,16 @@ def rings_at(core: Core) -> int:
     """When the timer rings. Each mebibyte of requests that waits adds a quarter of a second, up to twice the timeout
     (TIMER-10)."""
     timers, mebibytes = core.timers, core.waiting.total_bytes >> 20
-    return timers.started + timers.timeout + min(mebibytes * TIME_FOR_A_MEBIBYTE, 2 * timers.timeout)
+    work = min(mebibytes * TIME_FOR_A_MEBIBYTE, 2 * timers.timeout)
+    return timers.started + timers.timeout + work + time_for_network(core)
+
+
+def time_for_network(core: Core) -> int:
+    """TIMER-14: the time for the messages, and for the requests that wait or that a parked proposal may lack. It is at
+    most ten times `view_change_timeout_ms` (LINK-2)."""
+    size = core.waiting.total_bytes + (core.settings.request_bytes_max if core.parked else 0)
+    network = core.network
+    return ROUND_TRIPS * network.round_trip + COPIES * network.carrying(size)
 
 
 def is_own_fault(core: Core) -> bool:

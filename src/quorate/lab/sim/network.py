@@ -8,7 +8,7 @@ from random import Random
 from statistics import NormalDist
 from typing import Final
 
-from quorate.lab.sim.plan import NetworkPlan
+from quorate.lab.sim.plan import LinePlan, NetworkPlan
 
 QUANTILES: Final = 4096
 """How many equally likely delays the table for log-normal delays has. Drawing from a table is fast, and the delays are
@@ -32,6 +32,9 @@ class Network:
         self._is_rough = bool(plan.loss or plan.duplication or plan.straggler_share)
         self._is_lossy = True
         """Whether the satellite link loses messages."""
+        self._lines = {(line.sender, line.receiver): line for line in plan.lines}
+        self._busy_until: dict[tuple[int, int], int] = {}
+        """By line when the bytes that were sent on it are through."""
         self.lost = 0
         self.duplicated = 0
 
@@ -54,14 +57,16 @@ class Network:
         self._cuts.clear()
         self._is_rough = self._is_lossy = False
 
-    def arrivals(self, sender: int, receiver: int, now: int) -> list[int]:
-        """When the copies of a message that is sent now arrive. Empty: it is lost."""
+    def arrivals(self, sender: int, receiver: int, now: int, size: int = 0) -> list[int]:
+        """When the copies of a message of so many bytes arrive that is sent now. Empty: it is lost."""
         if self._cuts and (sender, receiver) in self._cuts:
             self.lost += 1
             return []
         tail = self._tail
         extra = int(self._random() * self._spread) if tail is None else tail[int(self._random() * QUANTILES)]
         arrival = now + self._delays[sender][receiver] + extra
+        if self._lines and (line := self._lines.get((sender, receiver))) is not None:
+            arrival += self._time_on(line, now, size)
         satellite = self._satellite
         if satellite is not None and (sender in satellite.nodes) != (receiver in satellite.nodes):
             if self._is_lossy and self._random() < satellite.loss:
@@ -71,6 +76,12 @@ class Network:
         if not self._is_rough:
             return [self._in_order(sender, receiver, arrival)]
         return self._rough_arrivals(sender, receiver, arrival)
+
+    def _time_on(self, line: LinePlan, now: int, size: int) -> int:
+        link = (line.sender, line.receiver)
+        carrying = size * 1_000_000 // line.bytes_a_second if line.bytes_a_second else 0
+        through = self._busy_until[link] = max(now, self._busy_until.get(link, 0)) + carrying
+        return through - now + line.delay + int(self._random() * line.jitter)
 
     def _rough_arrivals(self, sender: int, receiver: int, arrival: int) -> list[int]:
         plan, random = self._plan, self._random

@@ -5,13 +5,18 @@ from __future__ import annotations
 from random import Random
 from typing import Final
 
-from quorate.lab.sim.plan import NetworkPlan, SatellitePlan
+from quorate.lab.sim.plan import LinePlan, NetworkPlan, SatellitePlan
+from quorate.lab.sites import SHAPES, draw_lines
 
 MILLISECOND: Final = 1_000
 
 
 def draw_network(random: Random, kind: str, replicas: int, nodes: int) -> NetworkPlan:
     """A network of this kind between so many nodes. The first nodes are the replicas."""
+    if kind in SHAPES:
+        lines = draw_lines(random, kind, replicas, nodes)
+        plans = tuple(LinePlan(*path, *line) for path, line in lines.items())
+        return NetworkPlan(in_order=True, kind=kind, lines=plans)
     match kind:
         case "country":
             places = _places(random, nodes, 20 * MILLISECOND)

@@ -56,6 +56,9 @@ class Surroundings(Protocol):
     def transmit(self, sender: int, receiver: int, frame: bytes) -> None:
         """Give a frame to the network."""
 
+    def connect(self, replica: int) -> None:
+        """A replica has started."""
+
     def address_of(self, client: bytes) -> int | None:
         """The address of a client, if it belongs to this world."""
 
@@ -161,6 +164,12 @@ class ReplicaNode:
             self._stop(error)
         else:
             self._plan_turn()
+            self._world.connect(self.address)
+
+    def greet(self, peer: int) -> None:
+        """A connection to another replica has opened. A traitor is not told, and answers PINGs all the same."""
+        if isinstance(self.behaviour, Replica):
+            self.behaviour.greet(peer)
 
     def _open_store(self, records: list[Record]) -> None:
         """A real process that finds no room for its first checkpoint exits, which is only a longer crash. So here it

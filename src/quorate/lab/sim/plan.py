@@ -32,6 +32,18 @@ class SatellitePlan(Struct, frozen=True):
     loss: float = 0.0
 
 
+class LinePlan(Struct, frozen=True):
+    """One direction of a connection: how long and how narrow it is."""
+
+    sender: int
+    receiver: int
+    delay: int
+    jitter: int = 0
+    """How much longer a message may take."""
+    bytes_a_second: int = 0
+    """A message waits until those before it are through. 0: any number of bytes."""
+
+
 class NetworkPlan(Struct, frozen=True):
     """How the network behaves while faults may happen. After healing nothing is lost, duplicated or very late."""
 
@@ -57,6 +69,9 @@ class NetworkPlan(Struct, frozen=True):
     satellite: SatellitePlan | None = None
     kind: str = "room"
     """The name of this kind of network."""
+    lines: tuple[LinePlan, ...] = ()
+    """Their times are added to the above. With lines the nodes have connections as in a real cluster: replicas are told
+    when one opens, and replicas and clients measure them (LINK-1, LINK-6)."""
 
 
 class ClockPlan(Struct, frozen=True):

@@ -54,6 +54,7 @@ from quorate.lab.sim.plots import (
 )
 from quorate.lab.sim.reads import with_reads
 from quorate.lab.sim.rot import draw_rots
+from quorate.lab.sites import SHAPES
 
 SECOND: Final = 1_000_000
 MILLISECOND: Final = 1_000
@@ -184,19 +185,27 @@ PROFILES: Final[dict[str, Profile]] = {
         strategies=IMPROVISED,
         needs_own_settings=True,
     ),
+    "sites": Profile("nothing goes wrong; links are long, narrow, slow one way, or uneven", tuple(SHAPES)),
+    "troubled-sites": Profile(
+        "on such links f replicas lie; correct ones are cut off, pause and crash",
+        tuple(SHAPES),
+        ("cut", "pause", "crash"),
+        traitors=True,
+    ),
 }
-TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000}
+TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000} | dict.fromkeys(SHAPES, 1000)
 """How many milliseconds replicas wait before a view change, where messages take long."""
 MIXED: Final = "mixed"
-"""Each seed draws one of the profiles above, but not `access`, `takeovers`, `rot`, those with a service, and the plots
-of known attacks. Whether it is one in which traitors improvise is drawn separately, so that most older seeds still give
-the same worlds."""
+"""Each seed draws one of the profiles above, but not `access`, `takeovers`, `rot`, those with a service or with sites,
+and the plots of known attacks. Whether it is one in which traitors improvise is drawn separately, so that most older
+seeds still give the same worlds."""
 IMPROVISED_SHARE: Final = 0.3
 
 _MIXED: Final = sorted(
     name
     for name, known in PROFILES.items()
     if not (known.access or known.takeovers or known.rot or known.service or known.plot or known.strategies)
+    and known.networks != tuple(SHAPES)
 )
 _IMPROVISED: Final = sorted(name for name, known in PROFILES.items() if known.strategies == IMPROVISED)
 

@@ -6,6 +6,7 @@ from random import Random
 from typing import Final, NamedTuple, Protocol
 
 from quorate.auth.authenticator import ClientAuthenticator
+from quorate.client.pacing import Pacing
 from quorate.client.reads import Answered, Reads, ToBeOrdered
 from quorate.client.session import Completed, Failed, SendRequest, Session
 from quorate.config import ClusterConfiguration
@@ -105,6 +106,9 @@ class Known(NamedTuple):
 class ClientNode:
     """One client process. It makes one request after the other until its plan is done."""
 
+    measures = False
+    """Whether its times follow its answers (LINK-6)."""
+
     def __init__(
         self,
         world: Surroundings,
@@ -150,9 +154,10 @@ class ClientNode:
         """Start the process, unless it runs. It opens a new session, and makes its first request after some time."""
         if self._session is not None:
             return
-        self._session = Session(self.authenticator, self._configuration, self._world.now + 1)
+        pacing = Pacing(self._configuration) if self.measures else None
+        self._session = Session(self.authenticator, self._configuration, self._world.now + 1, pacing=pacing)
         if self._plan.queries and self._configuration.settings.read_only_path:
-            self._reads = Reads(self.authenticator, self._configuration, (self._world.now + 1) * NONCES_A_TICK)
+            self._reads = Reads(self.authenticator, self._configuration, (self._world.now + 1) * NONCES_A_TICK, pacing)
         self._think()
 
     def go_on(self, goal: int) -> None:

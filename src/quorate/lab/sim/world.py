@@ -183,7 +183,14 @@ class World:
         if len(frame) > self._frame_bytes_max:
             self.judge.see_too_large(sender, len(frame))  # a link drops it
             return []
-        return self.network.arrivals(sender, receiver, self.now)
+        return self.network.arrivals(sender, receiver, self.now, len(frame))
+
+    def connect(self, replica: int) -> None:
+        """A replica has started. If the network has connections, those to the others open."""
+        for peer in self._peers[replica] if self.plan.network.lines else ():
+            if self.replicas[peer].behaviour is not None:
+                self.replicas[replica].greet(peer)
+                self.replicas[peer].greet(replica)
 
     def address_of(self, client: bytes) -> int | None:
         """The address of a client."""
@@ -369,7 +376,9 @@ class World:
         random = Random(f"{self.plan.seed} client {at}")
         source = self._source(at, plan, random)
         address = self.plan.replicas + at
-        return ClientNode(self, self.judge, address, authenticator, configuration, plan, random, source, liar)
+        node = ClientNode(self, self.judge, address, authenticator, configuration, plan, random, source, liar)
+        node.measures = bool(self.plan.network.lines)
+        return node
 
     def _source(self, at: int, plan: ClientPlan, random: Random | None = None) -> Source:
         """What a client asks for."""

@@ -1,0 +1,95 @@
+"""When a client sends a request again, and which requests it sends to all replicas. Pure.
+
+LINK-6  A client measures how long its answers take (`core.estimates`). It sends a request again after a quarter of a
+        timeout, plus the time for two such round trips and for the request's bytes.
+
+A *sample* is a request that goes to all replicas at once. By these the backups see how fast the primary proposes
+(TIMER-5). A sample costs more than another request. If there were one in each 100 ms, then clients that wait longer
+would send a larger share of samples, and wait longer still. So samples are frequent only while there is news.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.config import ClusterConfiguration
+from quorate.core.estimates import NEAR, Estimator
+
+SAMPLE_MICROSECONDS: Final = 100_000
+"""So much time lies between two samples at least."""
+EAGER_SAMPLES: Final = 32
+"""So many samples follow one another that closely in a new view, and when answers begin to take twice as long. Backups
+need 13 to judge a primary, and some more to agree on that."""
+ONE_IN: Final = 16
+"""After these, one of so many requests is a sample."""
+_MILLISECOND: Final = 1000
+_RETRANSMISSIONS_PER_VIEW_CHANGE: Final = 4
+"""A request is sent again so many times sooner than a backup suspects the primary."""
+
+
+def first_interval_of(configuration: ClusterConfiguration) -> int:
+    """How long a client waits before it sends again, in microseconds, beyond the network's time."""
+    timeout = configuration.settings.view_change_timeout_ms * _MILLISECOND
+    return max(1, timeout // _RETRANSMISSIONS_PER_VIEW_CHANGE)
+
+
+class FixedPacing:
+    """Fixed times, as in the paper, for whoever measures nothing. Times are monotonic microseconds."""
+
+    def __init__(self, configuration: ClusterConfiguration) -> None:
+        self._first_interval = first_interval_of(configuration)
+        self._has_samples = configuration.settings.slow_primary_factor > 0
+        self._next_sample = 0
+
+    def answered(self, began: int, size: int, now: int) -> None:
+        """A request of so many bytes has its answer."""
+
+    def interval(self, size: int = 0) -> int:
+        """How long to wait for the answer to so many bytes."""
+        return self._first_interval
+
+    def samples(self, view: int, now: int) -> bool:
+        """Whether the request that is sent now is a sample."""
+        if not self._has_samples or now < self._next_sample:
+            return False
+        self._next_sample = now + SAMPLE_MICROSECONDS
+        return True
+
+
+class Pacing(FixedPacing):
+    """Times that follow the answers. All sessions of a client share one."""
+
+    def __init__(self, configuration: ClusterConfiguration) -> None:
+        super().__init__(configuration)
+        self._estimator = Estimator(configuration.settings.view_change_timeout_ms * _MILLISECOND)
+        self._view = 0
+        self._usual = 0
+        """The round trip when it last became twice as long, or half as long."""
+        self._eager = EAGER_SAMPLES
+        self._unsampled = 0
+        """The requests since the last sample."""
+
+    def answered(self, began: int, size: int, now: int) -> None:
+        """A request of so many bytes has its answer. Repetitions do not matter: the caller waited that long."""
+        self._estimator.note(now - began, size, now)
+
+    def interval(self, size: int = 0) -> int:
+        """How long to wait for the answer to so many bytes (LINK-6)."""
+        estimate = self._estimator.estimate
+        return self._first_interval + estimate.round_trip + estimate.answering(size)
+
+    def samples(self, view: int, now: int) -> bool:
+        """Whether the request that is sent now is a sample."""
+        round_trip = self._estimator.shortest
+        if view != self._view or round_trip > 2 * self._usual + NEAR:
+            self._view, self._usual, self._eager = view, round_trip, EAGER_SAMPLES
+        elif 2 * round_trip < self._usual:
+            self._usual = round_trip
+        self._unsampled += 1
+        is_due = self._unsampled >= ONE_IN
+        if not (is_due or self._eager) or not super().samples(view, now):
+            return False
+        if not is_due:
+            self._eager -= 1
+        self._unsampled = 0
+        return True

@@ -1,0 +1,101 @@
+"""How long the network takes: the one estimator of round trip and bandwidth, for replicas and for clients. Pure.
+
+Every wait is a fixed time from the settings, which is enough within one site, plus what an `Estimate` says. Times are
+microseconds, and `timeout` is `view_change_timeout_ms`.
+
+LINK-2  The time for a round trip is 1.5 times the shortest of the last four, and at most half a timeout. The time for
+        bytes is twice what the last large answers took, and at most four timeouts. Without such answers it is one round
+        trip for each 64 KiB, as TCP needs for a small window. Within one site both are 0.
+LINK-3  A peer can be slow on purpose. So its link counts for at most 16 times the (f + 1)-th slowest link, which is no
+        slower than some link to a correct replica. Within one site a liar gains nothing.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+BLOCK_BYTES: Final = 64 << 10
+NEAR: Final = 5_000
+"""A link is within one site if a round trip takes less than this, and so does a block."""
+SAMPLES: Final = 4
+SAMPLE_BYTES: Final = 4 * BLOCK_BYTES
+"""So many bytes are needed to measure a bandwidth. With fewer, a hitch of a machine would look like a narrow link."""
+BANDWIDTH_LASTS: Final = 60_000_000
+"""A bandwidth is forgotten after this time, as large answers are too rare to correct it."""
+CARRYING_TIMEOUTS: Final = 4
+UNEVEN: Final = 16
+"""Round trips of 20 ms and of 300 ms fit into one cluster."""
+
+
+class Estimate(NamedTuple):
+    """How much time the network is given."""
+
+    round_trip: int = 0
+    block_time: int = 0
+    """The time for `BLOCK_BYTES`."""
+    carrying_max: int = 0
+
+    def carrying(self, size: int) -> int:
+        """The time for so many bytes."""
+        return min(size * self.block_time // BLOCK_BYTES, self.carrying_max)
+
+    def answering(self, size: int) -> int:
+        """The time for a question and its answer, which have so many bytes."""
+        return self.round_trip + self.carrying(size)
+
+
+NEARBY: Final = Estimate()
+"""Within one site, or not measured."""
+
+
+class _Carried(NamedTuple):
+    size: int
+    took: int
+    at: int
+
+
+class Estimator:
+    """Turns the times that answers took into an estimate (LINK-2)."""
+
+    def __init__(self, timeout: int) -> None:
+        self._timeout = timeout
+        self._round_trips: deque[int] = deque(maxlen=SAMPLES)
+        self._carried: deque[_Carried] = deque(maxlen=SAMPLES)
+        self.shortest = 0
+        """The shortest of the last round trips."""
+        self.estimate = NEARBY
+
+    def note(self, took: int, size: int, now: int) -> None:
+        """An answer has come after this time. So many bytes had to travel for it."""
+        if size < SAMPLE_BYTES:
+            self._round_trips.append(took)
+            self.shortest = min(self._round_trips)
+        else:
+            self._carried.append(_Carried(size, max(0, took - self.shortest), now))
+        while self._carried and now > self._carried[0].at + BANDWIDTH_LASTS:
+            self._carried.popleft()
+        self.estimate = self._estimate() if self.shortest >= NEAR or self._carried else NEARBY
+
+    def _estimate(self) -> Estimate:
+        round_trip = min(3 * self.shortest // 2, self._timeout // 2) if self.shortest >= NEAR else 0
+        carrying_max = CARRYING_TIMEOUTS * self._timeout
+        if not self._carried:
+            return Estimate(round_trip, round_trip, carrying_max)
+        block_time = sum(one.took for one in self._carried) * BLOCK_BYTES // sum(one.size for one in self._carried)
+        if not round_trip and block_time < NEAR:
+            return NEARBY
+        return Estimate(round_trip, min(2 * block_time, carrying_max), carrying_max)
+
+
+def believed(measured: Mapping[int, Estimate], faults: int) -> tuple[Estimate, dict[int, Estimate]]:
+    """LINK-3: the estimate for the others in general, and by peer the one for whatever depends on that peer too."""
+    if len(measured) <= faults:
+        return NEARBY, {}
+    columns = [sorted(column, reverse=True) for column in zip(*measured.values(), strict=True)]
+    usual = Estimate(*(column[faults] for column in columns))
+    return usual, {
+        peer: Estimate(*(min(max(own, bound), UNEVEN * bound) for own, bound in zip(estimate, usual, strict=True)))
+        for peer, estimate in measured.items()
+    }

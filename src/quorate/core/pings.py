@@ -1,0 +1,133 @@
+"""Measuring the links between replicas, and sending nothing again that is still on its way.
+
+LINK-1  A replica sends a PING to a peer about once a second, and behind each question and each repetition. The PONG
+        says how long the link takes (`estimates`), and that everything before the PING has arrived and was answered.
+LINK-4  A peer is not asked for the same again before that PONG. Others are asked when the answer is overdue.
+LINK-5  What a STATUS lacks may be on its way. Over a long link, or if it is large, it is sent only if a STATUS still
+        lacks it after a PONG, and after the time for its bytes.
+
+Clients measure their answers instead (LINK-6, `client.pacing`).
+
+PING and PONG travel as FETCH-BATCHES for a digest that no batch has. An older version reads that and says nothing, so
+its link stays unmeasured and has the fixed times alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from quorate.core.context import MILLISECOND, Core
+from quorate.core.estimates import BLOCK_BYTES
+from quorate.core.links import Link, Sent, Subject, remember
+from quorate.core.ports import Opened
+from quorate.messages.protocol import FetchBatches
+
+_STAMP_BYTES: Final = 8
+PING: Final = b"PING".ljust(24, b"\0")
+PONG: Final = b"PONG".ljust(24, b"\0")
+"""With a stamp behind them they have the length of a digest."""
+PING_INTERVALS: Final = 9
+"""So many status intervals lie between two PINGs that only measure. An idle peer sends its STATUS after ten."""
+STATE: Final[Subject] = ()
+"""The subject of every question for nodes of the state: a peer has one at a time."""
+
+
+def opened(core: Core, peer: int) -> None:
+    """A link has opened. What was on the one before is lost, and the peer may run another version now."""
+    core.links.opened[peer] = Link(core.settings.view_change_timeout_ms * MILLISECOND)
+    core.links.reconsider(core.quorums.faults)
+
+
+def heard(core: Core, peer: int) -> None:
+    """A peer is there, and knows this replica's keys. Measure its link if that is due."""
+    link = core.links.opened.get(peer)
+    if link is not None and (not link.pinged or core.now >= link.pinged + PING_INTERVALS * core.status_interval):
+        _ping(core, peer, link)
+
+
+def _ping(core: Core, peer: int, link: Link) -> None:
+    link.pinged = link.next_stamp(core.now)
+    core.send(peer, FetchBatches((PING + link.pinged.to_bytes(_STAMP_BYTES, "big"),), core.replica_id))
+
+
+def is_ping_or_pong(message: FetchBatches) -> bool:
+    """Whether this asks for no batch."""
+    return len(message.digests) == 1 and message.digests[0].startswith((PING, PONG))
+
+
+def on_ping_or_pong(core: Core, opened: Opened) -> None:
+    """LINK-1: answer a PING, and learn from a PONG. A liar can name any stamp: that is as if it had waited."""
+    message = opened.message
+    assert isinstance(message, FetchBatches)
+    if not is_ping_or_pong(message) or message.replica == core.replica_id:
+        return
+    link = core.links.opened.get(message.replica)
+    kind, stamp = message.digests[0][:-_STAMP_BYTES], message.digests[0][-_STAMP_BYTES:]
+    if kind == PING:
+        core.send(message.replica, FetchBatches((PONG + stamp,), core.replica_id))
+        heard(core, message.replica)
+    elif link is not None and link.ponged < (number := int.from_bytes(stamp, "big")) <= link.pinged:
+        before = link.estimator.estimate
+        link.estimator.note(max(0, core.now - number), link.brought, core.now)
+        is_news = link.estimator.estimate != before or not link.ponged
+        link.ponged, link.brought = number, 0
+        link.asked = {subject: sent for subject, sent in link.asked.items() if sent.stamp > number}
+        if is_news:
+            core.links.reconsider(core.quorums.faults)
+
+
+# ----------------------------------------------------------------------------------------------- questions (LINK-4)
+
+
+def asked(core: Core, peer: int, subjects: Iterable[Subject], size: int) -> None:
+    """A peer was just asked for this. Its answer has at most so many bytes."""
+    link = core.links.opened.get(peer)
+    if link is not None:
+        _ping(core, peer, link)
+        for subject in subjects:
+            remember(link.asked, subject, Sent(link.pinged, size))
+
+
+def answered(core: Core, peer: int, pieces: Iterable[bytes]) -> None:
+    """These batches or nodes have come from a peer. The next PONG had to wait for them."""
+    link = core.links.opened.get(peer)
+    if link is not None:
+        link.brought += sum(map(len, pieces))
+
+
+def may_still_answer(core: Core, peer: int, subject: Subject) -> bool:
+    """Whether this peer's answer may be on its way, however late it is."""
+    link = core.links.measured(peer)
+    return link is not None and subject in link.asked
+
+
+def is_expected(core: Core, subject: Subject) -> bool:
+    """Whether somebody's answer may be on its way, and is not overdue."""
+    for peer, link in core.links.opened.items():
+        sent = link.asked.get(subject) if link.ponged else None
+        if sent is not None and core.now < sent.stamp + core.links.to(peer).answering(sent.size):
+            return True
+    return False
+
+
+# --------------------------------------------------------------------------------------------- repetitions (LINK-5)
+
+
+def may_repeat(core: Core, peer: int, subject: Subject, size: int) -> bool:
+    """Whether to send a peer what its STATUS lacks. Call `follow_repetitions` afterwards."""
+    link, estimate = core.links.measured(peer), core.links.to(peer)
+    if link is None or (size < BLOCK_BYTES and not estimate.round_trip):
+        return True
+    sent = link.lacked.get(subject)
+    is_lost = sent is not None and sent.stamp <= link.ponged and core.now >= sent.stamp + estimate.carrying(size)
+    if sent is None or is_lost:
+        remember(link.lacked, subject, Sent(link.next_stamp(core.now), size))
+    return is_lost
+
+
+def follow_repetitions(core: Core, peer: int) -> None:
+    """Send the PING for which `may_repeat` waits."""
+    link = core.links.measured(peer)
+    if link is not None and link.lacked and next(reversed(link.lacked.values())).stamp > link.pinged:
+        _ping(core, peer, link)
