@@ -15,6 +15,7 @@ import pytest
 from quorate.lab.attack import namespaces
 from quorate.lab.chaos.members import make_members
 from quorate.lab.chaos.processes import LocalMachines
+from quorate.lab.sites import SHAPES
 from samples import long_except
 
 SECONDS = 12
@@ -91,6 +92,17 @@ def test_a_replica_that_went_on_without_its_compiled_parts_is_a_problem(tmp_path
     (tmp_path / "replica-1.log").write_text(f"INFO replica-started\n{crash}\n")
 
     assert machines.ended_by_itself() == [crash]
+
+
+@pytest.mark.long
+@pytest.mark.processes
+@pytest.mark.parametrize("links", SHAPES)
+def test_a_short_run_across_sites(links: str) -> None:
+    arguments = chaos("--seconds", str(SECONDS), "--seed", "1", "--json", "--links", links)
+    run = subprocess.run(arguments, capture_output=True, text=True, timeout=PATIENCE, check=False)
+
+    assert run.returncode == 0, run.stdout + run.stderr
+    assert json.loads(run.stdout)["operations"] > 0
 
 
 def test_a_plan_is_printed_and_the_same_again() -> None:

@@ -11,7 +11,7 @@ import time
 from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
-from random import SystemRandom
+from random import Random, SystemRandom
 from typing import Final, NamedTuple, cast
 
 import click
@@ -34,6 +34,8 @@ from quorate.lab.chaos.processes import LocalMachines
 from quorate.lab.chaos.verdict import Verdict
 from quorate.lab.chaos.watch import Watch
 from quorate.lab.chaos.workload import callers_of_registers
+from quorate.lab.relay import Relay
+from quorate.lab.sites import SHAPES, draw_lines
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.stopping import until_stopped
 from quorate.messages.protocol import REPLICAS_MAX
@@ -58,6 +60,8 @@ class Terms(NamedTuple):
     """So many replicas run without the compiled parts."""
     has_default_settings: bool
     why_no_partitions: str | None
+    links: str | None = None
+    """The shape of the links that a relay makes; None: there is no relay."""
 
     @property
     def quorums(self) -> Quorums:
@@ -95,6 +99,11 @@ class Terms(NamedTuple):
     is_flag=True,
     help="Use the settings of a new cluster. Otherwise checkpoints, new keys and recoveries come more often.",
 )
+@click.option(
+    "--links",
+    type=click.Choice(list(SHAPES)),
+    help="Put the replicas at different sites, with round trips of 20 to 300 ms. A relay delays and cuts their links.",
+)
 @click.option("--plan", "plans", is_flag=True, help="Print what a seed does to whom, and do nothing.")
 @click.option("--output", type=click.Path(path_type=Path), help="A new folder for everything that there is to see.")
 @click.option("--json", "as_json", is_flag=True, help="Print the verdict as one JSON document, for programs.")
@@ -106,6 +115,7 @@ def chaos(
     service: str,
     in_python: int,
     default_settings: bool,
+    links: str | None,
     plans: bool,
     output: Path | None,
     as_json: bool,
@@ -129,6 +139,7 @@ def chaos(
     Example:  quorate chaos --seconds 600
               quorate chaos --service bank
               quorate chaos --in-python 2
+              quorate chaos --links uneven
               quorate chaos --seed 7 --plan
 
     Exit codes: 0 nothing was broken; 1 something was, or it was stopped before the verdict; 2 the command line is
@@ -137,16 +148,17 @@ def chaos(
     if in_python > replicas:
         raise ConfigurationError(f"--in-python {in_python}: there are only {replicas} replicas")
     seed = SystemRandom().randrange(_SEEDS) if seed is None else seed
+    terms = Terms(seconds, seed, replicas, service, in_python, default_settings, None, links)
     if plans:
-        _print_plan(Terms(seconds, seed, replicas, service, in_python, default_settings, None))
+        _print_plan(terms)
         return
     if output is not None and output.exists():
         raise ConfigurationError(f"--output {output} exists; name a new folder")
     tell_if_native_is_missing()
-    why_not = None if inside_namespaces else namespaces.why_not()
-    if why_not is None and not inside_namespaces:
-        _enter_namespaces(Terms(seconds, seed, replicas, service, in_python, default_settings, None), output, as_json)
-    terms = Terms(seconds, seed, replicas, service, in_python, default_settings, why_not)
+    if links is None and not inside_namespaces:
+        terms = terms._replace(why_no_partitions=namespaces.why_not())
+        if terms.why_no_partitions is None:
+            _enter_namespaces(terms, output, as_json)
     verdict = until_stopped(_run(terms, output))
     print_json(msgspec.to_builtins(verdict)) if as_json else _print(verdict)
     sys.exit(BAD if verdict.problems else 0)
@@ -187,6 +199,7 @@ async def _run_in(folder: Path, terms: Terms) -> Verdict:
     again += f" --service {terms.service}"
     again += f" --in-python {terms.in_python}" if terms.in_python else ""
     again += " --default-settings" if terms.has_default_settings else ""
+    again += f" --links {terms.links}" if terms.links else ""
     progress.tell(0, f"seed {terms.seed}; the same plan again: {again}")
     if terms.why_no_partitions is not None:
         progress.tell(0, f"no partitions, for there can be no network namespaces here: {terms.why_no_partitions}")
@@ -220,7 +233,7 @@ async def _cluster(
     folder: Path, terms: Terms, gateways: Sequence[tuple[str, int]]
 ) -> AsyncIterator[tuple[LocalMachines, list[AsyncClient]]]:
     """A running cluster with clients, which ends with the block."""
-    if terms.why_no_partitions is None:
+    if terms.why_no_partitions is None and terms.links is None:
         namespaces.set_up(terms.replicas)
         addresses = [(namespaces.address_of(replica), _NAMESPACE_PORT) for replica in range(terms.replicas)]
     else:
@@ -229,8 +242,14 @@ async def _cluster(
     cluster = make_members(folder / "cluster", addresses, terms.service, settings)
     logs = folder / "logs"
     logs.mkdir()
-    machines = LocalMachines(cluster, gateways, logs, terms.why_no_partitions, terms.in_python)
     async with AsyncExitStack() as stack:
+        relay = None
+        if terms.links is not None:
+            folders = [*cluster.replicas(), *(cluster.path / name for name in (*CLIENTS, *GATEWAYS))]
+            relay = Relay(draw_lines(Random(terms.seed), terms.links, terms.replicas, len(folders)))
+            stack.push_async_callback(relay.close)
+            await relay.stand_between(cluster.configuration, folders)
+        machines = LocalMachines(cluster, gateways, logs, terms.why_no_partitions, terms.in_python, relay)
         stack.push_async_callback(machines.close)
         await machines.start_all()
         clients = [await stack.enter_async_context(connect(cluster.path / name, wait_seconds=0)) for name in CLIENTS]

@@ -15,6 +15,7 @@ from quorate.folder import ClusterFolder, load_replica
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.paths import Path as LinkPath
 from quorate.lab.chaos.members import GATEWAYS
+from quorate.lab.relay import Relay
 from quorate.local.processes import Child, Children
 from quorate.runtime.durability import storage_of
 from quorate.services.registry import gateway_name
@@ -38,14 +39,17 @@ class LocalMachines:
         logs: Path,
         why_no_partitions: str | None,
         in_python: int = 0,
+        relay: Relay | None = None,
     ) -> None:
-        """The first *in_python* replicas run without the compiled parts."""
+        """The first *in_python* replicas run without the compiled parts. If there is a *relay*, it cuts the links, and
+        no namespaces are used."""
         self._cluster = cluster
         self._gateway_addresses = gateways
         self._logs = logs
         self._why_no_partitions = why_no_partitions
         self._in_python = in_python
-        self._cutter = None if why_no_partitions is not None else namespaces.NamespaceCutter()
+        self._relay = relay
+        self._cutter = namespaces.NamespaceCutter() if why_no_partitions is None and relay is None else None
         self._children = Children()
         self._replicas: dict[int, Child] = {}
         self._gateways: dict[int, Child] = {}
@@ -153,6 +157,9 @@ class LocalMachines:
 
     async def lose(self, paths: Sequence[LinkPath]) -> None:
         """Lose everything on these paths between replicas, and nothing else."""
+        if self._relay is not None:
+            self._relay.hold(paths)
+            return
         assert self._cutter is not None
         await self._cutter.lose(paths)
 
