@@ -54,3 +54,9 @@ def test_samples_are_frequent_again_when_answers_get_slow_and_in_a_new_view() ->
 
 def test_a_quick_client_sends_ten_samples_a_second() -> None:
     assert Caller(Pacing(CONFIGURATION)).samples(10_000, 1) == 100
+
+
+def test_answers_that_are_slow_and_quick_in_turn_do_not_keep_samples_frequent() -> None:
+    caller = Caller(Pacing(CONFIGURATION))
+    samples = sum(caller.samples(20, milliseconds) for milliseconds in (40, 200) * 100)
+    assert samples < 4000 // 7

@@ -22,6 +22,9 @@ EAGER_SAMPLES: Final = 32
 need 13 to judge a primary, and some more to agree on that."""
 ONE_IN: Final = 16
 """After these, one of so many requests is a sample."""
+USUAL_LASTS: Final = 512
+"""Quicker answers become the usual ones only once in so many requests. On a busy machine answers are slow and quick in
+turn, which would be news all the time."""
 _MILLISECOND: Final = 1000
 _RETRANSMISSIONS_PER_VIEW_CHANGE: Final = 4
 """A request is sent again so many times sooner than a backup suspects the primary."""
@@ -64,7 +67,8 @@ class Pacing(FixedPacing):
         self._estimator = Estimator(configuration.settings.view_change_timeout_ms * _MILLISECOND)
         self._view = 0
         self._usual = 0
-        """The round trip when it last became twice as long, or half as long."""
+        """The round trip that answers have to double to be news."""
+        self._requests = 0
         self._eager = EAGER_SAMPLES
         self._unsampled = 0
         """The requests since the last sample."""
@@ -83,8 +87,9 @@ class Pacing(FixedPacing):
         round_trip = self._estimator.shortest
         if view != self._view or round_trip > 2 * self._usual + NEAR:
             self._view, self._usual, self._eager = view, round_trip, EAGER_SAMPLES
-        elif 2 * round_trip < self._usual:
-            self._usual = round_trip
+        self._requests += 1
+        if self._requests % USUAL_LASTS == 0:
+            self._usual = min(self._usual, round_trip)
         self._unsampled += 1
         is_due = self._unsampled >= ONE_IN
         if not (is_due or self._eager) or not super().samples(view, now):
