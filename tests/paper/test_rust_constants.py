@@ -40,6 +40,7 @@ SAME_NAME = {
     "operations": {"net.alarm": "MICROSECONDS", "client.waiting": "_TIMEOUT_SECONDS_MAX"},
     "redis/commands": {"redis.engine.reply": "OK"},
     "replica/attempts": {"runtime.attempts": "_PRESENT_AT _DONE_AT _OPERATION_AT _LAST_WORDS_AT"},
+    "replica/awaits": {"core.awaits": "COMPARED_MAX PAUSE SAVED_MAX"},
     "replica/execution": {"core.agreed_time": "AHEAD_MAX STEP_MAX STEP_BACK_MAX"},
     "replica/pace": {"core.state": "GAPS HITCHES CLIENTS_MAX", "core.suspicion.slow_primary": "LEAST SLOWER"},
     "replica/settle": {"core.checkpoints": "STUCK_ROUNDS_MAX PACE_MAX"},
