@@ -244,7 +244,10 @@ RECORD = """import time
 class Order(BaseModel):
     at: float = Field(default_factory=time.time)
     def touch(self): self.at = time.time()
-    def count(self): self.n = 1
+    def tally(self): self.n = 1
+    def get(self): return time.time()
+    @property
+    def age(self): return time.time() - self.at
     @classmethod
     def new(cls): return cls()
 """
@@ -263,7 +266,9 @@ class Order(BaseModel):
         ("import time", "def go(self, at=time.time()): return at", 1),
         ("import random\nDICE = random.Random()", "def go(self): return DICE.random()", 1),
         (RECORD, "def go(self, order): order.touch()", 1),
-        (RECORD, "def go(self, order): order.count()", 0),
+        (RECORD, "def go(self, order): order.tally()", 0),
+        (RECORD, "def go(self, orders): return orders.get(1)", 0),
+        (RECORD, "def go(self, order): return order.age.real", 1),
         (RECORD, "def go(self): return Order.new()", 1),
         (RECORD, "def go(self): return Order.model_validate({})", 1),
         ("from uuid import *", "def go(self): return uuid4()", 1),

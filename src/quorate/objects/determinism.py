@@ -70,6 +70,7 @@ _STILL_SETS: Final = frozenset({"union", "intersection", "difference", "symmetri
 _CHANGE: Final = frozenset(
     {"append", "extend", "insert", "add", "update", "pop", "popitem", "remove", "discard", "clear", "setdefault"}
 )
+_OF_COLLECTIONS: Final = frozenset({*dir(dict), *dir(list), *dir(set)})
 _HOOKS: Final = ("__init__", "__post_init__", "__attrs_post_init__", "model_post_init")
 _A_COPY: Final = "but a value that was stored or sent is a copy"
 _ORDER: Final = ("depends on the order of a set, which differs from process to process", "use sorted(...)")
@@ -152,6 +153,7 @@ class _Reader:
             for node in ast.walk(statement):
                 if isinstance(node, ast.Attribute):
                     self._inner.add(id(node.value))
+                    self.called += self._methods_of_records(node)
                 for reason, remedy in self._doubts(node):
                     line = getattr(node, "lineno", self._function.lineno)
                     yield Finding(line, self._title, reason, remedy, self._module.file)
@@ -194,21 +196,23 @@ class _Reader:
             yield _ORDER
         if not isinstance(node.func, ast.Attribute):
             return
-        self.called += self._methods_of_records(node.func, node)
+        self.called += self._run_by_class_method(node.func, node)
         if node.func.attr == "pop" and not node.args and self._is_set(node.func.value):
             yield _ORDER
         elif node.func.attr in _CHANGE:
             yield from self._of_change(node.func.value)
 
-    def _methods_of_records(self, method: ast.Attribute, call: ast.Call) -> Iterator[tuple[Outline, Function]]:
-        """Types are not known here, so any record with a method of this name counts. One that is called on its class
-        probably makes an instance."""
+    def _run_by_class_method(self, method: ast.Attribute, call: ast.Call) -> Iterator[tuple[Outline, Function]]:
+        """What runs if a method of a class makes an instance."""
         match self._definition_of(method.value):
             case (home, ast.ClassDef() as cls) if method.attr.startswith("model_validate") or _makes_one(cls, method):
                 yield from _run_by_constructor(home, cls, ast.Call(call.func, [], call.keywords))
-        if ast.unparse(method.value) != "self" or self._is_of_value:
+
+    def _methods_of_records(self, use: ast.Attribute) -> Iterator[tuple[Outline, Function]]:
+        """Types are not known here, so any record with a method or property of this name counts."""
+        if use.attr not in _OF_COLLECTIONS and (ast.unparse(use.value) != "self" or self._is_of_value):
             for home, cls in self._module.records:
-                yield from ((home, one) for one in cls.body if isinstance(one, Function) and one.name == method.attr)
+                yield from ((home, one) for one in cls.body if isinstance(one, Function) and one.name == use.attr)
 
     def _of_name(self, node: ast.Attribute | ast.Name) -> Iterator[tuple[str, str]]:
         if _equals_only_itself(self._record_class_of(node)):
