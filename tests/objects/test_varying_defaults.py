@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from objects.test_migrations import EUROS, bank_of  # noqa: F401 - a fixture
+from objects.test_migrations import EUROS, HEAD, bank_of  # noqa: F401 - a fixture
 
 FIELDS = {
     "now": "x: object = field(default_factory=quorate.now)",
@@ -59,3 +59,12 @@ def test_the_migration_of_an_entry_is_refused_if_it_asks(bank_of, function):  # 
     migration = f"@staticmethod\ndef upgrade_x(old): return str(quorate.{function}())"
     with pytest.raises(ValueError, match=f"upgrade_x cannot use `quorate.{function}"):
         bank.switch(f"x: quorate.Log[str] = quorate.Log()\n{migration}")
+
+
+def test_a_record_that_gains_such_a_field_is_refused_by_its_name(bank_of):  # noqa: F811
+    bank = bank_of("x: list[Entry] = []")
+    bank["a"].do("self.x = [Entry('a')]")
+    gained = "text: str\n    at: object = field(default_factory=quorate.now)"
+    bank.switch("x: list[Entry] = []", HEAD.replace("text: str", gained))
+    with pytest.raises(TypeError, match="it lacks `at`, which has no constant default"):
+        bank["a"].show("self.x")

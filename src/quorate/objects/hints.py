@@ -144,7 +144,10 @@ class Type:
             layout = layout_of(self.hint) if isinstance(self.hint, type) else None
             for name in sorted(layout.of_class.intersection(value.parts.attributes or ())) if layout else ():
                 return Misfit(f"a stored `{self.name}` has `{name}`, which is no field now: remove it in a migration")
-            return Misfit(f"Expected `{self.name}`, got a `{value.parts.name}` that is unknown or different here")
+            text = f"Expected `{self.name}`, got a `{value.parts.name}` that is unknown or different here"
+            fields = layout.fields if layout and layout.name == value.parts.name and not value.parts.base else {}
+            lacking = [name for name, make in fields.items() if not make and name not in (value.parts.attributes or ())]
+            return Misfit(f"{text}: it lacks `{lacking[0]}`, which has no constant default" if lacking else text)
         return Misfit(f"Expected `{self.name}`, got `{'None' if value is None else type(value).__name__}`")
 
 
