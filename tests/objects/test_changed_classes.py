@@ -1,6 +1,7 @@
 """An edit that would change what is stored is carried out rightly, or refused. Nothing happens silently."""
 
 import cProfile
+import sys
 from collections import OrderedDict, deque
 from collections.abc import Mapping, Set
 from dataclasses import dataclass
@@ -410,6 +411,25 @@ def test_values_do_not_become_those_of_a_namesake_when_their_class_goes(bank, de
         bank["a"].do("self.x = list(self.x)")
     switch("Item", "Item")
     assert bank["a"].show("[one.of for one in self.x]") == "['sales', 'refunds']"
+
+
+def test_a_class_does_not_move_to_where_its_namesake_was(bank):
+    with_items_in(bank, Bill="billing", Sale="sales")
+    with_items_in(bank, Bill="billing")
+    with pytest.raises(ValueError, match="another class Item was in sales"):
+        with_items_in(bank, Bill="sales")
+
+
+def test_a_client_does_not_get_an_item_as_the_namesake_of_its_lost_class(bank):
+    with_items_in(bank, Bill="billing", Sale="sales")
+    bank["a"].do("quorate.open_object(quorate.Dict, 'd').entries.update(bill=Bill(1), sale=Sale(2))")
+    with_items_in(bank, Bill="billing")
+    bank["a"].do("pass")
+    items = bank.open(quorate.Dict[str, sys.modules["billing"].Item], "d")
+    assert items["bill"].n == 1
+    with pytest.raises(TypeError, match="an item is a `sales:Item`"):
+        items["sale"]
+    assert items.delete("sale")
 
 
 @pytest.mark.parametrize(("sale", "remedy"), [("sales", "one at a time"), ("billing", "another name")])

@@ -479,6 +479,27 @@ def test_the_calls_of_a_removed_class_do_not_go_to_its_namesake(bank_of, tmp_pat
         goes.add()
 
 
+@pytest.mark.parametrize("first", ["billing", "shipping"])
+@pytest.mark.parametrize("steps", [["finance shipping"], ["billing", "finance"], ["finance shipping", "billing"]])
+def test_a_class_keeps_its_objects_when_it_moves_beside_or_after_its_namesake(bank_of, tmp_path, first, steps):
+    def switch(*modules):
+        for name in modules:
+            body = "n: int = 0\n    def add(self, n: int) -> int: self.n += n; return self.n"
+            (tmp_path / f"{name}.py").write_text(f"import quorate\n@quorate.replicated\nclass Order:\n    {body}\n")
+        bank.switch("pass", f"import {', '.join(modules)}\nfrom {modules[0]} import Order\n{HEAD}")
+        bank["a"].do("pass")
+        return {name: bank.open(sys.modules[name].Order, "x") for name in modules}
+
+    bank = bank_of("pass")
+    for name, order in switch(first, *{"billing", "shipping"} - {first}).items():
+        order.add(700 if name == "billing" else 5)
+    with pytest.raises(ValueError, match="one at a time"):
+        switch("finance")
+    for step in steps:
+        orders = switch(*step.split())
+        assert [order.add(0) for order in orders.values()] == [700, 5][: len(orders)]
+
+
 def test_a_restore_from_before_the_first_checkpoint_executes_as_the_replicas_did(bank_of):
     bank = bank_of("x: float = 0")
     bank.service.adopt(stage(bank.path))

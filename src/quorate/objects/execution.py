@@ -133,7 +133,12 @@ class Execution:
             return write(self._delete(stored, call.name))
         if call.method == FIELDS:
             return write(as_one_call(self._fields, stored, call.name, has_types))
+        if stored.is_neutral and has_types:
+            write = self._write_for_any_client
         return as_one_call(self._run, stored, call.name, method, bound, write)
+
+    def _write_for_any_client(self, value: Any) -> bytes:
+        return self._served.refuse_lost_namesakes(codec.write(value))
 
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""

@@ -17,7 +17,7 @@ from quorate.objects.instances import Layout, layout_of
 from quorate.objects.methods import Method
 from quorate.objects.names import Names
 from quorate.objects.rows import Rows
-from quorate.objects.scopes import Scope
+from quorate.objects.scopes import NotingScope, Scope
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
 
@@ -133,7 +133,7 @@ def _is_widened(old: Type, new: Type, inside: frozenset[type] = frozenset()) -> 
 
 
 def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]:
-    methods, awaited, held = {}, timers.awaited(rows), _Held()
+    methods, awaited, held = {}, timers.awaited(rows), NotingScope()
     has_untried = sum(awaited.values()) > _TIMERS_TRIED
     for (name, method, *parameters), count in awaited.items():
         cls: Any = after.classes[name].kind.cls if name in after.classes else None
@@ -155,20 +155,6 @@ def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]
             return
     for problem in _renamed_fields(held.names, before.scope, after.scope):
         yield f"timers hold values of a class that has changed. {problem}: keep both fields until they have run"
-
-
-class _Held(Scope):
-    """Finds no class, and notes the names and modules of those that values name."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.names: Final[set[tuple[str, str]]] = set()
-
-    def find(self, name: str, module: str) -> None:
-        self.names.add((name, module))
-
-    def add_all(self, classes: Iterable[type]) -> None:
-        self.names.update((layout.name, layout.module) for layout in filter(None, map(layout_of, classes)))
 
 
 def _possible_classes(before: StoredClass, method: Method) -> Iterable[type]:

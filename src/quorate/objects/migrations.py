@@ -116,6 +116,11 @@ class History(msgspec.Struct, array_like=True):
     """The class in the version in force."""
     inherited: dict[str, list[str]] = {}
     """By target the names of the migrations that it or its bases ever had, also if they were overridden."""
+    former_modules: list[str] = []
+
+    def move_to(self, module: str) -> None:
+        """The class is in another module now."""
+        self.former_modules, self.module = sorted({*self.former_modules, self.module}), module
 
 
 class Catalogue(msgspec.Struct, array_like=True):
@@ -133,8 +138,14 @@ class Catalogue(msgspec.Struct, array_like=True):
     renamed: Renamed = {}
 
     def name_of(self, kind: Kind) -> str:
-        """The name under which the objects of a class are stored. It is the full one if another class had its own."""
-        return kind.full_name if kind.full_name in self.classes else kind.name
+        """The name under which the objects of a class are stored. It has a module in front if another class had the
+        short one, and stays when the class moves."""
+        namesakes = self.namesakes(kind.name).items()
+        return next((name for name, history in namesakes if history.module == kind.module), kind.name)
+
+    def namesakes(self, name: str) -> dict[str, History]:
+        """All classes that ever had this name."""
+        return {key: history for key, history in self.classes.items() if key.rpartition(":")[2] == name}
 
 
 read_catalogue: Final = msgspec.msgpack.Decoder(Catalogue).decode
@@ -144,10 +155,10 @@ def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tu
     """The catalogue once *version* is in force, and the reasons, if any, for which an upgrade to it is refused."""
     new, own = deepcopy(catalogue), [kind for kind in kinds.values() if not kind.is_built_in]
     new.version = version
-    new.homes, objections = homes_after(catalogue.homes, own)
+    new.homes, objections = homes_after(catalogue.homes, catalogue.renamed, own)
     new.renamed = renamed_after(catalogue.renamed, catalogue.homes, new.homes)
     for name in dict.fromkeys(kind.name for kind in own):
-        objections += _give_names(new, [kind for kind in own if kind.name == name], kinds[name])
+        objections += _give_names(new, [kind for kind in own if kind.name == name], kinds[name], catalogue.version)
     for kind in own:
         history = new.classes[new.name_of(kind)]
         is_of_format_2 = catalogue.version is None and catalogue.lenient == version
@@ -186,21 +197,28 @@ def history_of_built_in(kind: Kind) -> History:
     return history
 
 
-def _give_names(catalogue: Catalogue, namesakes: list[Kind], last: Kind) -> list[str]:
-    """The class that had the short name keeps it, also if it has moved to another module."""
-    short = [kind for kind in namesakes if kind.full_name not in catalogue.classes]
-    if not short:
+def _give_names(catalogue: Catalogue, namesakes: list[Kind], last: Kind, replaced: str | None) -> list[str]:
+    """A class keeps the name of its objects when it moves to another module. It has moved if it is the only one of its
+    name that goes, and the only one that comes."""
+    known, modules = catalogue.namesakes(last.name).values(), {kind.module for kind in namesakes}
+    for one in (one for one in known if one.module not in modules):
+        for former in sorted(modules.intersection(one.former_modules) - {other.module for other in known})[:1]:
+            one.move_to(former)  # as an earlier version is put back
+    new = [kind for kind in namesakes if all(one.module != kind.module for one in known)]
+    left = [one for one in known if one.module not in modules]
+    if len(known) > 1:  # an only class may also come back elsewhere, some versions later
+        left = [one for one in left if one.declared is not None and one.declared.version == replaced]
+    if len(left) == len(new) == 1:
+        left[0].move_to(new[0].module)
         return []
-    known = catalogue.classes.get(last.name)
-    same = [kind for kind in short if known is not None and kind.module == known.module]
-    holder = (same or [kind for kind in short if kind is last] or short)[0]
-    catalogue.classes.setdefault(last.name, History(holder.module)).module = holder.module
-    catalogue.classes |= {kind.full_name: History(kind.module) for kind in short if kind is not holder}
-    if known is not None and not same and len(short) > 1:
-        return [
-            f"it is unclear which class {last.name} is the one that was here: move it and add the other in two steps"
-        ]
-    return []
+    is_unclear = bool(left and new) or any(kind.module in one.former_modules for kind in new for one in known)
+    for kind in new:
+        name = kind.name if not known and kind is last else kind.full_name
+        while name in catalogue.classes:  # its class has moved away
+            name = f":{name}"
+        catalogue.classes[name] = History(kind.module)
+    remedy = "move, add or remove one at a time, and none to where another one was"
+    return [f"it is unclear which class {last.name} is the one that was here: {remedy}"] if is_unclear else []
 
 
 def _shapes_of(kind: Kind) -> dict[str, int]:

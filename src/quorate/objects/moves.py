@@ -14,7 +14,7 @@ from quorate.objects.outline import module_in
 from quorate.objects.scopes import Homes, Renamed
 
 
-def homes_after(before: Homes, kinds: Iterable[Kind]) -> tuple[Homes, list[str]]:
+def homes_after(before: Homes, renamed: Renamed, kinds: Iterable[Kind]) -> tuple[Homes, list[str]]:
     """The homes once these classes are in force, and the reasons, if any, for which that is refused."""
     homes, objections = {}, []
     for name, modules in sorted(_modules_by_name(kinds).items()):
@@ -24,6 +24,8 @@ def homes_after(before: Homes, kinds: Iterable[Kind]) -> tuple[Homes, list[str]]
         new = sorted(modules.difference(*stayed))
         if len(left) == len(new) == 1:
             homes[name] = [*stayed, left[0] + new]
+            if f"{new[0]}:{name}" in renamed:
+                objections.append(f"another class {name} was in {new[0]}: move this one elsewhere, or rename it")
         else:
             homes[name] = [*stayed, *([module] for module in new)]
             if left and new:

@@ -113,3 +113,19 @@ class OpenScope(Scope):
     def admit(self, layout: Layout) -> None:
         """Remember the class."""
         self._known.setdefault(layout.name, {})[layout.module] = layout
+
+
+class NotingScope(Scope):
+    """Finds no class, and notes the names and modules of those that values name."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.names: Final[set[tuple[str, str]]] = set()
+
+    def find(self, name: str, module: str) -> None:
+        """Note the class."""
+        self.names.add((name, module))
+
+    def add_all(self, classes: Iterable[type]) -> None:
+        """Note these classes too."""
+        self.names.update((layout.name, layout.module) for layout in filter(None, map(layout_of, classes)))

@@ -7,10 +7,11 @@ from dataclasses import replace
 from typing import Any, Final
 
 from quorate.errors import NotReady
+from quorate.objects import codec
 from quorate.objects.class_values import ClassValues
 from quorate.objects.classes import Kind
 from quorate.objects.migrations import Catalogue, Declared, Migration, history_of_built_in
-from quorate.objects.scopes import Scope
+from quorate.objects.scopes import NotingScope, Scope
 from quorate.objects.stored import StoredClass
 
 
@@ -55,7 +56,7 @@ class Served:
         for key, history in catalogue.classes.items():
             if key not in self.classes:
                 module, _, name = key.rpartition(":")
-                self._removed.setdefault(name, set()).update({module, history.module})
+                self._removed.setdefault(name, set()).update({module, history.module, *history.former_modules})
 
     def named(self, called: str) -> StoredClass:
         """The class that a call names. Its module counts only where several have its name. Raises LookupError."""
@@ -82,6 +83,15 @@ class Served:
         """Whether no other class has its name, or has had it."""
         return len(self._by_name[stored.kind.name]) == 1 and stored.kind.name not in self._removed
 
+    def refuse_lost_namesakes(self, written: bytes) -> bytes:
+        """The result of a ready-made class, unless a value in it has lost its class and kept a namesake. A client goes
+        by names, and would take it for that one."""
+        if any(":" in name for name in self.scope.renamed):
+            codec.read(written, named := NotingScope())
+            for name in sorted(self.scope.renamed.keys() & {f"{module}:{name}" for name, module in named.names}):
+                raise TypeError(f"an item is a `{name}`: put that class back, and keep it until its items are gone")
+        return written
+
     def of_class(self, cls: type) -> StoredClass:
         """Raises LookupError if the service does not have this class."""
         if cls not in self._by_class:
@@ -95,7 +105,9 @@ class Served:
         try:
             kinds = self._switch(migration.version)
             if key not in self._earlier:
-                kind = kinds.get(present.kind.full_name) or kinds[present.kind.name]
+                modules = (present.kind.module, *present.history.former_modules)
+                found = (kinds.get(f"{module}:{present.kind.name}") for module in modules)
+                kind = next(filter(None, found), None) or kinds[present.kind.name]
                 is_lenient = migration.version == self._catalogue.lenient
                 level, scope = migration.level, self._scope_of(kinds)
                 self._earlier[key] = replace(
