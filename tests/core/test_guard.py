@@ -154,6 +154,11 @@ def fail_in(module: str, error: Exception) -> None:
     FunctionType(fail.__code__, {"__name__": module})(error)
 
 
+def throw(error: Exception) -> None:
+    next(generator := (number for number in range(2)))
+    generator.throw(error)
+
+
 def fail_after_another_error(error: Exception) -> None:
     try:
         struct.unpack("I", b"")
@@ -162,7 +167,7 @@ def fail_after_another_error(error: Exception) -> None:
 
 
 @pytest.mark.parametrize("number", sorted(FULL))
-@pytest.mark.parametrize("act", [fail, partial(fail_in, "helper"), fail_after_another_error])
+@pytest.mark.parametrize("act", [fail, partial(fail_in, "helper"), fail_after_another_error, throw])
 def test_guard_1_an_os_error_that_the_service_makes_up_stops_nobody(number: int, act: Callable[..., None]) -> None:
     group = Group(settings=SETTINGS)
     client = Asking(group)

@@ -25,7 +25,7 @@ GUARD-7  If the service's `fetch` fails, this replica has nothing to give to oth
 from __future__ import annotations
 
 import errno
-from dis import opmap
+from dis import opname
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from quorate.core.ports import Context
@@ -46,6 +46,8 @@ FULL: Final = frozenset(
 )
 """The errors of a full or broken disk, and of a system without memory or files. Other errors, such as a missing
 file, are expected to be the same at all replicas."""
+_RAISING: Final = frozenset({"RAISE_VARARGS", "YIELD_VALUE", "RESUME", "RETURN_GENERATOR", "POP_TOP"})
+"""Where Python code stands when it raises, or when an error is thrown into its generator."""
 
 
 class OwnTrouble(Exception):
@@ -175,7 +177,7 @@ def _is_of_system(error: OSError) -> bool:
     last = error.__traceback__
     while last is not None and last.tb_next is not None:
         last = last.tb_next
-    if last is None or last.tb_frame.f_code.co_code[last.tb_lasti] != opmap["RAISE_VARARGS"]:
+    if last is None or opname[last.tb_frame.f_code.co_code[last.tb_lasti]] not in _RAISING:
         return True
     package = str(last.tb_frame.f_globals.get("__name__")).partition(".")[0]
     cause = error.__context__
