@@ -397,24 +397,21 @@ def test_a_signal_ends_the_wait_for_a_lock(a, b):
     eventually(lambda: is_free(b / "wanted"), "the end of the lock", SECONDS)
 
 
-def test_a_failed_write_is_reported_and_ctrl_c_saves_the_last_ones(rig):
+def test_a_full_volume_fails_the_write_itself_and_ctrl_c_saves_the_last_ones(rig):
     with connect_sync(rig.client, wait_seconds=SECONDS) as client:
-        Files(client).run(SetVolume(b"small", 64 << 10, 10))
+        Files(client).run(SetVolume(b"small", 1 << 20, 10))
     small = rig.mount("small", "--volume", "small")
     assert os.listdir(small) == []
     file = os.open(small / "full", os.O_CREAT | os.O_RDWR)
     os.write(file, b"synced")
     os.fsync(file)
-    os.write(file, bytes(100_000))
     with fails_with(errno.ENOSPC):
-        os.fsync(file)
-    os.write(file, bytes(100_000))
-    with fails_with(errno.ENOSPC):
-        os.close(file)
-    assert (small / "full").read_bytes() == b"synced"
-    script = "echo {} >draft; sync draft"  # the shell ignores what `close` says
-    for text, code in (("$(seq 20000)", 1), ("$(seq 20000) >draft; echo short", 0)):
-        assert subprocess.run(["bash", "-c", script.format(text)], cwd=small, check=False).returncode == code
+        for _ in range(400):
+            os.write(file, bytes(4000))
+    size = os.lseek(file, 0, os.SEEK_CUR)
+    os.close(file)
+    assert (small / "full").read_bytes() == b"synced".ljust(size, b"\0")
+    (small / "full").unlink()
 
     with (small / "unsynced").open("wb", buffering=0) as unsynced:
         unsynced.write(b"last words")

@@ -20,6 +20,7 @@ from quorate.files.fuse.gathering import Author, Gathered
 from quorate.files.fuse.job import Volume
 from quorate.files.fuse.lease import Lease, Locker
 from quorate.files.fuse.open_files import OpenFiles
+from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Caller
@@ -57,7 +58,7 @@ async def opened_volume():
     lease = Lease(cluster, 30)
     await lease.begin()
     root = Root(cluster, client.machine.run(op.GetRoot()), client.machine.run(op.GetSpace(op.ROOT)))
-    return client, Volume(root, cluster, lease, OpenFiles(lease, 1 << 20))
+    return client, Volume(root, cluster, lease, OpenFiles(lease, 1 << 20), Room(cluster, op.ROOT))
 
 
 def test_writes_that_continue_each_other_become_one():
@@ -112,7 +113,7 @@ def test_the_log_says_once_that_the_cluster_does_not_answer(run, monkeypatch, ca
 
 def test_a_lock_whose_answer_is_lost_is_not_taken_again_after_it_was_given_up(run):
     async def scenario():
-        client, (_, _, lease, _) = await opened_volume()
+        client, (_, _, lease, *_) = await opened_volume()
         inode = client.machine.create()
         client.answers_to_lose = 1
         locking = asyncio.ensure_future(lease.lock(inode, op.LockRange(1, op.LockKind.EXCLUSIVE), handle=9))
@@ -140,7 +141,7 @@ def test_a_lease_without_locks_is_replaced_with_its_holds(run):
 
 def test_what_was_written_under_a_lost_lock_is_never_sent(run):
     async def scenario():
-        client, (_, _, lease, files) = await opened_volume()
+        client, (_, _, lease, files, _) = await opened_volume()
         lock, guarded = client.machine.create(b"lock"), client.machine.create(b"guarded")
         await lease.lock(lock, op.LockRange(1, op.LockKind.EXCLUSIVE), handle=9)
         handle = files.add(guarded, may_write=True)
@@ -167,8 +168,44 @@ def test_a_file_whose_lock_is_lost_is_not_read(run):
         assert await kernel.flock(1, fcntl.F_RDLCK) == 0
         client.machine.wait(31)
         assert await kernel.ask(1, wire.Opcode.READ, kernel.inode, read) == errno.EIO
+        assert await kernel.ask(1, wire.Opcode.GETATTR, kernel.inode, bytes(16)) == errno.EIO
         assert await kernel.flock(1, fcntl.F_UNLCK) == 0
         assert await kernel.ask(1, wire.Opcode.READ, kernel.inode, read) == 0
+
+    run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("requests", "outcomes"),
+    [
+        ("write write sync sync", "fails works fails works"),
+        ("sync write", "fails works"),
+        ("close other other", "fails fails works"),
+        ("write other", "fails works"),
+        ("close truncate other", "fails works works"),
+    ],
+)
+def test_a_gathered_write_that_fails_is_told(run, requests, outcomes):
+    """`other` syncs a handle that is opened later."""
+
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        write = (wire.Opcode.WRITE, struct.pack("=QQ24x", kernel.handle, 0) + b"x")
+        assert await kernel.ask(1, write[0], kernel.inode, write[1]) == 0
+        client.machine.run(op.SetQuota(op.ROOT, 0, 0, None))
+        await volume.open_files.flush_all()
+        client.machine.run(op.SetQuota(op.ROOT, 0, None, None))
+        other = volume.open_files.add(kernel.inode, may_write=False).number
+        kinds = {
+            "write": write,
+            "sync": (wire.Opcode.FSYNC, struct.pack("=Q", kernel.handle)),
+            "other": (wire.Opcode.FSYNC, struct.pack("=Q", other)),
+            "close": (wire.Opcode.FLUSH, struct.pack("=Q16x", kernel.handle)),
+            "truncate": (wire.Opcode.SETATTR, struct.pack("=I84x", 1 << 3)),
+        }
+        told = [await kernel.ask(1, kinds[name][0], kernel.inode, kinds[name][1]) for name in requests.split()]
+        assert told == [errno.EDQUOT if one == "fails" else 0 for one in outcomes.split()]
 
     run(scenario())
 
@@ -178,7 +215,7 @@ def test_gathered_bytes_and_handles_have_bounds(run, monkeypatch):
     monkeypatch.setattr(open_files, "HANDLES_MAX", 2)
 
     async def scenario():
-        client, (*_, files) = await opened_volume()
+        client, (*_, files, _) = await opened_volume()
         one, other = (files.add(client.machine.create(name), may_write=True) for name in (b"one", b"other"))
         for handle in (one, other):
             await files.write(handle.file, AUTHOR, 0, bytes(6))

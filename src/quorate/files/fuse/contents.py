@@ -106,7 +106,7 @@ async def write(job: Job) -> bytes:
     handle, data = job.open_files[number], job.request.body[_WRITE.size :]
     if origin & _FROM_MAPPED_MEMORY:  # nobody would hear of a refusal
         await job.open_files.write(handle.file, job.author, offset, data)
-    elif flags & (os.O_APPEND | os.O_DSYNC | os.O_DIRECT):
+    elif flags & (os.O_APPEND | os.O_DSYNC | os.O_DIRECT) or not await _has_room(job, handle, len(data)):
         async with job.open_files.turn(job.inode):
             _refuse_write_after_failure(job, handle)
             await job.change(op.Write(job.inode, None if flags & os.O_APPEND else offset, data, op.Opened.YES))
@@ -114,6 +114,14 @@ async def write(job: Job) -> bytes:
         _refuse_write_after_failure(job, handle)
         await job.open_files.write(handle.file, job.author, offset, data)
     return wire.size(len(data))
+
+
+async def _has_room(job: Job, handle: Handle, size: int) -> bool:
+    owner = job.request.uid if handle.file.seen is None else handle.file.seen.uid
+    has_room = await job.room.take(owner, size, sum(job.open_files.unwritten.values()))
+    if job.is_abandoned:  # later requests may have overtaken it
+        raise refusal(errno.EINTR)
+    return has_room
 
 
 async def allocate(job: Job) -> bytes:
@@ -157,6 +165,8 @@ async def release(job: Job) -> bytes:
 
 
 def _refuse_write_after_failure(job: Job, handle: Handle) -> None:
-    if handle.failure:
+    """Once, or a program that syncs only after its writes have worked would never go on."""
+    if handle.failure and handle.fails_next_write:
+        handle.fails_next_write = False
         job.open_files.untold.pop(job.inode, None)
         raise refusal(handle.failure)

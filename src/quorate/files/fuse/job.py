@@ -14,9 +14,10 @@ from quorate.files.fuse.cluster import Cluster
 from quorate.files.fuse.gathering import Author
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.open_files import OpenFiles
+from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.protocol.calls import Caller
-from quorate.files.protocol.operations import GetLock, Operation, Query, Read
+from quorate.files.protocol.operations import GetAttributes, GetLock, Operation, Query, Read
 
 _T = TypeVar("_T")
 
@@ -28,6 +29,7 @@ class Volume(NamedTuple):
     cluster: Cluster
     lease: Lease
     open_files: OpenFiles
+    room: Room
 
 
 class Job:
@@ -38,6 +40,7 @@ class Job:
         self.root: Final = volume.root
         self.lease: Final = volume.lease
         self.open_files: Final = volume.open_files
+        self.room: Final = volume.room
         self.second_tries: Final = volume.open_files.second_tries
         self._cluster = volume.cluster
         self._notify = notify
@@ -70,7 +73,7 @@ class Job:
 
     async def ask_for_all(self, query: Query[R]) -> R:
         """The same for a query that may outlast this request, as others want its result too."""
-        if type(query) in (Read, GetLock):
+        if type(query) in (Read, GetAttributes, GetLock):  # the kernel reads nothing beyond the size that it knows
             return await self.lease.ask(query, self.inode, self.author.caller)
         return await self._cluster.run(query, self.author.caller)
 

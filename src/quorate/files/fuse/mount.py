@@ -18,6 +18,7 @@ from quorate.files.fuse.cluster import Cluster
 from quorate.files.fuse.job import Volume
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.open_files import OpenFiles
+from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.fuse.server import Server
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
@@ -55,7 +56,7 @@ async def open_volume(client: AsyncClient, wanted: Wanted) -> Volume:
     except OSError as error:
         if not isinstance(error.__cause__, PermissionDenied):
             raise RequestFailed(f"the cluster gives this mount no lease: {error.strerror}") from None
-    return Volume(root, cluster, lease, OpenFiles(lease, batch_bytes))
+    return Volume(root, cluster, lease, OpenFiles(lease, batch_bytes), Room(cluster, top.inode))
 
 
 async def _find_root(files: AsyncFiles, name: str) -> Attributes:

@@ -31,7 +31,9 @@ async def lookup(job: Job) -> bytes:
     elif file.inode in unwritten:  # the kernel would take the old size for a truncation
         await job.open_files.flush(file.inode)
         file = await job.ask(op.GetAttributes(file.inode))
-    return wire.entry(file, cache_seconds=0 if job.open_files.with_stale_cache(file) else wire.CACHE_SECONDS)
+    # A lock may be lost, and then its holder must not read up to this size.
+    is_doubtful = job.open_files.with_stale_cache(file) or job.lease.lockers(file.inode)
+    return wire.entry(file, cache_seconds=0 if is_doubtful else wire.CACHE_SECONDS)
 
 
 async def open_directory(job: Job) -> bytes:

@@ -57,6 +57,7 @@ class Handle:
     may_write: bool
     failure: int = 0
     """The errno of a gathered write to the file that failed, until `fsync` has told it."""
+    fails_next_write: bool = False
 
 
 class OpenFiles:
@@ -189,7 +190,7 @@ class OpenFiles:
 
     def _keep_failure(self, file: OpenFile, failure: int) -> None:
         for handle in file.handles:
-            handle.failure = failure
+            handle.failure, handle.fails_next_write = failure, True
         self.untold[file.inode] = failure
         if len(self.untold) > HANDLES_MAX:
             del self.untold[next(iter(self.untold))]
