@@ -6,6 +6,7 @@ import fcntl
 import os
 import socket
 import struct
+from random import Random
 
 import pytest
 from click.testing import CliRunner
@@ -206,6 +207,42 @@ def test_a_gathered_write_that_fails_is_told(run, requests, outcomes):
         }
         told = [await kernel.ask(1, kinds[name][0], kernel.inode, kinds[name][1]) for name in requests.split()]
         assert told == [errno.EDQUOT if one == "fails" else 0 for one in outcomes.split()]
+
+    run(scenario())
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_no_write_that_has_returned_fails_for_lack_of_room(run, seed):
+    async def program(kernel, thread, inode, handle):
+        draw, offset = Random(f"{seed} {thread}"), 0
+        for _ in range(40):
+            size, flags = draw.choice([1, 4096, 100_000, 600_000]), draw.choice([0, 0, os.O_APPEND])
+            body = struct.pack("=QQ16xI4x", handle, offset, flags) + bytes([1]) * size
+            offset += 0 if await kernel.ask(thread, wire.Opcode.WRITE, inode, body) else size
+
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel, files = Kernel(client, volume), volume.open_files
+        client.machine.run(op.SetQuota(op.ROOT, 0, (1 + seed) << 20, None))
+        handles = [files.add(client.machine.create(b"%d" % number), may_write=True) for number in range(3)]
+        await asyncio.gather(*(program(kernel, one.number, one.file.inode, one.number) for one in handles))
+        await files.flush_all()
+        assert files.failed_bytes == 0
+        assert client.machine.run(op.GetSpace(op.ROOT, 0)).bytes_free < 100_000
+
+    run(scenario())
+
+
+def test_without_a_quorum_no_more_is_gathered_than_was_known_to_fit(run, monkeypatch):
+    monkeypatch.setattr("quorate.files.fuse.room._PATIENCE_SECONDS", 0.01)
+
+    async def scenario():
+        client, volume = await opened_volume()
+        client.machine.run(op.SetQuota(op.ROOT, 0, 1 << 20, None))
+        while not await volume.room.take(0, 200_000, 0):
+            pass  # a busy machine has missed the answer
+        client.quorum.clear()
+        assert not [await volume.room.take(0, 200_000, 0) for _ in range(4)][-1]
 
     run(scenario())
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import os
 from contextlib import suppress
@@ -25,6 +26,7 @@ _WRITE: Final = Struct("=QQ4xI8xI4x")
 _HANDLE: Final = Struct("=Q")
 _FLUSH: Final = Struct("=Q8xQ")
 _FALLOCATE: Final = Struct("=8xQQI")
+_AT_ONCE: Final = os.O_APPEND | os.O_DSYNC | os.O_DIRECT
 _DIRECT_IO: Final = 1
 _FROM_MAPPED_MEMORY: Final = 1
 _PUNCH_HOLE_AND_KEEP_SIZE: Final = 3
@@ -106,13 +108,16 @@ async def write(job: Job) -> bytes:
     handle, data = job.open_files[number], job.request.body[_WRITE.size :]
     if origin & _FROM_MAPPED_MEMORY:  # nobody would hear of a refusal
         await job.open_files.write(handle.file, job.author, offset, data)
-    elif flags & (os.O_APPEND | os.O_DSYNC | os.O_DIRECT) or not await _has_room(job, handle, len(data)):
-        async with job.open_files.turn(job.inode):
-            _refuse_write_after_failure(job, handle)
-            await job.change(op.Write(job.inode, None if flags & os.O_APPEND else offset, data, op.Opened.YES))
-    else:
+    elif (has_room := await _has_room(job, handle, len(data))) and not flags & _AT_ONCE:
         _refuse_write_after_failure(job, handle)
         await job.open_files.write(handle.file, job.author, offset, data)
+    else:
+        with job.room.committing(len(data)):
+            if not has_room:  # it must not take the room of writes that have returned
+                await job.wait_for(lambda: asyncio.shield(job.open_files.flush_all()))
+            async with job.open_files.turn(job.inode):
+                _refuse_write_after_failure(job, handle)
+                await job.change(op.Write(job.inode, None if flags & os.O_APPEND else offset, data, op.Opened.YES))
     return wire.size(len(data))
 
 

@@ -4,10 +4,10 @@ disk: many programs never look at `close`, or do not sync."""
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
-from dataclasses import dataclass
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from time import monotonic
-from typing import Final
+from typing import Final, NamedTuple
 
 from quorate.files.fuse.cluster import Cluster
 from quorate.files.protocol.operations import GetSpace
@@ -19,13 +19,12 @@ _BLOCK_BYTES: Final = 64 << 10
 """A block counts up to its last written byte, so one byte may cost so many."""
 
 
-@dataclass
-class _Share:
-    """Half of what was free for a user's files. The other half is left to other mounts, and to appends."""
+class _Share(NamedTuple):
+    """Half of what was free for a user's files. The other half is left to other mounts."""
 
     size: int
+    taken_before: int
     asked_at: float
-    spent: int = 0
 
 
 class Room:
@@ -35,32 +34,39 @@ class Room:
         self._cluster = cluster
         self._root = root
         self._shares: dict[int, _Share] = {}
+        self._taken = 0
+        """What all writes so far may have cost."""
+        self._committing = 0
 
     async def take(self, owner: int, size: int, unwritten: int) -> bool:
-        """Whether a write to a file of this user will very probably fit, after the *unwritten* bytes."""
-        cost = size + _BLOCK_BYTES
-        share = self._shares.get(owner)
-        if (
-            share is None
-            or monotonic() - share.asked_at > FRESH_SECONDS
-            or share.size - share.spent < cost <= share.size
-        ):
-            share = await self._ask(owner, unwritten)
-        if share.size - share.spent < cost:
-            return False
-        for one in self._shares.values():  # they share the volume
-            one.spent += cost
-        return True
+        """Count a write to a file of this user. Returns whether it will very probably fit, after the *unwritten*
+        bytes."""
+        cost, share = size + _BLOCK_BYTES, self._shares.get(owner)
+        if share is None or monotonic() - share.asked_at > FRESH_SECONDS or self._left(share) < cost <= share.size:
+            share = await self._ask(owner, unwritten + self._committing)
+        self._taken += cost
+        return self._left(share) >= 0
 
-    async def _ask(self, owner: int, unwritten: int) -> _Share:
-        """Without an answer the last one stays."""
-        last = self._shares.get(owner)
-        size = 0 if last is None else last.size
+    @contextmanager
+    def committing(self, size: int) -> Iterator[None]:
+        """A write that is not gathered is under way, so the cluster's answers may not count it yet."""
+        self._committing += size + _BLOCK_BYTES
+        try:
+            yield
+        finally:
+            self._committing -= size + _BLOCK_BYTES
+
+    def _left(self, share: _Share) -> int:
+        return share.size - (self._taken - share.taken_before)
+
+    async def _ask(self, owner: int, under_way: int) -> _Share:
+        """Without an answer, what is left of the last one stays."""
+        share, taken = self._shares.get(owner, _Share(0, self._taken, 0)), self._taken
         with suppress(OSError):  # TimeoutError is one
             asked = asyncio.gather(*(self._cluster.run(GetSpace(self._root, uid)) for uid in (None, owner)))
             free = min(space.bytes_free for space in await asyncio.wait_for(asked, _PATIENCE_SECONDS))
-            size = (free - unwritten) // 2
+            share = _Share((free - under_way) // 2, taken, 0)
         if len(self._shares) >= USERS_MAX:
             self._shares.clear()
-        share = self._shares[owner] = _Share(size, monotonic())
+        self._shares[owner] = share._replace(asked_at=monotonic())
         return share
