@@ -423,11 +423,14 @@ def test_a_class_does_not_move_to_where_its_namesake_was(bank):
 def test_a_client_does_not_get_an_item_as_the_namesake_of_its_lost_class(bank):
     with_items_in(bank, Bill="billing", Sale="sales")
     bank["a"].do("quorate.open_object(quorate.Dict, 'd').entries.update(bill=Bill(1), sale=Sale(2))")
+    earlier = bank.open(quorate.Dict[str, sys.modules["sales"].Item], "d")
     with_items_in(bank, Bill="billing")
     bank["a"].do("pass")
+    assert earlier["sale"].of == "Sale"
+    sys.modules.pop("sales", None)
     items = bank.open(quorate.Dict[str, sys.modules["billing"].Item], "d")
     assert items["bill"].n == 1
-    with pytest.raises(TypeError, match="an item is a `sales:Item`"):
+    with pytest.raises(TypeError, match=r"got a `Item \(gone\)`"):
         items["sale"]
     assert items.delete("sale")
 

@@ -498,6 +498,8 @@ def test_a_class_keeps_its_objects_when_it_moves_beside_or_after_its_namesake(ba
     for step in steps:
         orders = switch(*step.split())
         assert [order.add(0) for order in orders.values()] == [700, 5][: len(orders)]
+    with pytest.raises(ValueError, match="none to where another one was"):
+        switch(*(["shipping"] if len(orders) == 1 else ["finance", "billing"]))
 
 
 def test_a_restore_from_before_the_first_checkpoint_executes_as_the_replicas_did(bank_of):

@@ -451,7 +451,8 @@ class _Reader:
         is_refused = layout is not None and self._refuses_renames and has_renamed_field(layout, parts)
         made = None if layout is None or is_refused else layout.try_to_put_together(parts)
         if layout is None or made is None:
-            unknown = plain(parts) if self._is_plain else stand_in(parts, is_mutable=bool(is_mutable))
+            kept = self._scope.of_stand_in(parts)
+            unknown = plain(parts) if self._is_plain else stand_in(kept, is_mutable=bool(is_mutable))
             if layout is not None:
                 self.problem = self.problem or f"a `{parts.name}` does not fit the present class of that name"
                 self.misfit = self.misfit or ".".join(filter(None, (parts.name, member_name(unknown))))

@@ -134,11 +134,8 @@ class Execution:
         if call.method == FIELDS:
             return write(as_one_call(self._fields, stored, call.name, has_types))
         if stored.is_neutral and has_types:
-            write = self._write_for_any_client
+            write = self._served.write_for_any_client
         return as_one_call(self._run, stored, call.name, method, bound, write)
-
-    def _write_for_any_client(self, value: Any) -> bytes:
-        return self._served.refuse_lost_namesakes(codec.write(value))
 
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""

@@ -205,13 +205,15 @@ def _give_names(catalogue: Catalogue, namesakes: list[Kind], last: Kind, replace
         for former in sorted(modules.intersection(one.former_modules) - {other.module for other in known})[:1]:
             one.move_to(former)  # as an earlier version is put back
     new = [kind for kind in namesakes if all(one.module != kind.module for one in known)]
-    left = [one for one in known if one.module not in modules]
-    if len(known) > 1:  # an only class may also come back elsewhere, some versions later
-        left = [one for one in left if one.declared is not None and one.declared.version == replaced]
-    if len(left) == len(new) == 1:
+    # An only class may also come back elsewhere, some versions later.
+    in_force = [one for one in known if len(known) == 1 or (one.declared and one.declared.version) == replaced]
+    left = [one for one in in_force if one.module not in modules]
+    back = [one for one in known if one.module in modules and one not in in_force]
+    is_in_place_of_other = any(kind.module in one.former_modules for kind in new for one in known)
+    is_unclear = bool(left and (new or back)) or is_in_place_of_other
+    if len(left) == len(new) == 1 and not (back or is_in_place_of_other):
         left[0].move_to(new[0].module)
         return []
-    is_unclear = bool(left and new) or any(kind.module in one.former_modules for kind in new for one in known)
     for kind in new:
         name = kind.name if not known and kind is last else kind.full_name
         while name in catalogue.classes:  # its class has moved away

@@ -11,7 +11,10 @@ from importlib import import_module
 from types import ModuleType
 from typing import Any, Final
 
-from quorate.objects.instances import Layout, defines_equality, layout_of, module_of
+from quorate.objects.instances import Layout, Parts, defines_equality, layout_of, module_of
+
+_GONE: Final = " (gone)"
+"""Behind the name of a class: it is found in its own module only."""
 
 
 def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[type]:
@@ -69,8 +72,8 @@ class Scope:
         if module == "builtins":
             found = getattr(builtins, name, None)
             return layout_of(found) if isinstance(found, type) else None
-        known = self._known.get(name, {})
-        if module in known or self._is_exact or f"{module}:{name}" in self.renamed:
+        known = self._known.get(name.removesuffix(_GONE), {})
+        if module in known or name.endswith(_GONE) or self._is_exact or f"{module}:{name}" in self.renamed:
             return known.get(module)
         if len(known) == 1:
             return next(iter(known.values()))
@@ -80,6 +83,10 @@ class Scope:
     def later_names(self, name: str, module: str) -> list[str] | None:
         """The names that a class may have had since it went. None: no such class has gone."""
         return self.renamed.get(f"{module}:{name}", self.renamed.get(name))
+
+    def of_stand_in(self, parts: Parts) -> Parts:
+        """What a value keeps whose class is not found."""
+        return parts
 
     def admit(self, layout: Layout) -> None:
         """Raise TypeError unless an instance of this class would be read back as one."""
@@ -104,7 +111,7 @@ class OpenScope(Scope):
         for place in (module, "__main__"):
             with suppress(KeyError, TypeError):
                 found: Any = sys.modules[place]
-                for part in name.split("."):
+                for part in name.removesuffix(_GONE).split("."):
                     found = vars(found)[part]
                 if isinstance(found, type) and module_of(found) == module:
                     return layout_of(found)
@@ -113,6 +120,14 @@ class OpenScope(Scope):
     def admit(self, layout: Layout) -> None:
         """Remember the class."""
         self._known.setdefault(layout.name, {})[layout.module] = layout
+
+
+class MarkingScope(Scope):
+    """Finds no class, and marks the values of those that have gone and left a namesake."""
+
+    def of_stand_in(self, parts: Parts) -> Parts:
+        """What a value keeps."""
+        return parts._replace(name=parts.name + _GONE) if f"{parts.module}:{parts.name}" in self.renamed else parts
 
 
 class NotingScope(Scope):

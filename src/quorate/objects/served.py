@@ -11,7 +11,7 @@ from quorate.objects import codec
 from quorate.objects.class_values import ClassValues
 from quorate.objects.classes import Kind
 from quorate.objects.migrations import Catalogue, Declared, Migration, history_of_built_in
-from quorate.objects.scopes import NotingScope, Scope
+from quorate.objects.scopes import MarkingScope, Scope
 from quorate.objects.stored import StoredClass
 
 
@@ -83,14 +83,12 @@ class Served:
         """Whether no other class has its name, or has had it."""
         return len(self._by_name[stored.kind.name]) == 1 and stored.kind.name not in self._removed
 
-    def refuse_lost_namesakes(self, written: bytes) -> bytes:
-        """The result of a ready-made class, unless a value in it has lost its class and kept a namesake. A client goes
-        by names, and would take it for that one."""
-        if any(":" in name for name in self.scope.renamed):
-            codec.read(written, named := NotingScope())
-            for name in sorted(self.scope.renamed.keys() & {f"{module}:{name}" for name, module in named.names}):
-                raise TypeError(f"an item is a `{name}`: put that class back, and keep it until its items are gone")
-        return written
+    def write_for_any_client(self, value: Any) -> bytes:
+        """The result of a ready-made class. A client goes by names, so a value whose class has gone is marked, or it
+        would be taken for a namesake."""
+        written, renamed = codec.write(value), self.scope.renamed
+        has_lost_namesakes = any(":" in name for name in renamed)
+        return codec.write(codec.read(written, MarkingScope(renamed=renamed))) if has_lost_namesakes else written
 
     def of_class(self, cls: type) -> StoredClass:
         """Raises LookupError if the service does not have this class."""
