@@ -420,17 +420,29 @@ def test_a_class_does_not_move_to_where_its_namesake_was(bank):
         with_items_in(bank, Bill="sales")
 
 
+def test_a_dict_refuses_the_key_of_a_member_whose_name_and_value_have_changed(bank):
+    state = "from enum import StrEnum, auto\nclass State(StrEnum):\n    {}\n"
+    bank.switch("pass", head(state.format("PAID = auto()")))
+    bank["a"].do("quorate.open_object(quorate.Dict, 'd').set(State.PAID, 5)")
+    bank.switch("pass", head(state.format("SETTLED = auto(); PAID = SETTLED")))
+    bank["a"].do("pass")
+    with pytest.raises(TypeError, match="State had other fields or members"):
+        bank.open(quorate.Dict, "d").get(sys.modules[bank.path.stem].State.PAID)
+
+
 def test_a_client_does_not_get_an_item_as_the_namesake_of_its_lost_class(bank):
     with_items_in(bank, Bill="billing", Sale="sales")
     bank["a"].do("quorate.open_object(quorate.Dict, 'd').entries.update(bill=Bill(1), sale=Sale(2))")
     earlier = bank.open(quorate.Dict[str, sys.modules["sales"].Item], "d")
+    with pytest.raises(TypeError, match="open the object with the types that it holds"):
+        earlier["bill"]
     with_items_in(bank, Bill="billing")
     bank["a"].do("pass")
     assert earlier["sale"].of == "Sale"
     sys.modules.pop("sales", None)
     items = bank.open(quorate.Dict[str, sys.modules["billing"].Item], "d")
     assert items["bill"].n == 1
-    with pytest.raises(TypeError, match=r"got a `Item \(gone\)`"):
+    with pytest.raises(TypeError, match=r"got a `Item \(of another module\)`"):
         items["sale"]
     assert items.delete("sale")
 

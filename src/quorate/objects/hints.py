@@ -190,7 +190,8 @@ def _is_of_other_class(value: Any, parts: Parts | None, declared: Layout | None,
     """A `Debit` is no `Credit`, although it has the same fields."""
     if parts is None or declared is None or strictly is Strictly.NOT:
         return False
-    if strictly is Strictly.BY_NAME:
+    has_both = not isinstance(value, StandIn) and parts.name == declared.name
+    if strictly is Strictly.BY_NAME and not has_both:
         return parts.name.rpartition(".")[2] != declared.name.rpartition(".")[2]
     if isinstance(value, StandIn):
         return declared.name not in ([parts.name] if value.later_names is None else value.later_names)

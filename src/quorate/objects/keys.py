@@ -67,6 +67,8 @@ def marks_of(key: Any) -> Iterator[Mark]:
         elif MEMBER in fields:
             yield Mark(cls, f"{cls}.{fields[MEMBER]}", value := crc32(place_of(parts.base[0])))
             yield Mark(cls, f"{cls}.{value}", crc32(write(fields[MEMBER])))
+            members = type(key).__members__ if isinstance(key, Enum) else {}  # an alias may be its former name
+            yield from (Mark(cls, f"{cls}.{name}", value) for name, member in members.items() if member is key)
         else:
             yield from [Mark(cls, cls, crc32(write(fields[ITEMS])))] if ITEMS in fields else ()
             yield from marks_of(parts.base)

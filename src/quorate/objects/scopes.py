@@ -7,13 +7,14 @@ import sys
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from enum import Flag
+from functools import cached_property
 from importlib import import_module
 from types import ModuleType
 from typing import Any, Final
 
 from quorate.objects.instances import Layout, Parts, defines_equality, layout_of, module_of
 
-_GONE: Final = " (gone)"
+_EXACT: Final = " (of another module)"
 """Behind the name of a class: it is found in its own module only."""
 
 
@@ -72,8 +73,8 @@ class Scope:
         if module == "builtins":
             found = getattr(builtins, name, None)
             return layout_of(found) if isinstance(found, type) else None
-        known = self._known.get(name.removesuffix(_GONE), {})
-        if module in known or name.endswith(_GONE) or self._is_exact or f"{module}:{name}" in self.renamed:
+        known = self._known.get(name.removesuffix(_EXACT), {})
+        if module in known or name.endswith(_EXACT) or self._is_exact or f"{module}:{name}" in self.renamed:
             return known.get(module)
         if len(known) == 1:
             return next(iter(known.values()))
@@ -111,7 +112,7 @@ class OpenScope(Scope):
         for place in (module, "__main__"):
             with suppress(KeyError, TypeError):
                 found: Any = sys.modules[place]
-                for part in name.removesuffix(_GONE).split("."):
+                for part in name.removesuffix(_EXACT).split("."):
                     found = vars(found)[part]
                 if isinstance(found, type) and module_of(found) == module:
                     return layout_of(found)
@@ -123,11 +124,19 @@ class OpenScope(Scope):
 
 
 class MarkingScope(Scope):
-    """Finds no class, and marks the values of those that have gone and left a namesake."""
+    """Finds no class, and marks the values of those that have a namesake, or had one."""
 
     def of_stand_in(self, parts: Parts) -> Parts:
         """What a value keeps."""
-        return parts._replace(name=parts.name + _GONE) if f"{parts.module}:{parts.name}" in self.renamed else parts
+        homes = self._homes.get(parts.name, ())
+        has_namesake = len(homes) > 1 and any(parts.module in home for home in homes)
+        is_exact = has_namesake or f"{parts.module}:{parts.name}" in self.renamed
+        return parts._replace(name=parts.name + _EXACT) if is_exact else parts
+
+    @cached_property
+    def is_needed(self) -> bool:
+        """Whether there is any such class."""
+        return any(len(homes) > 1 for homes in self._homes.values()) or any(":" in name for name in self.renamed)
 
 
 class NotingScope(Scope):

@@ -30,6 +30,7 @@ class Served:
         self.trouble: NotReady | None = None
         """This replica lacks the version of a migration. A method must not be able to catch that."""
         self.scope: Final = self._scope_of(kinds)
+        self._marking: Final = MarkingScope(homes=catalogue.homes, renamed=catalogue.renamed)
         exact = self._scope_of(kinds, is_exact=True)
         is_lenient = catalogue.lenient is not None and catalogue.lenient == catalogue.version
         self.classes: Final[dict[str, StoredClass]] = {}
@@ -84,11 +85,10 @@ class Served:
         return len(self._by_name[stored.kind.name]) == 1 and stored.kind.name not in self._removed
 
     def write_for_any_client(self, value: Any) -> bytes:
-        """The result of a ready-made class. A client goes by names, so a value whose class has gone is marked, or it
-        would be taken for a namesake."""
-        written, renamed = codec.write(value), self.scope.renamed
-        has_lost_namesakes = any(":" in name for name in renamed)
-        return codec.write(codec.read(written, MarkingScope(renamed=renamed))) if has_lost_namesakes else written
+        """The result of a ready-made class. A client goes by names, so a value is marked if it could be taken for a
+        namesake."""
+        written = codec.write(value)
+        return codec.write(codec.read(written, self._marking)) if self._marking.is_needed else written
 
     def of_class(self, cls: type) -> StoredClass:
         """Raises LookupError if the service does not have this class."""
