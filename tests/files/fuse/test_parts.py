@@ -233,6 +233,30 @@ def test_no_write_that_has_returned_fails_for_lack_of_room(run, seed):
     run(scenario())
 
 
+@pytest.mark.parametrize("kind", ["scattered", "given away", "beside a mapping"])
+def test_small_writes_near_the_end_fail_themselves(run, kind):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel, files = Kernel(client, volume), volume.open_files
+        client.machine.run(op.SetQuota(op.ROOT, 7 if kind == "given away" else 0, 1 << 20, None))
+        if kind == "given away":
+            await kernel.ask(1, wire.Opcode.SETATTR, kernel.inode, struct.pack("=I72xI8x", 1 << 1, 7))
+        mapped = files.add(client.machine.create(b"mapped"), may_write=True)
+        if kind == "beside a mapping":
+            await files.write(mapped.file, AUTHOR, 0, b"x")  # so it is flushed first
+        for block in range(1, 40):
+            body = struct.pack("=QQ24x", kernel.handle, (block << 16) - 1) + b"x"
+            await kernel.ask(1, wire.Opcode.WRITE, kernel.inode, body)
+            if kind == "beside a mapping" and block == 2:
+                body = struct.pack("=QQ4xI16x", mapped.number, 1, 1) + bytes([1]) * 950_000
+                await kernel.ask(1, wire.Opcode.WRITE, mapped.file.inode, body)
+        await files.flush_all()
+        assert not files[kernel.handle].failure
+        assert client.machine.run(op.GetAttributes(kernel.inode)).size >= 2 << 16
+
+    run(scenario())
+
+
 def test_without_a_quorum_no_more_is_gathered_than_was_known_to_fit(run, monkeypatch):
     monkeypatch.setattr("quorate.files.fuse.room._PATIENCE_SECONDS", 0.01)
 

@@ -55,6 +55,9 @@ async def set_attributes(job: Job) -> bytes:
     wanted = _wanted(job)
     async with job.open_files.turn(job.inode):
         file = (await job.change(wanted)).after
+        if wanted.uid is not None:
+            job.open_files.note_owner(file)
+            job.room.forget()
         if wanted.size == 0:  # a file that is written anew lacks nothing
             job.open_files.untold.pop(job.inode, None)
     # The kernel takes this mtime without checking its cached contents, and so would miss another mount's write.

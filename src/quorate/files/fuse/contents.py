@@ -16,6 +16,7 @@ from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
 from quorate.files.fuse.open_files import Handle
 from quorate.files.fuse.opening import TRIES, new_handle, open_inode, open_name
+from quorate.files.fuse.room import cost_of
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.results import Attributes, Data
 
@@ -106,9 +107,12 @@ async def read(job: Job) -> bytes:
 async def write(job: Job) -> bytes:
     number, offset, origin, flags = _WRITE.unpack_from(job.request.body)
     handle, data = job.open_files[number], job.request.body[_WRITE.size :]
+    has_room = await _has_room(job, handle, len(data))
     if origin & _FROM_MAPPED_MEMORY:  # nobody would hear of a refusal
+        if not has_room:
+            await job.open_files.flush_all()
         await job.open_files.write(handle.file, job.author, offset, data)
-    elif (has_room := await _has_room(job, handle, len(data))) and not flags & _AT_ONCE:
+    elif has_room and not flags & _AT_ONCE:
         _refuse_write_after_failure(job, handle)
         await job.open_files.write(handle.file, job.author, offset, data)
     else:
@@ -122,8 +126,10 @@ async def write(job: Job) -> bytes:
 
 
 async def _has_room(job: Job, handle: Handle, size: int) -> bool:
-    owner = job.request.uid if handle.file.seen is None else handle.file.seen.uid
-    has_room = await job.room.take(owner, size, sum(job.open_files.unwritten.values()))
+    file, files = handle.file, job.open_files
+    seen = job.request.uid if file.seen is None else file.seen.uid
+    owner = seen if file.owner is None else file.owner
+    has_room = await job.room.take(owner, size, cost_of(sum(files.unwritten.values()), files.unwritten_pieces))
     if job.is_abandoned:  # later requests may have overtaken it
         raise refusal(errno.EINTR)
     return has_room

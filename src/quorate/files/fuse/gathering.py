@@ -47,11 +47,13 @@ class Gathered:
         """Whether it is time to send."""
         return len(self._batches) > 1 or any(batch.size >= self._batch_bytes for batch in self._batches)
 
-    def add(self, author: Author, offset: int, data: bytes) -> None:
-        """Add a write after all others."""
+    def add(self, author: Author, offset: int, data: bytes) -> bool:
+        """Add a write after all others. Returns whether it begins a new piece."""
         if not self._has_room(author, len(data)):
             self._batches.append(Batch(author))
-        self._batches[-1].add(offset, data)
+        batch, before = self._batches[-1], len(self._batches[-1].pieces)
+        batch.add(offset, data)
+        return len(batch.pieces) > before
 
     def take(self) -> list[Batch]:
         """Remove all batches."""

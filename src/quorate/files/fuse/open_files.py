@@ -42,6 +42,8 @@ class OpenFile:
     of the one who got it."""
     seen: Attributes | None = None
     """What the kernel has learnt of it last."""
+    owner: int | None = None
+    """Whom this mount has given it to since."""
     may_be_stale: bool = False
     """Whether the kernel may have cached old contents, and cannot know."""
     pages_since: int | None = None
@@ -72,6 +74,7 @@ class OpenFiles:
         self._extents = Extents()
         self.unwritten: Final[dict[int, int]] = {}
         """By inode: the bytes that programs have written and the cluster has not answered."""
+        self.unwritten_pieces = 0
         self.failed_bytes = 0
         self.untold: Final[dict[int, int]] = {}
         """By inode, the oldest first: the errno of a failed write that no `write` or `fsync` has told. It outlasts the
@@ -126,6 +129,11 @@ class OpenFiles:
         self._removing.add(task := asyncio.create_task(remove()))
         task.add_done_callback(self._removing.discard)
 
+    def note_owner(self, now: Attributes) -> None:
+        """A file has a new owner."""
+        if (file := self._files.get(now.inode)) is not None:
+            file.owner = now.uid
+
     def with_stale_cache(self, now: Attributes) -> OpenFile | None:
         """The kernel is about to learn these attributes. Returns the open file if its cached contents have to go.
 
@@ -133,7 +141,7 @@ class OpenFiles:
         file = self._files.get(now.inode)
         if file is None:
             return None
-        before, file.seen = file.seen, now
+        before, file.seen, file.owner = file.seen, now, None
         if before is None or before.ctime != now.ctime:  # a read shows at least what `stat` has shown
             file.cache.doubt()
         if before is not None and (before.size, before.mtime) == (now.size, now.mtime) and before.ctime != now.ctime:
@@ -142,7 +150,7 @@ class OpenFiles:
 
     async def write(self, file: OpenFile, author: Author, offset: int, data: bytes) -> None:
         """Gather a write. It waits for the cluster only if enough has been gathered."""
-        file.gathered.add(author, offset, data)
+        self.unwritten_pieces += file.gathered.add(author, offset, data)
         self.unwritten[file.inode] = self.unwritten.get(file.inode, 0) + len(data)
         if file.gathered.is_full or sum(self.unwritten.values()) > GATHERED_BYTES_MAX:
             await self.flush(file.inode)
@@ -184,6 +192,7 @@ class OpenFiles:
             self.failed_bytes += batch.size
             self._keep_failure(file, error.errno or errno.EIO)
         file.cache.doubt()  # reads may go on from here, though the turn is not over
+        self.unwritten_pieces -= len(batch.pieces)
         self.unwritten[file.inode] -= batch.size
         if not self.unwritten[file.inode]:
             del self.unwritten[file.inode]

@@ -15,8 +15,13 @@ from quorate.files.protocol.operations import GetSpace
 USERS_MAX: Final = 1024
 FRESH_SECONDS: Final = 1.0
 _PATIENCE_SECONDS: Final = 2.0
-_BLOCK_BYTES: Final = 64 << 10
-"""A block counts up to its last written byte, so one byte may cost so many."""
+_SLACK_BYTES: Final = 68 << 10
+"""A block counts up to its last written byte, and is rounded up. So a write may cost so much beyond its size."""
+
+
+def cost_of(size: int, pieces: int = 1) -> int:
+    """The most that so many bytes may cost, in so many separate pieces."""
+    return size + pieces * _SLACK_BYTES
 
 
 class _Share(NamedTuple):
@@ -39,9 +44,9 @@ class Room:
         self._committing = 0
 
     async def take(self, owner: int, size: int, unwritten: int) -> bool:
-        """Count a write to a file of this user. Returns whether it will very probably fit, after the *unwritten*
-        bytes."""
-        cost, share = size + _BLOCK_BYTES, self._shares.get(owner)
+        """Count a write to a file of this user. Returns whether it will very probably fit, after gathered ones
+        that may cost *unwritten*."""
+        cost, share = cost_of(size), self._shares.get(owner)
         if share is None or monotonic() - share.asked_at > FRESH_SECONDS or self._left(share) < cost <= share.size:
             share = await self._ask(owner, unwritten + self._committing)
         self._taken += cost
@@ -50,11 +55,15 @@ class Room:
     @contextmanager
     def committing(self, size: int) -> Iterator[None]:
         """A write that is not gathered is under way, so the cluster's answers may not count it yet."""
-        self._committing += size + _BLOCK_BYTES
+        self._committing += cost_of(size)
         try:
             yield
         finally:
-            self._committing -= size + _BLOCK_BYTES
+            self._committing -= cost_of(size)
+
+    def forget(self) -> None:
+        """A file has gone to another user's quota."""
+        self._shares.clear()
 
     def _left(self, share: _Share) -> int:
         return share.size - (self._taken - share.taken_before)
