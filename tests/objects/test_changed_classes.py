@@ -5,14 +5,17 @@ import sys
 from collections import OrderedDict, deque
 from collections.abc import Mapping, Set
 from dataclasses import dataclass
+from enum import IntEnum
 
 import pytest
 
 import quorate
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
 from quorate.core.ports import Context
+from quorate.objects import codec
 from quorate.objects.calls import stands_for
 from quorate.objects.forms import FORMS
+from quorate.objects.scopes import Scope
 
 
 @pytest.fixture
@@ -428,6 +431,23 @@ def test_a_dict_refuses_the_key_of_a_member_whose_name_and_value_have_changed(ba
     bank["a"].do("pass")
     with pytest.raises(TypeError, match="State had other fields or members"):
         bank.open(quorate.Dict, "d").get(sys.modules[bank.path.stem].State.PAID)
+
+
+def test_a_dict_refuses_flags_whose_names_and_values_have_changed(bank):
+    rights = "from enum import Flag\nclass Right(Flag):\n    {}\n"
+    bank.switch("pass", head(rights.format("R = 1; W = 2")))
+    bank["a"].do("quorate.open_object(quorate.Dict, 'd').set(Right.R | Right.W, 5)")
+    bank.switch("pass", head(rights.format("READ = R = 2; WRITE = W = 4")))
+    with pytest.raises(TypeError, match="Right had other fields or members"):
+        bank["a"].do("quorate.open_object(quorate.Dict, 'd').get(Right.R | Right.W)")
+
+
+@pytest.mark.parametrize("hold", [lambda one: one, lambda one: [{"a": one}], lambda one: {one: 1}, lambda one: {one}])
+def test_a_renumbered_member_is_not_the_expected_one(hold):
+    before, after = IntEnum("State", "NEW PAID"), IntEnum("State", "DRAFT NEW PAID")
+    stored, same, other = (codec.read(codec.write(hold(one)), Scope()) for one in (before.PAID, before.PAID, after.NEW))
+    assert stands_for(stored, same)
+    assert not stands_for(stored, other)
 
 
 def test_a_client_does_not_get_an_item_as_the_namesake_of_its_lost_class(bank):

@@ -20,7 +20,7 @@ from uuid import UUID
 import msgspec
 
 from quorate.objects import codec
-from quorate.objects.instances import EXTRA, FIELDS_SET, PRIVATE, StandIn, UnknownRecord, parts_of, plain
+from quorate.objects.instances import EXTRA, FIELDS_SET, PRIVATE, StandIn, UnknownRecord, member_name, parts_of, plain
 
 PLAIN: Final = frozenset({int, str, bytes, float, bool, type(None), datetime, date, time, timedelta, Decimal, UUID})
 """Types whose values have no set inside."""
@@ -88,7 +88,7 @@ def stands_for(stored: Any, given: Any) -> bool:
     """Whether *given* is *stored* as a client reads it. The two need not be equal: a client restores the types that
     state format 2 has dropped. A record with further fields is another one, as only the client knows their defaults."""
     if stored == given:
-        return True
+        return not _has_other_member(stored, given)
     if isinstance(given, UnknownRecord) and isinstance(stored, dict) and (stored or isinstance(stored, StandIn)):
         is_of_its_class = not isinstance(stored, StandIn) or stored.parts.name == given.parts.name
         return is_of_its_class and stands_for(_compared_fields(stored), _compared_fields(given))
@@ -105,6 +105,21 @@ def stands_for(stored: Any, given: Any) -> bool:
             return codec.write(stored) == codec.write(given)
         return type(stored) is not float and encode(stored) == encode(given)
     return False
+
+
+def _has_other_member(stored: Any, given: Any) -> bool:
+    """Whether two equal values differ in the member of an enum. Stand-ins compare by their values, and the enum may
+    have been renumbered."""
+    if isinstance(stored, dict) and isinstance(given, dict):
+        items = {key: (key, value) for key, value in given.items()}
+        return any(_has_other_member(item, items[item[0]]) for item in stored.items())
+    if isinstance(stored, list | tuple) and isinstance(given, list | tuple):
+        return any(map(_has_other_member, stored, given))
+    if isinstance(stored, set | frozenset) and isinstance(given, set | frozenset):
+        twins = {one: one for one in given}
+        return any(_has_other_member(one, twins[one]) for one in stored)
+    names = member_name(stored), member_name(given)
+    return None not in names and names[0] != names[1]
 
 
 def _compared_fields(record: dict[str, Any]) -> dict[str, Any]:

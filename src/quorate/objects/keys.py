@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
-from enum import Enum
+from enum import Enum, Flag
 from fractions import Fraction
 from math import inf
 from typing import Any, Final, NamedTuple
@@ -67,11 +67,17 @@ def marks_of(key: Any) -> Iterator[Mark]:
         elif MEMBER in fields:
             yield Mark(cls, f"{cls}.{fields[MEMBER]}", value := crc32(place_of(parts.base[0])))
             yield Mark(cls, f"{cls}.{value}", crc32(write(fields[MEMBER])))
-            members = type(key).__members__ if isinstance(key, Enum) else {}  # an alias may be its former name
-            yield from (Mark(cls, f"{cls}.{name}", value) for name, member in members.items() if member is key)
+            yield from (Mark(cls, f"{cls}.{name}", crc32(place_of(one._value_))) for name, one in _named_in(key))
         else:
             yield from [Mark(cls, cls, crc32(write(fields[ITEMS])))] if ITEMS in fields else ()
             yield from marks_of(parts.base)
+
+
+def _named_in(key: Any) -> Iterator[tuple[str, Enum]]:
+    """A member under all its names, as an alias may be its former name. So too each flag of a combination."""
+    members = [key, *key] if isinstance(key, Flag) else [key]
+    names = type(key).__members__.items() if isinstance(key, Enum) else ()
+    return ((name, member) for name, member in names if any(member is one for one in members))
 
 
 def changed_classes(marks: Sequence[Mark], stored: Mapping[str, int], renamed: Renamed) -> Iterator[str]:
