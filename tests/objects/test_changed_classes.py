@@ -2,7 +2,7 @@
 
 import cProfile
 import sys
-from collections import OrderedDict, deque
+from collections import Counter, OrderedDict, deque
 from collections.abc import Mapping, Set
 from dataclasses import dataclass
 from enum import IntEnum
@@ -442,7 +442,23 @@ def test_a_dict_refuses_flags_whose_names_and_values_have_changed(bank):
         bank["a"].do("quorate.open_object(quorate.Dict, 'd').get(Right.R | Right.W)")
 
 
-@pytest.mark.parametrize("hold", [lambda one: one, lambda one: [{"a": one}], lambda one: {one: 1}, lambda one: {one}])
+def holder_of(cls):
+    return lambda one: cls([one])
+
+
+def test_counters_are_equal_without_their_zeros():
+    assert stands_for(Counter(tea=0, jam=2), Counter(jam=2))
+
+
+@pytest.mark.parametrize(
+    "hold",
+    [
+        lambda one: one,
+        lambda one: [{"a": one}],
+        lambda one: {one: 1},
+        *map(holder_of, (set, frozenset, tuple, deque, Counter, type("Own", (list,), {}))),
+    ],
+)
 def test_a_renumbered_member_is_not_the_expected_one(hold):
     before, after = IntEnum("State", "NEW PAID"), IntEnum("State", "DRAFT NEW PAID")
     stored, same, other = (codec.read(codec.write(hold(one)), Scope()) for one in (before.PAID, before.PAID, after.NEW))

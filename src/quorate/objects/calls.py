@@ -20,7 +20,8 @@ from uuid import UUID
 import msgspec
 
 from quorate.objects import codec
-from quorate.objects.instances import EXTRA, FIELDS_SET, PRIVATE, StandIn, UnknownRecord, member_name, parts_of, plain
+from quorate.objects.instances import EXTRA, FIELDS_SET, MEMBER, PRIVATE, Parts, StandIn, UnknownRecord, parts_of, plain
+from quorate.objects.scopes import Scope
 
 PLAIN: Final = frozenset({int, str, bytes, float, bool, type(None), datetime, date, time, timedelta, Decimal, UUID})
 """Types whose values have no set inside."""
@@ -110,16 +111,26 @@ def stands_for(stored: Any, given: Any) -> bool:
 def _has_other_member(stored: Any, given: Any) -> bool:
     """Whether two equal values differ in the member of an enum. Stand-ins compare by their values, and the enum may
     have been renumbered."""
-    if isinstance(stored, dict) and isinstance(given, dict):
-        items = {key: (key, value) for key, value in given.items()}
-        return any(_has_other_member(item, items[item[0]]) for item in stored.items())
-    if isinstance(stored, list | tuple) and isinstance(given, list | tuple):
-        return any(map(_has_other_member, stored, given))
-    if isinstance(stored, set | frozenset) and isinstance(given, set | frozenset):
-        twins = {one: one for one in given}
-        return any(_has_other_member(one, twins[one]) for one in stored)
-    names = member_name(stored), member_name(given)
-    return None not in names and names[0] != names[1]
+    if stored is None or type(stored) in (int, str, bytes):
+        return False
+    ours, theirs = _Members(stored).names, _Members(given).names
+    return any(ours[value] != theirs[value] for value in ours.keys() & theirs.keys())
+
+
+class _Members(Scope):
+    """The members of enums at any depth of a value."""
+
+    def __init__(self, value: Any) -> None:
+        super().__init__()
+        self.names: Final[dict[bytes, set[str]]] = {}
+        """By their written values."""
+        with suppress(TypeError):  # a method may expect what cannot be stored
+            codec.read(codec.write(value), self)
+
+    def of_stand_in(self, parts: Parts) -> Parts:
+        if parts.attributes and MEMBER in parts.attributes:
+            self.names.setdefault(codec.write(parts.base), set()).add(parts.attributes[MEMBER])
+        return parts
 
 
 def _compared_fields(record: dict[str, Any]) -> dict[str, Any]:
