@@ -984,3 +984,14 @@ def test_a_map_in_old_behaves_as_a_dict_there_does(bank_of, kind, code, expected
     bank["a"].do("self.x.update(a=[1], b=[2])")
     bank.switch(f"x: {kind}\ny: {kind}\ndef upgrade(self, old): {code}")
     assert bank["a"].show("self.x, self.y") == expected
+
+
+@pytest.mark.parametrize(("container", "values"), [("Map[int, %s]", "{0: 'a', 1: 'b'}"), ("Log[%s]", "['a', 'b']")])
+def test_a_read_migrates_each_entry_only_once(bank_of, capsys, container, values):
+    field = f"texts: quorate.{container} = quorate.{container[:3]}()"
+    bank = bank_of(field % "str")
+    bank["a"].do(f"self.texts = {values}")
+    bank.switch(field % "Entry" + "\n@staticmethod\ndef upgrade_texts(old): print(old); return Entry(old)")
+    capsys.readouterr()
+    assert bank["a"].show("self.texts[0].text, self.texts[1].text") == "('a', 'b')"
+    assert capsys.readouterr().out.split() == ["a", "b"]

@@ -22,6 +22,9 @@ UNWRITTEN: Final = msgspec.Raw(b"\xc0")
 NEW: Final = (-1, 0)
 """The value and the stamp of an entry that is not written yet."""
 
+Migrated = dict[tuple[bytes, object], Entry]
+"""What migrations have made of entries during one call, by their stored values and stamps."""
+
 
 @dataclass(frozen=True)
 class Contents:
@@ -46,18 +49,22 @@ class Contents:
     is_strict: bool = False
     """See `StoredClass`."""
 
-    def read(self, entry: Entry) -> Any:
+    def read(self, entry: Entry, migrated: Migrated | None = None) -> Any:
         """The value of an entry. If that cannot be brought up to date, the present call fails."""
         try:
-            return self.try_to_read(entry)
+            return self.try_to_read(entry, migrated)
         except Exception as error:
             fail_call(error)
             raise
 
-    def try_to_read(self, entry: Entry) -> Any:
+    def try_to_read(self, entry: Entry, migrated: Migrated | None = None) -> Any:
         """The same for a caller that can do without it. Raises TypeError if it is not what the class declares now."""
         if self.migrate is not None:
-            entry = self.migrate(entry)
+            migrated, stored = {} if migrated is None else migrated, (bytes(entry.value), entry.stamp)
+            if stored in migrated:
+                entry = migrated[stored]
+            elif (new := self.migrate(entry)) is not entry:
+                entry = migrated[stored] = new
         if self.is_plain:
             return self.read_plain(entry)
         if entry.stamp is None:
@@ -123,6 +130,7 @@ class Container:
         self._head_key = b""
         self._contents = _ANYTHING
         self._live: dict[Any, Any] = {}
+        self._migrated: Migrated = {}
 
     def attach(self, rows: Rows, prefix: bytes, types: tuple[Any, ...] | Contents) -> None:
         """Use these rows, of which *prefix* is the key of the head. Quorate calls it for each field."""
@@ -145,9 +153,13 @@ class Container:
             entry, written = self._known(place), contents.write(value, owners)
             if entry.stamp == stamp and bytes(entry.value) == written:
                 continue
-            if not only_changes or entry.stamp == NEW or written != contents.write(contents.read(entry)):
+            if not only_changes or entry.stamp == NEW or not self._means_the_same(entry, written):
                 entry.value, entry.stamp = msgspec.Raw(written), stamp
                 self._put(place, entry)
+
+    def _means_the_same(self, entry: Entry, written: bytes) -> bool:
+        """Whether this version would write an entry of an earlier one like this."""
+        return written == self._contents.write(self._contents.read(entry, self._migrated))
 
     def _successor(self) -> Self:
         """An empty container in this one's place. This one keeps its entries for the rest of the call: the method may
@@ -169,7 +181,7 @@ class Container:
         if place in self._live:
             return self._live[place]
         contents, entry = self._contents, entry or self._known(place)
-        value = contents.read(entry)
+        value = contents.read(entry, self._migrated)
         is_migrated = contents.migrate is not None and (entry.stamp is None or entry.stamp[0] < contents.migrations)
         is_found_by_identity = type(value) not in codec.ATOMS or value != value  # `in` finds a NaN only so
         if is_found_by_identity or is_migrated:
