@@ -157,10 +157,10 @@ with_judge = export PATH="$$PATH:$(abspath $(VENV))/judges/bin"; \
   type -P $(1) >/dev/null || cargo install --debug --root $(VENV)/judges $(1)@$(2) || exit; cd tests &&
 
 .PHONY: mount-pjdfstest mount-fsx
-mount-pjdfstest: $(VENV)/.installed native  ## pjdfstest's cases of POSIX on a FUSE mount, as root; ARGS="rename chmod" chooses.
+mount-pjdfstest: $(VENV)/.installed-for-development native  ## pjdfstest's cases of POSIX on a FUSE mount, as root; ARGS="rename chmod" chooses.
 	@$(call with_judge,pjdfstest,0.2.2) $(abspath $(BIN))/python -m files.fuse.judges pjdfstest $(ARGS)
 
-mount-fsx: $(VENV)/.installed native  ## 200,000 operations of fsx on a FUSE mount while replicas are killed or turn traitor; ARGS="--operations 5000 --seed 7".
+mount-fsx: $(VENV)/.installed-for-development native  ## 200,000 operations of fsx on a FUSE mount while replicas are killed or turn traitor; ARGS="--operations 5000 --seed 7".
 	@$(call with_judge,fsx,0.3.2) $(abspath $(BIN))/python -m files.fuse.judges fsx $(ARGS)
 
 clean:  ## Remove the virtual environment and what tools have cached. Clusters' folders stay.
