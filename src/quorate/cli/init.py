@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import ipaddress
+import re
+import socket
 from pathlib import Path
 from typing import Literal
 
@@ -161,10 +164,32 @@ def addresses_of(replicas: int, hosts: tuple[str, ...], port_base: int) -> list[
             f"--port-base {port_base} leaves no {replicas} ports: choose 1 to {PORT_MAX - replicas + 1}"
         )
     for host in hosts:
-        if not host or any(character.isspace() for character in host):
-            raise ConfigurationError(f"--host {host!r}: expected a machine's name or address, for example 10.0.0.1")
+        if not _is_host(host):
+            raise ConfigurationError(f"--host {host!r}: expected a machine's name or address, {_advice_on(host)}")
     each = hosts * replicas if len(hosts) == 1 else hosts
     return [(host, port_base + replica_id) for replica_id, host in enumerate(each)]
+
+
+def _is_host(text: str) -> bool:
+    """Whether it has the form of an address or a name. A name is not looked up: only other machines may know it."""
+    try:
+        if ":" in text:
+            ipaddress.IPv6Address(text)
+        elif re.fullmatch(r"[0-9.]+", text):
+            socket.inet_aton(text)
+        else:
+            return re.fullmatch(rb"[\w.-]+", text.encode("idna")) is not None
+    except (ValueError, OSError):
+        return False
+    return True
+
+
+def _advice_on(host: str) -> str:
+    if "," in host:
+        return "not a list: give --host once for each replica"
+    if re.fullmatch(r"([^:/]+|\[.*\]):\d+", host):
+        return "without a port: --port-base chooses the ports"
+    return "without brackets" if host.startswith("[") else "for example 10.0.0.1"
 
 
 def describe_group(replicas: int) -> str:
