@@ -291,3 +291,14 @@ class _Links:
 
     def send(self, replica: int, frame: bytes) -> bool:
         return True
+
+
+def test_checkpoints_that_this_version_cannot_check_are_named_at_once(tmp_path: Path) -> None:
+    def of_a_newer_format(pieces: Pieces) -> Pieces:
+        return pieces._replace(data=(b"newer", b"newer", *pieces.data[2:]))
+
+    group = group_that_counted()
+    client = FakeClient(group)
+    client.twists = {0: lambda _: None, **dict.fromkeys((1, 2, 3), of_a_newer_format)}
+    with pytest.raises(RequestFailed, match=r"replicas 1, 2, 3 .* the replicas' version"):
+        run(group, client, tmp_path / "backup", patience=5)

@@ -28,6 +28,7 @@ from quorate.core.quorum import quorums_of
 from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.core.vouchers import Target
 from quorate.errors import MalformedMessage, PermissionDenied, RequestFailed, RequestTimeout
+from quorate.messages.access import STATE_FORMAT
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import BACKUP_PATHS_MAX, BackupAnswer
 from quorate.messages.tree import Path
@@ -99,6 +100,8 @@ class LiveBackup:
         """Replicas that did not answer in time, again and again: what only they hold is the last to be chosen."""
         self._refusing: set[int] = set()
         """Replicas that say that this client is no administrator."""
+        self._unreadable: set[int] = set()
+        """Replicas whose checkpoint has a form that this version does not know."""
         self._changed = asyncio.Event()
         self._nodes = 0
         self._watch: asyncio.Timeout | None = None
@@ -153,6 +156,11 @@ class LiveBackup:
                 raise PermissionDenied(
                     "this client is no administrator: only one may make a backup, which has all data"
                 )
+            if len(self._unreadable) >= self._quorums.weak:
+                raise RequestFailed(
+                    f"replicas {', '.join(map(str, sorted(self._unreadable)))} hold checkpoints that this version of "
+                    "Quorate cannot check: make the backup with the replicas' version"
+                )
             await asyncio.sleep(PAUSE_SECONDS)
 
     async def _ask_all(self, lowest: int) -> dict[int, Offer]:
@@ -193,7 +201,8 @@ class LiveBackup:
         if pieces.answer != BackupAnswer.GIVEN:
             return None
         offer = _offer_of(pieces)
-        if offer is None:
+        if offer is None or offer.tables.state_format > STATE_FORMAT:
+            self._unreadable.add(replica)
             self._liars.add(replica)
             return None
         frames = self._frames.setdefault(offer.target, {})
