@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from pathlib import Path
-from threading import Event, Thread
+from threading import Event, Lock, Thread
 from typing import IO, Final
 
 from quorate.errors import ConfigurationError
@@ -38,6 +38,7 @@ class LiveRecorder:
         self._known: Holding = {}
         """The faults and views of the replicas, as far as the file says them."""
         self._changes: list[Line] = []
+        self._looking = Lock()
         self._is_over = Event()
         self._thread = Thread(target=self._run, daemon=True)
 
@@ -62,7 +63,11 @@ class LiveRecorder:
             self.look()
 
     def look(self) -> None:
-        """Write what is new."""
+        """Write what is new. Two threads that looked at once would both write the same lines."""
+        with self._looking:
+            self._look()
+
+    def _look(self) -> None:
         seen = self._cluster.since(self._after)
         if self._start is None and not self._waiting:
             self._header = seen.header
