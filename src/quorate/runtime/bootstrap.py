@@ -33,9 +33,10 @@ from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.disk_probe import DiskProbe
 from quorate.runtime.driver import Outlet
 from quorate.runtime.durability import find, let_recover, storage_of
+from quorate.runtime.first_start import warn_if_late
 from quorate.runtime.hearing import Heard
 from quorate.runtime.inspection import Inspector, Parts
-from quorate.runtime.lifetime import hold_folder, mark_started
+from quorate.runtime.lifetime import has_started, hold_folder, mark_started
 from quorate.runtime.logged_service import SlowCalls, WatchedService
 from quorate.runtime.lookout import Lookout, Sources
 from quorate.runtime.monitors import Monitors
@@ -230,11 +231,10 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
 
 async def _work(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -> None:
     """Open the links and run until *end*."""
-    folder = assembly.folder
     listener, dialers = await _connect(assembly)
     slow_calls = SlowCalls(assembly.service, assembly.telemetry)
     try:
-        mark_started(folder.path, folder.configuration.incarnation)
+        _note_start(assembly, end)
         slow_calls.start()
         assembly.node.start()
         Stopping(assembly.replica, assembly.node, assembly.roster, end).take_signals()
@@ -375,6 +375,17 @@ async def _disconnect(listener: Listener, dialers: list[Dialer]) -> None:
             await asyncio.gather(listener.wait_closed(), *(dialer.wait_closed() for dialer in dialers))
     except TimeoutError:
         logging.getLogger("quorate").warning("links-did-not-close")
+
+
+def _note_start(assembly: Assembly, end: asyncio.Future[bool]) -> None:
+    """Mark the folder as used. A restored one has its votes from the backup, or else recovers by itself."""
+    path, configuration = assembly.folder.path, assembly.folder.configuration
+    is_new = not (has_started(path, configuration.incarnation) or configuration.restored)
+    mark_started(path, configuration.incarnation)
+    if is_new:
+        quorums = quorums_of(configuration.replica_count)
+        check = asyncio.ensure_future(warn_if_late(assembly.node.first_heard, quorums, assembly.telemetry))
+        end.add_done_callback(lambda _: check.cancel())
 
 
 def _watch_storage(assembly: Assembly) -> None:

@@ -27,6 +27,8 @@ class Hearing:
 
     def __init__(self) -> None:
         self._last: dict[int, tuple[int, Status | None]] = {}
+        self.first_executed: Final[dict[int, int]] = {}
+        """By replica what it had executed when this process first heard it."""
 
     def link_opened(self, replica_id: int, now: int) -> None:
         """What the replica said before may have been said before a restart."""
@@ -35,6 +37,7 @@ class Hearing:
     def hear(self, message: Status, now: int) -> None:
         """A replica sent STATUS."""
         self._last[message.replica] = (now, message)
+        self.first_executed.setdefault(message.replica, message.last_executed)
 
     def heard(self, now: int) -> dict[int, Heard]:
         """By replica what it said last."""

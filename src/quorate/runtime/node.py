@@ -119,6 +119,10 @@ class Node:
         the view."""
         return self._colleagues.in_view(view, self._clock.now() - patience)
 
+    def first_heard(self) -> dict[int, int]:
+        """By replica what it had executed when it was first heard."""
+        return self._hearing.first_executed
+
     def heard(self) -> dict[int, Heard]:
         """By replica what it said last. The time in which this one did not listen is not counted as silence."""
         return self._hearing.heard(self._clock.now())
