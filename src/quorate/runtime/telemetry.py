@@ -19,7 +19,7 @@ Fields = Mapping[str, object]
 _NAME: Final = "quorate"
 _REPEAT_US: Final = 10_000_000
 _KINDS_MAX: Final = 512
-_TRACED_AS_WARNING: Final = frozenset({"state-diverged", "execution-stopped", "checkpoint-failed", "batch-skipped"})
+TRACED_AS_WARNING: Final = frozenset({"state-diverged", "execution-stopped", "checkpoint-failed", "batch-skipped"})
 """Events of the core that are warnings. The others are ordinary work."""
 
 
@@ -106,7 +106,7 @@ class Telemetry:
 
     def trace(self, trace: Trace) -> None:
         """Log an event of the core."""
-        level = logging.WARNING if trace.event in _TRACED_AS_WARNING else logging.INFO
+        level = logging.WARNING if trace.event in TRACED_AS_WARNING else logging.INFO
         self.say(level, trace.event, trace.details)
 
     def link_changed(self, event: str, peer: Peer, fields: Fields) -> None:
