@@ -198,6 +198,7 @@ class Coalescer:
             if lane.number in answered:
                 lane.session.give_back(now)
                 self._end(lane, now)
+                self._alarm.set(lane.session.next_question())
             elif lane.number in lacking:
                 lane.session.await_results(now)
                 self._alarm.set(lane.session.next_deadline())
@@ -310,6 +311,16 @@ class Coalescer:
                     fail_all(carried, effect.error)
                     self._schedule()
         self._alarm.set(lane.session.next_deadline())
+        self._ask_if_open(lane, now)
+
+    def _ask_if_open(self, lane: _Lane, now: int) -> None:
+        """Keep a quiet session in use (`client.rest`)."""
+        if self._is_closed:
+            return
+        if (question := lane.session.ask_if_open(now)) is not None:
+            for replica_id in question.receivers:
+                self._send(replica_id, question.frame)
+        self._alarm.set(lane.session.next_question())
 
     def _send_request(self, lane: _Lane, effect: SendRequest, now: int) -> None:
         if self._mailbox is not None:
@@ -360,11 +371,12 @@ class Coalescer:
             self._sweep(now)
         for lane in self._lanes:
             deadline = lane.session.next_deadline()
-            if deadline is not None:
-                if now >= deadline:
-                    self._settle(lane, now)
-                else:
-                    self._alarm.set(deadline)
+            if deadline is None:
+                self._ask_if_open(lane, now)
+            elif now >= deadline:
+                self._settle(lane, now)
+            else:
+                self._alarm.set(deadline)
         self._alarm.set(self._expiry)
 
     def _sweep(self, now: int) -> None:

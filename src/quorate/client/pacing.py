@@ -25,6 +25,8 @@ ONE_IN: Final = 16
 USUAL_LASTS: Final = 512
 """Quicker answers become the usual ones only once in so many requests. On a busy machine answers are slow and quick in
 turn, which would be news all the time."""
+FAR: Final = 30_000
+"""If even the quickest of the last answers took so many microseconds, a client saves round trips rather than work."""
 _MILLISECOND: Final = 1000
 _RETRANSMISSIONS_PER_VIEW_CHANGE: Final = 4
 """A request is sent again so many times sooner than a backup suspects the primary."""
@@ -43,6 +45,11 @@ class FixedPacing:
         self._first_interval = first_interval_of(configuration)
         self._has_samples = configuration.settings.slow_primary_factor > 0
         self._next_sample = 0
+
+    @property
+    def is_far(self) -> bool:
+        """Whether the replicas are known to be far away."""
+        return False
 
     def answered(self, began: int, size: int, now: int) -> None:
         """A request of so many bytes has its answer."""
@@ -72,6 +79,11 @@ class Pacing(FixedPacing):
         self._eager = EAGER_SAMPLES
         self._unsampled = 0
         """The requests since the last sample."""
+
+    @property
+    def is_far(self) -> bool:
+        """Whether the replicas are known to be far away."""
+        return self._estimator.shortest >= FAR
 
     def answered(self, began: int, size: int, now: int) -> None:
         """A request of so many bytes has its answer. Repetitions do not matter: the caller waited that long."""

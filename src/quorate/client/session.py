@@ -14,7 +14,8 @@ request fails with its outcome unknown, and is not sent again in another session
 
 A cluster keeps only the sessions of a client that were used last. So a quiet session may be closed in favour of
 busier ones. A session that was idle for `IDLE_MICROSECONDS` is therefore opened anew before the next request. What
-remains are clients that use more sessions than they may have within that time.
+remains are clients that use more sessions than they may have within that time. `client.rest` saves that opening
+where it takes long.
 
 **Openings** of a client have growing timestamps, also after a restart and among processes that share its key. They
 come from the wall clock, with random bits below it. If the replicas know a later one, they say so (STALE), and the
@@ -32,6 +33,7 @@ from quorate.client.outstanding import Outstanding, Step
 from quorate.client.pacing import FixedPacing
 from quorate.client.pacing import first_interval_of as first_interval_of
 from quorate.client.request_sizes import request_bytes
+from quorate.client.rest import SESSIONS_MIN, Rest
 from quorate.client.silence import Reach, explain
 from quorate.client.votes import Ballot, Results
 from quorate.config import ClusterConfiguration
@@ -114,6 +116,7 @@ class Session:
         self._next_timestamp = first_timestamp
         self._session: int | None = None
         self._last_used = 0
+        self._rest: Rest | None = None
         self._operations: tuple[bytes, ...] | None = None
         self._outstanding: Outstanding | None = None
         self._effects: list[SessionEffect] = []
@@ -147,7 +150,10 @@ class Session:
 
     def needs_opening(self, now: int) -> bool:
         """Whether a request that begins now has to open a session first."""
-        return self._session is None or now - self._last_used >= IDLE_MICROSECONDS
+        if self._session is None:
+            return True
+        is_quiet = now - self._last_used >= IDLE_MICROSECONDS
+        return is_quiet and (self._rest is None or now - self._rest.open_at >= IDLE_MICROSECONDS)
 
     @property
     def awaited(self) -> tuple[int, int]:
@@ -158,8 +164,10 @@ class Session:
     def awaits(self, session: int, timestamp: int) -> bool:
         """Whether a reply of this session and timestamp may be of use."""
         outstanding = self._outstanding
+        if outstanding is None and self._lent_at is None:
+            return self._rest is not None and self._rest.awaits(session, timestamp)
         if outstanding is None:
-            return self._lent_at is not None and (session, timestamp) == (self._session, self._next_timestamp - 1)
+            return (session, timestamp) == (self._session, self._next_timestamp - 1)
         return outstanding.request.timestamp == timestamp and outstanding.request.session == session
 
     def explain(self, reach: Reach) -> str:
@@ -202,6 +210,8 @@ class Session:
         self._views.state(reply.replica, reply.view)
         if self._outstanding is not None and self.awaits(reply.session, reply.timestamp):
             self._outstanding.votes.take(reply)
+        elif self._rest is not None and self._rest.awaits(reply.session, reply.timestamp):
+            self._rest.receive(reply)
 
     def believe(self, ballot: Ballot, voters: Iterable[tuple[int, int, bool]], now: int) -> None:
         """Enough replicas have sent this answer to the present request. *voters* are those that have answered, each
@@ -247,6 +257,22 @@ class Session:
             self._conclude(self._outstanding, ballot, has_designated, now)
         effects, self._effects = self._effects, []
         return effects
+
+    # -------------------------------------------------------------------------------------------- resting
+
+    def next_question(self) -> int | None:
+        """When to call `ask_if_open`."""
+        if not self._pacing.is_far or self._rest is None or self._session is None or not self.is_idle:
+            return None
+        return self._rest.next_question(self._last_used)
+
+    def ask_if_open(self, now: int) -> SendRequest | None:
+        """What asks the replicas whether this quiet session is still open, if that is due (`client.rest`)."""
+        due = self.next_question()
+        if self._rest is None or due is None or now < due:
+            return None
+        self._rest.asked(now)
+        return SendRequest(self._everyone, self._authenticator.seal(self._rest.opening))
 
     # -------------------------------------------------------------------------------------------- lending
 
@@ -320,7 +346,10 @@ class Session:
         if timestamp > NUMBER_MAX:
             self._fail(f"the client {self._name()} has used up its opening timestamps: give it a new key")
             return
-        self._send(Step.OPENING, Request(self._authenticator.client_id, 0, timestamp, ()), now)
+        opening = Request(self._authenticator.client_id, 0, timestamp, ())
+        if self._configuration.settings.sessions_per_client >= SESSIONS_MIN:
+            self._rest = Rest(opening, self._quorums.quorum)
+        self._send(Step.OPENING, opening, now)
 
     def _request(self, now: int) -> None:
         assert self._session is not None

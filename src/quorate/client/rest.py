@@ -1,0 +1,59 @@
+"""How a client that is far from the replicas keeps a quiet session in use. Pure.
+
+A session that may have been closed is opened anew before the next request (`client.session`). Across sites that triples
+the time of a write. But only a later opening of the same client closes a session (SESS-1), and replicas repeat the
+answer to the latest opening without ordering anything (REQ-2). So a quiet session sends its own opening again, once a
+second. While a quorum repeats the answer, nobody has opened another one, and this one is open. Otherwise it stops
+asking, and is opened anew as usual.
+
+Exactly-once does not rest on this: a request in a closed session fails, and is never sent in another.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from quorate.messages.protocol import Outcome, Reply, Request
+
+ASK_MICROSECONDS: Final = 1_000_000
+"""Half of the time for which a session is trusted. The other half is for the answers."""
+REST_MAX: Final = 600_000_000
+"""After a longer rest a client falls silent."""
+SESSIONS_MIN: Final = 64
+"""If a client may have fewer sessions, other processes with its key could open them all between two questions."""
+
+
+class Rest:
+    """What is known of one session since its last request. Times are monotonic microseconds."""
+
+    def __init__(self, opening: Request, quorum: int) -> None:
+        self.opening: Final = opening
+        self.open_at = 0
+        """When the last question was sent that a quorum has confirmed."""
+        self._quorum = quorum
+        self._asked_at: int | None = None
+        """When the question was sent that is not confirmed yet."""
+        self._confirming: set[int] = set()
+
+    def next_question(self, last_used: int) -> int | None:
+        """When to ask. None: not before the session is used again."""
+        if self._asked_at is not None and self._asked_at >= last_used:
+            return None
+        due = max(last_used, self.open_at) + ASK_MICROSECONDS
+        return due if due - last_used <= REST_MAX else None
+
+    def asked(self, now: int) -> None:
+        """The opening was sent to all replicas again."""
+        self._asked_at = now
+        self._confirming.clear()
+
+    def awaits(self, session: int, timestamp: int) -> bool:
+        """Whether a reply of this session and timestamp answers the question."""
+        return self._asked_at is not None and (session, timestamp) == (0, self.opening.timestamp)
+
+    def receive(self, reply: Reply) -> None:
+        """Take in an authentic reply that is awaited."""
+        if reply.outcome == Outcome.SESSION_OPENED:
+            self._confirming.add(reply.replica)
+        if self._asked_at is not None and len(self._confirming) >= self._quorum:
+            self.open_at, self._asked_at = self._asked_at, None
