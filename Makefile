@@ -148,9 +148,14 @@ rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier c
 	@$(BIN)/python tools/rolling_upgrade.py $(ARGS)
 
 .PHONY: deploy-check
-deploy-check: $(VENV)/.installed-for-development  ## Check the files in deploy with the tools that are installed; as root also raise alerts in a real Prometheus.
+deploy-check: $(VENV)/.installed-for-development  ## Check the files in deploy with the tools that are installed.
 	@type -P promtool >/dev/null || $(call apt_install,prometheus)
-	$(BIN)/pytest tests/monitor/test_deploy.py tests/end_to_end/test_alerts.py $(ARGS)
+	$(BIN)/pytest tests/monitor/test_deploy.py $(ARGS)
+
+.PHONY: sites-check
+sites-check: $(VENV)/.installed-for-development native-checked packages-for-chaos  ## As root: four replicas in network namespaces with delays; faults, their alerts in Prometheus, and a rolling restart.
+	@type -P promtool vde_switch wirefilter >/dev/null || $(call apt_install,prometheus vde-switch vde-wirefilter)
+	$(BIN)/pytest tests/end_to_end/test_alerts.py $(ARGS)
 
 # Others' tests of file systems: from the PATH, or else built into the virtual environment.
 with_judge = export PATH="$$PATH:$(abspath $(VENV))/judges/bin"; \
