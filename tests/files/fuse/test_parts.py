@@ -450,3 +450,22 @@ def test_only_a_cluster_of_files_is_mounted(cluster_folder, tmp_path, monkeypatc
     done = CliRunner().invoke(cli, ["mount", str(cluster_folder.path / "client"), str(tmp_path / "shared")])
     assert done.exit_code == 2
     assert "replicates redis; a mount needs one that replicates files" in done.stderr
+
+
+@pytest.mark.parametrize("flags", [0, os.O_DSYNC])
+@pytest.mark.parametrize("order", [(wire.Opcode.WRITE, wire.Opcode.READ), (wire.Opcode.READ, wire.Opcode.WRITE)])
+def test_a_page_that_is_read_during_a_write_has_the_written_bytes(run, flags, order):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        client.machine.run(op.Write(kernel.inode, 0, b"old"))
+        client.delay = 0.01
+        bodies = {
+            wire.Opcode.WRITE: struct.pack("=QQ4xI8xI4x", kernel.handle, 0, 0, flags) + b"new",
+            wire.Opcode.READ: struct.pack("=QQI", kernel.handle, 0, 4096),
+        }
+        replies = {opcode: kernel.ask(opcode, opcode, kernel.inode, bodies[opcode]) for opcode in order}
+        assert await replies[wire.Opcode.READ] == 0
+        assert kernel.result == b"new"
+
+    run(scenario())

@@ -95,24 +95,44 @@ async def _hand_over(job: Job, handle: Handle, flags: int) -> bytes:
 
 
 async def read(job: Job) -> bytes:
+    """The answer includes a `write` that is under way. The kernel has put that into a page before it asked, and may
+    have dropped the page since. Read anew without those bytes, it would stay so, and a mapping would write it back."""
+
     async def ask(offset: int, count: int) -> Data:
         return await job.ask_for_all(op.Read(job.inode, offset, count, op.Opened.YES))
 
+    async def read_after(write: asyncio.Event | None) -> bytes:
+        if write is not None:
+            await job.wait_for(write.wait)
+        await job.open_files.flush(job.inode)
+        return await job.wait_for(lambda: file.cache.read(offset, count, ask))
+
     number, offset, count = _READ.unpack_from(job.request.body)
-    cache = job.open_files[number].file.cache
-    await job.open_files.flush(job.inode)
-    return await job.wait_for(lambda: cache.read(offset, count, ask))
+    file = job.open_files[number].file
+    data = await read_after(known := file.latest_write)
+    # Once more is enough: any later write to these pages waits in the kernel for this answer.
+    return data if file.latest_write is known else await read_after(file.latest_write)
 
 
 async def write(job: Job) -> bytes:
     number, offset, origin, flags = _WRITE.unpack_from(job.request.body)
     handle, data = job.open_files[number], job.request.body[_WRITE.size :]
-    has_room = await _has_room(job, handle, len(data))
     if origin & _FROM_MAPPED_MEMORY:  # nobody would hear of a refusal
-        if not has_room:
+        if not await _has_room(job, handle, len(data)):
             await job.open_files.flush_all()
         await job.open_files.write(handle.file, job.author, offset, data)
-    elif has_room and not flags & _AT_ONCE:
+    else:
+        answered = handle.file.latest_write = asyncio.Event()
+        try:
+            await _write_for_program(job, handle, offset, data, flags)
+        finally:
+            answered.set()
+    return wire.size(len(data))
+
+
+async def _write_for_program(job: Job, handle: Handle, offset: int, data: bytes, flags: int) -> None:
+    has_room = await _has_room(job, handle, len(data))
+    if has_room and not flags & _AT_ONCE:
         _refuse_write_after_failure(job, handle)
         await job.open_files.write(handle.file, job.author, offset, data)
     else:
@@ -122,7 +142,6 @@ async def write(job: Job) -> bytes:
             async with job.open_files.turn(job.inode):
                 _refuse_write_after_failure(job, handle)
                 await job.change(op.Write(job.inode, None if flags & os.O_APPEND else offset, data, op.Opened.YES))
-    return wire.size(len(data))
 
 
 async def _has_room(job: Job, handle: Handle, size: int) -> bool:

@@ -48,6 +48,8 @@ class OpenFile:
     """Whether the kernel may have cached old contents, and cannot know."""
     pages_since: int | None = None
     """Its ctime when the kernel last dropped its pages."""
+    latest_write: asyncio.Event | None = None
+    """It is set once the latest `write` of a program is answered."""
 
 
 @dataclass(eq=False)
