@@ -284,3 +284,11 @@ def test_a_volume_is_exported_with_its_own_space(cluster):
     assert mount.status(wire.WRITE, file, hypers(8192), words(1, 0), opaque(b"x")) == Status.NOSPC
     assert mount.ok(wire.FSSTAT, mount.root).data[8:56] == hypers(4096, 0, 0, 10, 8, 8)
     assert opaque(mount.ok(wire.LOOKUP, mount.root, opaque(b"..")).opaque()) == mount.root
+
+
+def test_an_owner_of_minus_one_changes_nothing(mount):
+    file = mount.create()
+    before = mount.stat(file)
+
+    assert mount.status(wire.SETATTR, file, sattr(uid=2**32 - 1, gid=2**32 - 1), words(0)) == Status.OK
+    assert (mount.stat(file).uid, mount.stat(file).gid) == (before.uid, before.gid)

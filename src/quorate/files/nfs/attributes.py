@@ -24,6 +24,8 @@ _SECOND: Final = 10**9
 _LATEST_TIME: Final = 2**32 * _SECOND - 1
 _SERVER_TIME, _CLIENT_TIME = 1, 2
 _pack_all_but_times: Final = Struct(">5I2Q2I2Q").pack
+_UNCHANGED_ID: Final = 2**32 - 1
+"""The -1 of `chown`. Linux lets nobody write to a file with this owner."""
 
 
 class Wanted(NamedTuple):
@@ -48,6 +50,7 @@ class Wanted(NamedTuple):
 def read_wanted(reader: Reader) -> Wanted:
     """`sattr3`. Some clients send a file's type along with its mode."""
     mode, uid, gid = (reader.optional(reader.word) for _ in range(3))
+    uid, gid = (None if one == _UNCHANGED_ID else one for one in (uid, gid))
     size = reader.optional(reader.hyper)
     atime, mtime = _read_wanted_time(reader), _read_wanted_time(reader)
     need((size or 0) <= FILE_BYTES_MAX, Status.FBIG)
