@@ -18,10 +18,10 @@ from contextlib import aclosing, closing, suppress
 from contextvars import Context
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from functools import wraps
+from functools import partial, wraps
 from types import TracebackType
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar, cast
-from weakref import WeakValueDictionary
+from weakref import WeakValueDictionary, proxy
 
 from quorate.client.timeouts import INVOKE_SECONDS, Default, checked, seconds_left, timeout
 from quorate.client.watches import AsyncWatch
@@ -355,10 +355,15 @@ class Held:
 
     def __enter__(self) -> Held:
         _run(self._acquire())
-        if self._renews and not self._renew_by_clock():
-            stopped = threading.Event()
-            self._stop = stopped.set
-            threading.Thread(target=Context().run, args=(self._keep, stopped), name="lease", daemon=True).start()
+        try:
+            if self._renews and not self._renew_by_clock():
+                stopped = threading.Event()
+                self._stop = stopped.set
+                keep = partial(Context().run, Held._keep, proxy(self), stopped)
+                threading.Thread(target=keep, name="lease", daemon=True).start()
+        except BaseException as error:  # as gevent's `Timeout`: no block begins, so none would end the renewals
+            self.__exit__(type(error), error, None)
+            raise
         return self
 
     async def __aenter__(self) -> Held:
@@ -370,6 +375,7 @@ class Held:
     # The empty contexts keep a `quorate.timeout` around the block, whose time may be up, from ending these calls.
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
+        self._renews = False  # first, as a signal's exception may end this anywhere
         Context().run(_run, self._release(error))
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> None:
@@ -404,11 +410,13 @@ class Held:
         return max(0, min(last + self._seconds / _RENEWALS - time.monotonic(), threading.TIMEOUT_MAX))
 
     def _keep(self, stopped: threading.Event) -> None:
-        last = self._sure_until - self._seconds
-        while self._renews and not stopped.wait(self._pause(last)):
-            last = time.monotonic()
-            with timeout(self._seconds):
-                _run(self._renew())
+        """Here `self` is a weak reference: the renewals also end with a block whose `__exit__` never got to run."""
+        with suppress(ReferenceError):
+            last = self._sure_until - self._seconds
+            while not stopped.wait(self._pause(last)) and self._renews:
+                last = time.monotonic()
+                with timeout(self._seconds):
+                    _run(self._renew())
 
     async def _keep_later(self) -> None:
         last = self._sure_until - self._seconds

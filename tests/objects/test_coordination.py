@@ -1,6 +1,7 @@
 """The ready-made classes in time: timers, waiting, `with` blocks, and workers that die."""
 
 import asyncio
+import threading
 from contextlib import suppress
 from datetime import timedelta
 from itertools import product
@@ -325,3 +326,31 @@ def test_get_takes_a_default(any_cluster):
         ours[key] = value
     for arguments in product(["one", "none", "absent"], [None, 0]):
         assert ours.get(*arguments) == judge.get(*arguments)
+
+
+@pytest.mark.parametrize("block", [lambda it: it, lambda it: it.hold(10)], ids=["plain", "hold"])
+@pytest.mark.parametrize("cls", LEASED)
+def test_a_block_that_is_interrupted_while_its_renewals_start_leaves_no_lease(cluster, monkeypatch, cls, block):
+    """Starting a thread waits for it, so gevent's `Timeout` and signals can strike there."""
+    it, threads, start = cluster.open(cls, "x"), [], threading.Thread.start
+
+    def interrupted(thread):
+        start(thread)
+        threads.append(thread)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr("quorate.blocking._clock_of", lambda _: None)
+    monkeypatch.setattr(threading.Thread, "start", interrupted)
+    with pytest.raises(KeyboardInterrupt), block(it):
+        pass
+    assert it.available() == 1
+    threads[0].join()
+
+
+def test_renewals_end_with_a_block_whose_exit_has_not_run(cluster, monkeypatch):
+    monkeypatch.setattr("quorate.blocking._clock_of", lambda _: None)
+    others, held = set(threading.enumerate()), cluster.open(quorate.Lock, "x").hold(3).__enter__()
+    [renewing] = set(threading.enumerate()) - others
+    del held
+    renewing.join(60)
+    assert not renewing.is_alive()
