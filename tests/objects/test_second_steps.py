@@ -147,3 +147,19 @@ def test_a_constructor_that_would_not_run_is_named(name):
     base = type("Base", (), {name: lambda self: None})
     with pytest.warns(UserWarning, match="never runs for a Child"):
         quorate.replicated(type("Child", (base,), {}))
+
+
+@pytest.mark.parametrize("element", ["one", "(one, 1)"])
+def test_a_set_of_objects_has_the_same_order_at_every_replica(bank, element):
+    """Each call has new instances at other addresses, as each replica has."""
+    objects = "[self, *(quorate.open_object(Account, name) for name in 'bcdefgh')]"
+    hashes = f"[hash({element}) for one in {objects}]"
+    first = bank["a"].show(hashes)
+    bank.restart()
+    assert bank["a"].show(f"([Account() for _ in range(50)], {hashes})[1]") == first
+    assert bank["a"].show(f"len({{*{objects}, *{objects}, Account()}})") == "9"
+
+
+def test_the_cache_of_a_method_does_not_grow_from_call_to_call(bank):
+    bank.switch("n: list[int] = []\n@functools.cache\ndef _total(self): return sum(self.n)")
+    assert {bank["a"].show("self._total(), self._total.cache_info().currsize") for _ in range(3)} == {"(0, 1)"}

@@ -58,7 +58,7 @@ from quorate.objects.module_values import ModuleValues
 from quorate.objects.outline import module_in
 from quorate.objects.records import annotations_of, class_variables_of, maker_of
 from quorate.objects.scopes import OpenScope, classes_in
-from quorate.objects.surroundings import is_of_older_format, needs_surroundings, pretend
+from quorate.objects.surroundings import hash_of, is_of_older_format, needs_surroundings, pretend
 
 _Class = TypeVar("_Class")
 _Function = TypeVar("_Function", bound=Callable[..., Any])
@@ -99,6 +99,8 @@ def replicated(cls: type[_Class]) -> type[_Class]:
     cls.__setattr__ = _setter_of(kind)  # type: ignore[method-assign]
     if cls.__repr__ is object.__repr__:
         cls.__repr__ = _describe  # type: ignore[method-assign]
+    if cls.__hash__ is object.__hash__:
+        cls.__hash__ = hash_of  # type: ignore[method-assign,assignment]
     return cls
 
 
@@ -319,6 +321,13 @@ class Kind:
     def new_fields(self, names: Iterable[str] | None = None) -> dict[str, Any]:
         """The defaults of its fields, or of some."""
         return {name: self.defaults[name]() for name in (self.fields if names is None else names)}
+
+    @cached_property
+    def cached_methods(self) -> list[Any]:
+        """Those with `functools.cache` or `lru_cache`, also under a property."""
+        members = (member for base in self.cls.__mro__ for member in vars(base).values())
+        functions = (member.fget if isinstance(member, property) else member for member in members)
+        return [one for one in functions if hasattr(type(one), "cache_clear")]
 
     def make(self, fields: dict[str, Any]) -> Any:
         """An object with these fields."""

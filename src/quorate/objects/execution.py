@@ -11,6 +11,7 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
+from zlib import crc32
 
 from quorate.core.ports import Context
 from quorate.objects import calls, codec, timers
@@ -96,6 +97,8 @@ class Execution:
     def __init__(self, served: Served, service: Service, context: Context, rows: ChangedRows) -> None:
         self._served, self._service, self._context, self._rows = served, service, context, rows
         self._used: dict[bytes, _Used] = {}
+        self.hashes: dict[int, int] = {}
+        """Those of the objects in use, by their ids (`surroundings.hash_of`)."""
         self._changes = 0
         """How many changes the rows would have if the method had made none."""
         self._is_migrating = False
@@ -165,7 +168,7 @@ class Execution:
         return bool(self._rows.get(f"{timer.kind}/{timer.name}".encode() + _LIFE) == timer.life)
 
     def _run(self, stored: StoredClass, name: str, method: Method, bound: dict[str, Any], write: Any) -> bytes:
-        self._used, self._changes, self._timer_arguments = {}, self._rows.changes, []
+        self._used, self.hashes, self._changes, self._timer_arguments = {}, {}, self._rows.changes, []
         self._hidden = ExitStack() if method.only_reads else None
         try:
             target = self._use(stored, name, is_stored=not method.only_reads)
@@ -178,6 +181,7 @@ class Execution:
                 self._hidden.close()
             if len(self._used) > 1:
                 self._note_assignments()
+            self._clear_caches()
         if method.only_reads:
             if self._has_changed():
                 self._refuse_changed_module_values(stored, None)
@@ -200,6 +204,12 @@ class Execution:
                         self._store(owners := codec.Owners())
                 values.refuse_changes(owners or ())
 
+    def _clear_caches(self) -> None:
+        """No later call has these instances. They would pile up in the caches of methods, all with the same hash."""
+        for used in self._used.values():
+            for method in used.loaded.stored.kind.cached_methods:
+                method.cache_clear()
+
     def _note_assignments(self) -> None:
         for used in self._used.values():
             used.is_unassigned &= id(used.loaded.instance) in unassigned
@@ -212,6 +222,7 @@ class Execution:
             loaded = self._new(stored, name) if row is None else self._up_to_date(stored, key, row)
             for field in stored.kind.tokens if row is None else ():
                 loaded.instance.__dict__[field] = rows.get(_TOKEN + stored.name.encode()) or 0
+            self.hashes[id(loaded.instance)] = 1 + crc32(key)
             self._used[key] = _Used(name, loaded, row is None, None if is_stored else loaded.row(is_stored=False))
         return self._used[key].loaded.instance
 
@@ -277,7 +288,7 @@ class Execution:
             codec.write(self._timer_arguments, None, owners, "the arguments of a timer")
 
     def _fields(self, stored: StoredClass, name: str, has_types: bool) -> Any:
-        self._used, self._hidden = {}, None
+        self._used, self.hashes, self._hidden = {}, {}, None
         varying = [field for field in stored.kind.varying if field not in stored.kind.containers]
         if varying and self._rows.get(stored.key_of(name)) is None:
             raise TypeError(_NOT_MADE.format(kind=stored.kind.cls.__name__, name=name, field=varying[0]))

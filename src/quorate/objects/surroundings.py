@@ -104,6 +104,13 @@ def surround(surroundings: Surroundings | None) -> Surroundings | None:
     return before
 
 
+def hash_of(instance: object) -> int:
+    """The hash of a replicated object. Python's own follows from the address, and would give a set of objects another
+    order at each replica."""
+    hashes: dict[int, int] = {} if _present is None else getattr(_present.host, "hashes", {})
+    return hashes.get(id(instance)) or object.__hash__(instance)
+
+
 def is_of_older_format() -> bool:
     """Whether a method runs in a cluster of state format 1 or 2."""
     return _present is not None and _present.context.state_format < 3
