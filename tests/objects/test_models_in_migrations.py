@@ -109,3 +109,10 @@ def test_a_value_follows_its_renamed_class_and_is_not_guessed(migrated):
 def test_a_value_without_a_class_is_refused(migrated, head):
     with pytest.raises(Exception, match="convert it yourself"):
         migrated("Tx(**old)", head, "[Debit(n=2), State.OPEN]").show("self.last")
+
+
+@pytest.mark.parametrize("gained", ["note: str = ''", "note: str = Field(default_factory=str)"])
+def test_a_validator_changes_no_value_a_second_time(migrated, gained):
+    head = CLASSES.replace("_seen: int = 0", f"_seen: int = 0; {gained}")
+    with pytest.raises(Exception, match=r"would change `Doubled.n` again"):
+        migrated("Tx(**old)", head, "[Doubled(n=5)]").show("self.last")

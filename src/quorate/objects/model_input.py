@@ -8,9 +8,11 @@ stored. But pydantic converts them before that, to the first class that accepts 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from copy import deepcopy
 from typing import Any, Final
 
+from quorate.objects import codec
 from quorate.objects.hints import Strictly, record_of
 from quorate.objects.instances import Layout, Parts, StandIn, layout_of, parts_of
 from quorate.objects.scopes import Scope
@@ -35,6 +37,10 @@ def classes_kept(models: list[type], scope: Scope) -> Iterator[None]:
     finally:
         for cls, validator in own.items():
             setattr(cls, _VALIDATOR, validator)
+
+
+class _LostClass(TypeError):
+    """A value of `old` fits no class of this version."""
 
 
 class _Validator:
@@ -79,13 +85,30 @@ class _Validator:
         if layout is not None and isinstance(value, dict) and hasattr(layout.cls, _VALIDATOR):
             made = self._put_together(layout, parts) if value.keys() >= layout.fields.keys() else None
             if made is None or not _is_unchanged(layout, parts, made):  # its validators may know the old form
-                return getattr(layout.cls, _VALIDATOR).validate_python(value, by_name=True)
+                return self._validated(layout, value)
             return record_of(layout.cls).adapt(made, strictly=Strictly.FULLY)
         if layout is None or (made := self._put_together(layout, parts)) is None:
-            raise TypeError(
+            raise _LostClass(
                 f"a `{parts.name}` of `old` has lost its class, or does not fit it, and pydantic would guess another: "
                 "convert it yourself, before you pass it to a model"
             )
+        return made
+
+    def _validated(self, layout: Layout, stored: dict[str, Any]) -> Any:
+        """What a model that has changed makes of its stored fields. Those that still fit have been through its
+        validators, and must stay: a password is not hashed twice."""
+        fields, kept = record_of(layout.cls).fields, {}
+        for name in (name for name in fields if name in stored):
+            with suppress(_LostClass, ValueError):  # the model's own validators may know what to do with it
+                if fields[name].fits(value := self._typed(stored[name])):
+                    kept[name] = fields[name].adapt(deepcopy(value), strictly=Strictly.FULLY)
+        made = getattr(layout.cls, _VALIDATOR).validate_python(stored, by_name=True)
+        for name, value in kept.items():
+            if getattr(made, name) != value and codec.write(getattr(made, name)) != codec.write(value):
+                raise TypeError(
+                    f"a validator would change `{layout.name}.{name}` again: make each {layout.name} of `old` "
+                    "yourself, with `model_construct` to keep that value, or with its constructor to change it"
+                )
         return made
 
     def _class_of(self, parts: Parts) -> Layout | None:
