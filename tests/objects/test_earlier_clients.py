@@ -74,3 +74,22 @@ def test_so_is_such_an_item_under_any(cls):
     queue.put([earlier(1)])
     with pytest.raises(TypeError, match="`Job` does not fit"):
         queue.take(30)
+
+
+KEY = "@dataclasses.dataclass(frozen=True)\nclass Key:\n    a: int\n"
+
+
+@pytest.mark.parametrize(
+    ("declared", "result"),
+    [
+        ("Key", "Later(1)"),
+        ("list[Key | None]", "[Later(1)]"),
+        ("set[Key]", "{Key(1), Key(1, 2)}"),
+        ("dict[Key | typing.Any, int]", "{Key(1): 1, Key(1, 2): 2}"),
+    ],
+)
+def test_no_dictionary_is_returned_in_place_of_a_record(declared, result):
+    keys = f"import quorate\n@quorate.replicated\nclass Keys:\n    def get(self) -> {declared}: return {result}"
+    later = defined(KEY + "    b: int = 0\nclass Later(Key): ...\n" + keys, "keys")["Keys"]
+    with pytest.raises(TypeError, match=r"`(Key|Later)` does not fit"):
+        Replica(later).open(defined(KEY + keys, "keys")["Keys"], "k").get()

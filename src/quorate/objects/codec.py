@@ -126,11 +126,19 @@ def read_and_judge(
     return value, reader.problem
 
 
-def read_answer(written: bytes | msgspec.Raw, scope: Scope, *, refuses_renames: bool = True) -> tuple[Any, str]:
+def read_answer(
+    written: bytes | msgspec.Raw,
+    scope: Scope,
+    *,
+    refuses_renames: bool = True,
+    is_as_declared: Callable[[Any], bool] = lambda _: True,
+) -> tuple[Any, str]:
     """`read` for what a method has returned or raised, and the name of a record or member in it that does not fit its
-    class here, if any. If it *refuses_renames*, a record with a renamed field is read as a stand-in."""
+    class here, if any. If it *refuses_renames*, a record with a renamed field is read as a stand-in. So is one of
+    an unknown class, which is named too unless the value *is_as_declared* all the same."""
     reader = _Reader(scope, refuses_renames=refuses_renames)
-    return reader.read(written), reader.misfit
+    value = reader.read(written)
+    return value, reader.misfit or (reader.unknown if reader.unknown and not is_as_declared(value) else "")
 
 
 def read_arguments(written: bytes | msgspec.Raw, scope: Scope, *, is_strict: bool = True) -> tuple[Any, str]:
@@ -349,6 +357,8 @@ class _Reader:
         """With the fields that were not sent."""
         self.problem = ""
         self.misfit = ""
+        self.unknown = ""
+        """The class of the last stand-in."""
 
     def read(self, written: bytes | msgspec.Raw) -> Any:
         try:
@@ -428,6 +438,7 @@ class _Reader:
         self._scope, self._mutables, self._is_plain = Scope(), list(self._mutables), False
         stand_ins = read(keys, room)
         self._scope, self._mutables, self._is_plain = before
+        self.misfit = self.misfit or self.unknown
         return stand_ins
 
     def _attributes(self, attributes: dict[str, Any], room: int) -> dict[str, Any]:
@@ -453,6 +464,7 @@ class _Reader:
         if layout is None or made is None:
             kept = self._scope.of_stand_in(parts)
             unknown = plain(parts) if self._is_plain else stand_in(kept, is_mutable=bool(is_mutable))
+            self.unknown = parts.name
             if layout is not None:
                 self.problem = self.problem or f"a `{parts.name}` does not fit the present class of that name"
                 self.misfit = self.misfit or ".".join(filter(None, (parts.name, member_name(unknown))))

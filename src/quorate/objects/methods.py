@@ -153,7 +153,7 @@ class Method:
         is_ready_made = self.owner.__module__ == "quorate.batteries"
         read, unfit = partial(codec.read_answer, scope=scope, refuses_renames=not is_ready_made), ""
         if has_types:
-            result, unfit = read(written)
+            result, unfit = read(written) if self._is_generic else read(written, is_as_declared=self.returns.fits)
         else:
             result = self.returns.read_format_2(written)
         if self._is_generic:
