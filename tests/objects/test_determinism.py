@@ -43,7 +43,7 @@ MISSING = Missing()
 
 @replicated
 class Bad:
-    x: float = 0.0
+    x: float = 0.0; best: User | None = None; users: list[User] = []; role: Role | None = None
     tags: set[str] = set()
     names: list[str] = []
 
@@ -80,6 +80,8 @@ WRONG = {
     "return hash('abc')": "differs from process to process",
     "return self.x is NOBODY": "compares with NOBODY by `is`",
     "return NOBODY is not self.x": "compares with NOBODY by `is`",
+    "return [one for one in self.users if one is not self.best]": "compares with self.best by `is`",
+    "first = self.best; return self.users[0] is first": "compares with self.users[0] by `is`",
     "return ADMIN in self.names": "uses ADMIN, which equals only itself",
     "return id(self)": "differs from process to process",
     "return repr(object())": "differs from process to process",
@@ -103,6 +105,7 @@ RIGHT = (
     "return math.sqrt(self.x), math.floor(self.x)",
     "return quorate.now(), quorate.random().random()",
     "return self.x == NOBODY, self.x is None, self.x is RED, self.x is Colour.RED, self.x is MISSING",
+    "role = self.role; return self.role is role, self.best is None, self.best is MISSING, self.best.name is role",
     "return getcontext().prec",
     "with decimal.localcontext(): getcontext().prec = 6",
     "time = 5; id = time; return id",

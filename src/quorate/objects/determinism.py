@@ -8,6 +8,7 @@ from one restart to the next. What is not found may still differ: the second hal
 from __future__ import annotations
 
 import ast
+import re
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from typing import Final, NamedTuple
@@ -72,6 +73,7 @@ _CHANGE: Final = frozenset(
 )
 _OF_COLLECTIONS: Final = frozenset({*dir(dict), *dir(list), *dir(set)})
 _HOOKS: Final = ("__init__", "__post_init__", "__attrs_post_init__", "model_post_init")
+_FROZEN: Final = re.compile(r"\bfrozen\b(?!\W+False)|\bNamedTuple\b")
 _A_COPY: Final = "but a value that was stored or sent is a copy"
 _ORDER: Final = ("depends on the order of a set, which differs from process to process", "use sorted(...)")
 
@@ -169,8 +171,8 @@ class _Reader:
             case ast.ListComp() | ast.DictComp() | ast.GeneratorExp() if id(node) not in self._hidden:
                 yield from (_ORDER for part in node.generators if self._is_set(part.iter))
             case ast.Compare() if any(isinstance(one, ast.Is | ast.IsNot) for one in node.ops):
-                constants = [ast.unparse(one) for one in (node.left, *node.comparators) if self._record_class_of(one)]
-                yield from ((f"compares with {name} by `is`, {_A_COPY}", "use ==") for name in constants)
+                copies = self._without_identity([node.left, *node.comparators])
+                yield from ((f"compares with {ast.unparse(one)} by `is`, {_A_COPY}", "use ==") for one in copies)
             case ast.Starred() | ast.FormattedValue() if self._is_set(node.value):
                 yield _ORDER
             case ast.Global() | ast.Nonlocal():
@@ -256,6 +258,21 @@ class _Reader:
             yield from () if self._has_own_context else (_CONTEXT,)
         elif isinstance(node, ast.Attribute | ast.Subscript):
             yield from self._of_change(node.value)
+
+    def _without_identity(self, compared: list[ast.expr]) -> list[ast.expr]:
+        """Those sides of an `is` that storing sets apart: a constant record, or a frozen one in a field."""
+        if all(map(self._is_local, compared)):
+            return [one for one in compared if self._is_frozen_field(one)]
+        return [one for one in compared if self._record_class_of(one)]
+
+    def _is_frozen_field(self, node: ast.expr) -> bool:
+        match node:
+            case ast.Subscript():
+                return self._is_frozen_field(node.value)
+            case ast.Attribute(value=ast.Name(id="self")):
+                named = re.findall(r"\w+", self._fields.get(node.attr, ""))
+                return any(cls.name in named and _is_frozen(cls) for _, cls in self._module.records)
+        return False
 
     def _record_class_of(self, node: ast.expr) -> ast.ClassDef | None:
         """The class of a constant such as `NOBODY = User("")`, if that is the service's own and may be stored."""
@@ -364,6 +381,12 @@ def _equals_only_itself(cls: ast.ClassDef | None) -> bool:
         *(one for call in cls.decorator_list if isinstance(call, ast.Call) for one in call.keywords),
     ]
     return "eq=False" in map(ast.unparse, options)
+
+
+def _is_frozen(cls: ast.ClassDef) -> bool:
+    """Whether its instances are stored as mere values, so that one in two places is read as two."""
+    settings = (*cls.decorator_list, *cls.bases, *cls.keywords, *(one for one in cls.body if type(one) is ast.Assign))
+    return any(_FROZEN.search(ast.unparse(one)) for one in settings) and not _equals_only_itself(cls)
 
 
 def _root_of(node: ast.AST) -> ast.AST:
