@@ -2,6 +2,7 @@
 
 import enum
 import functools
+import sys
 import time
 
 import pytest
@@ -163,3 +164,17 @@ def test_a_set_of_objects_has_the_same_order_at_every_replica(bank, element):
 def test_the_cache_of_a_method_does_not_grow_from_call_to_call(bank):
     bank.switch("n: list[int] = []\n@functools.cache\ndef _total(self): return sum(self.n)")
     assert {bank["a"].show("self._total(), self._total.cache_info().currsize") for _ in range(3)} == {"(0, 1)"}
+
+
+@pytest.mark.skipif(sys.version_info >= (3, 12), reason="None has the same hash everywhere")
+@pytest.mark.parametrize("use", ["[one for one in {}]", "list({})", "{}.pop()", "[*{}.copy()]"])
+def test_a_method_may_not_go_through_a_set_whose_order_follows_from_addresses(bank_of, use):  # noqa: F811
+    body = "topics: set[tuple[str, str | None]] = set()\ndef tell(self): return " + use
+    bank = bank_of(body.format("self.topics"))
+    with pytest.raises(TypeError, match=r"Account\.topics in another order"):
+        bank["a"].tell()
+    bank.switch(body.format("sorted(self.topics, key=repr)"))
+    bank["a"].do("self.topics.add(('a', None))")
+    assert bank["a"].tell()
+    with pytest.raises(Exception, match=r"Account\.topics in another order"):
+        bank.switch(body.format("self.topics"))

@@ -52,7 +52,7 @@ from quorate.objects.fingerprints import (
 from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
 from quorate.objects.inherited_migrations import Link, chains_of
 from quorate.objects.instances import is_written_out, layout_of, module_of
-from quorate.objects.listed_sets import refuse_sets_without_one_order
+from quorate.objects.listed_sets import refuse_sets_without_one_order, unsorted_loop
 from quorate.objects.methods import READS, Method
 from quorate.objects.module_values import ModuleValues
 from quorate.objects.outline import module_in
@@ -295,7 +295,11 @@ class Kind:
         return sorted(self.modules - sys.modules.keys())
 
     @cached_property
-    def descriptor_problem(self) -> str:
+    def problem(self) -> str:
+        """Why its objects are refused; empty if they are not. It still loads, as state format 2 may have run it."""
+        return self._descriptor_problem() or unsorted_loop(self.cls.__name__, self.types, self.sources)
+
+    def _descriptor_problem(self) -> str:
         """Empty, unless a field has a descriptor that would not show what is stored."""
         for name in self.fields:
             is_managed = inspect.isdatadescriptor(inspect.getattr_static(self.cls, name))
@@ -348,7 +352,7 @@ class Kind:
             self.upgrades_without_result,
             self.containers,
             self.unimported,
-            self.descriptor_problem,
+            self.problem,
             [one.shape for one in self.types.values()],
         )
         refuse_sets_without_one_order([*classes_of(self._annotations()), *self._classes_that_it_may_dump()])

@@ -86,7 +86,7 @@ def examine(source: str | bytes) -> list[Finding]:
 
 def examine_files(sources: Mapping[str, str | bytes]) -> list[Finding]:
     """The same for all files of a service, by their paths."""
-    found = {finding for module, cls in replicated_classes(sources) for finding in _examine_class(module, cls)}
+    found = {finding for module, cls in replicated_classes(sources) for finding in _examine_class(module, cls, set())}
     return sorted(found, key=lambda finding: (finding.file, finding))
 
 
@@ -97,8 +97,17 @@ def replicated_classes(sources: Mapping[str, str | bytes]) -> list[tuple[Outline
     return [(module, cls) for module in outlines for cls in module.replicated()]
 
 
-def _examine_class(module: Outline, cls: ast.ClassDef) -> Iterator[Finding]:
-    """What is found in the methods of a class, and in the functions that they call."""
+def listed_fields(sources: Mapping[str, str | bytes], name: str) -> set[str]:
+    """The fields of a replicated class that are sets, and that its methods go through without sorting them."""
+    listed: set[str] = set()
+    for module, cls in replicated_classes(sources):
+        if cls.name == name:
+            list(_examine_class(module, cls, listed))
+    return listed
+
+
+def _examine_class(module: Outline, cls: ast.ClassDef, listed: set[str]) -> Iterator[Finding]:
+    """What is found in the methods of a class, and in the functions that they call. It adds to the *listed* fields."""
     fields: dict[str, str] = {}
     titles: dict[Function, str] = {}
     waiting: list[tuple[Outline, Function]] = []
@@ -116,6 +125,7 @@ def _examine_class(module: Outline, cls: ast.ClassDef) -> Iterator[Finding]:
         home, function = waiting.pop()
         reader = _Reader(home, function, titles[function], fields)
         yield from reader.read()
+        listed |= reader.listed
         for home, called in reader.called:
             if called not in titles:
                 titles[called] = f"{titles[function].removesuffix(',')}, by {called.name},"
@@ -143,6 +153,8 @@ class _Reader:
                 self._contexts |= names if self._calls(node.value, "decimal.getcontext") else set()
         self._has_own_context = any(self._calls(node, "decimal.localcontext") for node in ast.walk(function))
         self.called: list[tuple[Outline, Function]] = []
+        self.listed: set[str] = set()
+        """The fields whose order shows."""
         self._hidden: set[int] = set()
         """Comprehensions whose order does not show."""
         self._inner: set[int] = set()
@@ -167,20 +179,26 @@ class _Reader:
             case ast.Attribute() | ast.Name() if isinstance(node.ctx, ast.Load) and id(node) not in self._inner:
                 yield from self._of_name(node)
             case ast.For() | ast.AsyncFor() if self._is_set(node.iter):
-                yield _ORDER
+                yield self._order_of(node.iter)
             case ast.ListComp() | ast.DictComp() | ast.GeneratorExp() if id(node) not in self._hidden:
-                yield from (_ORDER for part in node.generators if self._is_set(part.iter))
+                yield from (self._order_of(part.iter) for part in node.generators if self._is_set(part.iter))
             case ast.Compare() if any(isinstance(one, ast.Is | ast.IsNot) for one in node.ops):
                 copies = self._without_identity([node.left, *node.comparators])
                 yield from ((f"compares with {ast.unparse(one)} by `is`, {_A_COPY}", "use ==") for one in copies)
             case ast.Starred() | ast.FormattedValue() if self._is_set(node.value):
-                yield _ORDER
+                yield self._order_of(node.value)
             case ast.Global() | ast.Nonlocal():
                 yield self._outside(", ".join(node.names))
             case ast.Assign():
                 yield from (doubt for target in node.targets for doubt in self._of_target(target))
             case ast.AugAssign() | ast.AnnAssign():
                 yield from self._of_target(node.target)
+
+    def _order_of(self, node: ast.expr) -> tuple[str, str]:
+        """The doubt about a set that is gone through. A comprehension has other elements than the fields in it."""
+        if not any(isinstance(one, ast.comprehension) for one in ast.walk(node)):
+            self.listed.update(re.findall(r"\bself\.(\w+)", ast.unparse(node)))
+        return _ORDER
 
     def _of_call(self, node: ast.Call) -> Iterator[tuple[str, str]]:
         name = self._module.name_of(node.func)
@@ -194,13 +212,13 @@ class _Reader:
         if name in _HIDE_ORDER:
             self._hidden |= {id(argument) for argument in node.args}
         shows = name in _SHOW_ORDER or (isinstance(node.func, ast.Attribute) and node.func.attr in ("join", "fromkeys"))
-        if shows and any(map(self._is_set, node.args)):
-            yield _ORDER
+        if shows:
+            yield from map(self._order_of, filter(self._is_set, node.args))
         if not isinstance(node.func, ast.Attribute):
             return
         self.called += self._run_by_class_method(node.func, node)
         if node.func.attr == "pop" and not node.args and self._is_set(node.func.value):
-            yield _ORDER
+            yield self._order_of(node.func.value)
         elif node.func.attr in _CHANGE:
             yield from self._of_change(node.func.value)
 

@@ -1,4 +1,4 @@
-"""Refuses the sets that pydantic would list in another order at each replica.
+"""Refuses the sets that a loop or pydantic would list in another order at each replica.
 
 Replicas share a hash seed, so most sets have one order at all of them. A hash that follows from an address does not
 depend on the seed. The author of a loop can sort such a set, but pydantic lists it in every dump and in its errors.
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import sys
-from collections.abc import Callable, Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from types import NoneType
@@ -16,6 +16,7 @@ from typing import Any, get_args, get_type_hints
 
 import msgspec
 
+from quorate.objects.determinism import listed_fields
 from quorate.objects.hints import PRESENT, Choice, Collection, Record, Type, record_of, type_of
 from quorate.objects.instances import is_written_out
 
@@ -31,6 +32,20 @@ def refuse_sets_without_one_order(classes: Iterable[type]) -> None:
                         f"pydantic would list the set in {record.name}.{name} in another order at each replica, as "
                         f"{problem}: make it a list"
                     )
+
+
+def unsorted_loop(name: str, fields: Mapping[str, Type], sources: Mapping[str, bytes]) -> str:
+    """Empty, unless a method of the replicated class *name* goes through a field that is declared as such a set."""
+    for field, declared in fields.items():
+        parts = (part for part in _within(declared, _hashed) if part.hint not in (Any, Hashable))
+        problem = _is_set(declared) and next(filter(None, map(_problem_of, parts)), None)
+        with suppress(SyntaxError, ValueError):  # in a file that is never imported
+            if problem and field in listed_fields(sources, name):
+                return (
+                    f"a method would go through {name}.{field} in another order at each replica, as {problem}: use "
+                    f"`sorted(self.{field}, key=repr)`"
+                )
+    return ""
 
 
 def _dumped(record: Record) -> dict[str, Type]:

@@ -34,7 +34,7 @@ def losses_of_upgrade(rows: Rows, before: Served, after: Served) -> Iterator[str
     yield from _hidden_members(before, after)
     yield from _fields_behind_properties(before, after)
     yield from _migrations_of_bases(before, after)
-    yield from filter(None, (one.kind.descriptor_problem for one in after.classes.values()))
+    yield from filter(None, (one.kind.problem for one in after.classes.values()))
     if before.began_in_format_2:
         yield from _misread_without_types(before, after)
     yield from _stranded_timers(rows, before, after)

@@ -204,8 +204,8 @@ class StoredClass:
     def assemble(self, rows: Rows, key: bytes, fields: Fields) -> Loaded:
         """The object with these fields. Those that are missing have their defaults."""
         kind, values, attached = self.kind, fields.values, {}
-        if kind.descriptor_problem and not self.is_lenient:
-            raise TypeError(kind.descriptor_problem)
+        if kind.problem and not self.is_lenient:
+            raise TypeError(kind.problem)
         if len(values) < len(kind.fields):
             values = values | self._new_fields(name for name in kind.fields if name not in values)
         for name, cls in kind.containers.items():
