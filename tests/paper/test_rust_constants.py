@@ -43,7 +43,7 @@ SAME_NAME = {
     "replica/awaits": {"core.awaits": "COMPARED_MAX PAUSE SAVED_MAX"},
     "replica/execution": {"core.agreed_time": "AHEAD_MAX STEP_MAX STEP_BACK_MAX"},
     "replica/pace": {"core.state": "GAPS HITCHES CLIENTS_MAX", "core.suspicion.slow_primary": "LEAST SLOWER"},
-    "replica/settle": {"core.checkpoints": "STUCK_ROUNDS_MAX PACE_MAX"},
+    "replica/settle": {"core.checkpoints": "STUCK_ROUNDS_MAX PACE_MAX", "core.retransmission": "IDLE_FACTOR"},
     "replica/suspicion": {
         "core.suspicion.unequal_primary": "SHARE PATIENCE LONGEST LACKS",
         "core.suspicion.timers": "TIME_FOR_A_MEBIBYTE ROUND_TRIPS COPIES",

@@ -118,6 +118,8 @@ impl Replica {
         set!(into, wrong_since, timers.wrong_since);
         set!(into, wrong_until, timers.wrong_until);
         set!(into, status_due, timers.status_due);
+        set!(into, executed_at_status, timers.executed_at_status);
+        set!(into, stuck_rounds, timers.stuck_rounds);
         Ok(())
     }
 

@@ -8,6 +8,8 @@ use crate::python::{get, number};
 const STUCK_ROUNDS_MAX: i64 = 5;
 /// See `checkpoints.present_pace`.
 const PACE_MAX: i64 = 8;
+/// `retransmission.IDLE_FACTOR`.
+const IDLE_FACTOR: i64 = 10;
 
 impl Replica {
     /// Draws all conclusions. False: Python has to do it.
@@ -42,7 +44,7 @@ impl Replica {
             self.conclude(py)?;
         }
         self.pass_on_what_is_due();
-        if self.python.settings.scrub_interval > 0 && self.state.now >= self.state.scrub_due {
+        if self.is_scrub_due() {
             self.ask(py, |known| &known.settle_scrub)?;
         }
         if self.may_need_state() {
@@ -158,6 +160,12 @@ impl Replica {
         Ok(false)
     }
 
+    /// Whether `scrub.settle` has something to do. It waits while a checkpoint is hashed.
+    fn is_scrub_due(&self) -> bool {
+        let state = &self.state;
+        self.python.settings.scrub_interval > 0 && state.hashing.is_none() && state.now >= state.scrub_due
+    }
+
     /// Whether `state_transfer.settle` may have something to do.
     fn may_need_state(&self) -> bool {
         let (state, horizon) = (&self.state, self.state.last_executed + self.python.settings.window);
@@ -169,13 +177,30 @@ impl Replica {
     /// Whether `retransmission.settle` would send nothing. Then what else it does is done here.
     fn has_nothing_to_repeat(&mut self) -> bool {
         let now = self.state.now;
-        if self.ask_at().is_some_and(|due| now >= due) || now >= self.state.timers.status_due {
+        if self.ask_at().is_some_and(|due| now >= due) {
             return false;
+        }
+        if now >= self.state.timers.status_due {
+            return self.passes_round_in_silence();
         }
         let soon = now + self.python.settings.status_interval;
         if self.state.timers.status_due > soon && self.lacks_something() {
             self.state.timers.status_due = soon;
         }
+        true
+    }
+
+    /// A STATUS is due. Whether it is left out, as this replica gets on by itself. Then the next round begins.
+    fn passes_round_in_silence(&mut self) -> bool {
+        let lacks_something = self.lacks_something();
+        let (state, interval) = (&mut self.state, self.python.settings.status_interval);
+        let is_stuck = state.timers.executed_at_status == state.last_executed as i64 && lacks_something;
+        if is_stuck || state.now >= state.timers.status_forced || state.has_pins {
+            return false;
+        }
+        state.timers.stuck_rounds = 0;
+        state.timers.executed_at_status = state.last_executed as i64;
+        state.timers.status_due = state.now + interval * if lacks_something { 1 } else { IDLE_FACTOR };
         true
     }
 

@@ -198,6 +198,8 @@ pub struct Timers {
     pub wrong_until: i64,
     pub status_due: i64,
     pub status_said: i64,
+    pub status_forced: i64,
+    pub executed_at_status: i64,
     pub stuck_rounds: i64,
 }
 
@@ -272,6 +274,7 @@ pub struct State {
     pub scrub_due: i64,
     pub has_doubted: bool,
     pub has_unreached: bool,
+    pub has_pins: bool,
 }
 
 impl State {

@@ -122,6 +122,7 @@ impl Replica {
             scrub_due: read!(get!(core, scrub), due),
             has_doubted: !dict!(core, doubted).is_empty(),
             has_unreached: !dict!(core, unreached).is_empty(),
+            has_pins: !dict!(core, pins).is_empty(),
             ..State::default()
         };
         for number in get!(core, touched).cast::<PySet>()?.iter() {
@@ -441,6 +442,8 @@ fn read_timers(timers: &Object<'_>) -> PyResult<Timers> {
         wrong_until: number!(timers, wrong_until),
         status_due: number!(timers, status_due),
         status_said: number!(timers, status_said),
+        status_forced: number!(timers, status_forced),
+        executed_at_status: number!(timers, executed_at_status),
         stuck_rounds: number!(timers, stuck_rounds),
     })
 }
