@@ -1,7 +1,6 @@
 //! The replies to one request, and when they are believed: `client.votes`.
 
-use sha2::{Digest as _, Sha256};
-
+use crate::state::sha256;
 use crate::wire::{Digest, Reply, Results};
 
 /// Results up to this size count by themselves, and larger ones by their digest (`messages.digests`).
@@ -49,8 +48,7 @@ impl Votes {
             Results::Whole(results)
                 if results.iter().flatten().map(|one| one.len()).sum::<usize>() > WHOLE_BYTES_MAX =>
             {
-                let hash = Sha256::new().chain_update(b"quorate reply\x92").chain_update(reply.ballot);
-                (Said::Digest(hash.finalize().into()), true)
+                (Said::Digest(sha256::digest(&[b"quorate reply\x92", reply.ballot])), true)
             }
             Results::Whole(_) => (Said::Whole(reply.ballot.to_vec()), true),
         };

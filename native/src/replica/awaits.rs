@@ -2,10 +2,10 @@
 
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
-use sha2::{Digest as _, Sha256};
 
 use super::{Grant, Replica};
 use crate::python::{call, dict, field, get, number, set, Object};
+use crate::state::sha256;
 use crate::wire::{Digest, Writer, READ_REPLY};
 
 /// `awaits.COMPARED_MAX`, `awaits.PAUSE` and `awaits.SAVED_MAX`.
@@ -92,5 +92,5 @@ impl Replica {
 
 /// `digests.answer_digest`.
 fn answer_digest(result: &[u8]) -> Digest {
-    Sha256::new().chain_update(b"quorate answer").chain_update(result).finalize().into()
+    sha256::digest(&[b"quorate answer", result])
 }

@@ -8,6 +8,7 @@ use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyBytes;
 use sha2::{Digest as _, Sha256};
 
+use crate::state::sha256;
 use crate::wire::{self, Digest, Envelope, Writer, DIGEST_BYTES};
 
 /// The session of a client.
@@ -161,7 +162,7 @@ impl Proposal {
 
 /// `digests.request_digest`.
 pub fn request_digest(payload: &[u8]) -> Digest {
-    Sha256::new().chain_update(b"quorate request").chain_update(payload).finalize().into()
+    sha256::digest(&[b"quorate request", payload])
 }
 
 /// `digests.batch_digest`.

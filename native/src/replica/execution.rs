@@ -15,6 +15,7 @@ use super::state::{AgreedTime, Answered, Execution, Phase, Results, Tentative, T
 use super::{Grant, Replica, Turn};
 use crate::python::{get, set, Object};
 use crate::redis::HotCommands;
+use crate::state::sha256;
 use crate::wire::{self, Digest, Writer, REPLY};
 
 /// `protocol.Outcome.EXECUTED`.
@@ -486,7 +487,7 @@ impl Collected {
 /// `digests.reply_digest`, for results of requests that were executed.
 pub fn reply_digest(results: &Results) -> Digest {
     let head = [0x92, EXECUTED as u8];
-    Sha256::new().chain_update(b"quorate reply").chain_update(head).chain_update(&results.written).finalize().into()
+    sha256::digest(&[b"quorate reply", &head, &results.written])
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -1,9 +1,16 @@
-//! SHA-256 of several messages.
+//! SHA-256 of long messages, and of several at a time.
 //!
 //! The processor's SHA instructions wait for each other within one message. Two messages at a time take little longer than
 //! one.
 
 use super::shape::Digest;
+
+/// The digest of these parts, one behind the other. Without SHA instructions `ring` is much quicker than `sha2`.
+pub fn digest(parts: &[&[u8]]) -> Digest {
+    let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
+    parts.iter().for_each(|part| hash.update(part));
+    hash.finish().as_ref().try_into().expect("a digest is as long as that")
+}
 
 /// The digests of some messages. The buffers are the caller's, and come back as they were.
 pub fn digests(messages: &mut [Vec<u8>]) -> Vec<Digest> {
@@ -11,7 +18,7 @@ pub fn digests(messages: &mut [Vec<u8>]) -> Vec<Digest> {
     if x86::is_supported() {
         return x86::digests(messages);
     }
-    messages.iter().map(|message| <sha2::Sha256 as sha2::Digest>::digest(message).into()).collect()
+    messages.iter().map(|message| digest(&[message])).collect()
 }
 
 #[cfg(target_arch = "x86_64")]
