@@ -636,3 +636,9 @@ def test_text_has_one_byte_order_mark(fs, encoding):
         with fs.open("/marked", mode, encoding=encoding) as file:
             file.write("x")
     assert fs.cat_file("/marked") == "xx".encode(encoding)
+
+
+def test_a_pipe_is_refused_as_what_it_is():
+    reading, writing = os.pipe()
+    with open(reading), open(writing, "w"), pytest.raises(OSError, match="Pipes are not copied"):
+        Local.locate(b"/dev/fd/%d" % reading)

@@ -12,7 +12,7 @@ import weakref
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import cached_property
-from stat import S_IMODE, S_IRWXU
+from stat import S_IMODE, S_IRWXU, S_ISFIFO
 from typing import Final, NamedTuple, Self
 
 from quorate.files.client import refusal
@@ -62,7 +62,9 @@ class Local:
         """Where a path leads that the user has named. Only here are symbolic links followed."""
         with about(path):
             with suppress(FileNotFoundError):
-                os.stat(path)  # `realpath` lets `file/` and `file/..` pass
+                # `realpath` lets `file/` and `file/..` pass, and finds no name for the pipe behind /dev/stdin.
+                if S_ISFIFO(os.stat(path).st_mode) and not os.path.exists(os.path.realpath(path)):
+                    raise refusal(errno.EINVAL, path, "Pipes are not copied: use a file, or a mount")
             parent, name = os.path.split(os.path.realpath(path))
             return cls(path, _opened(parent), name or b".")
 
