@@ -6,6 +6,7 @@ import fcntl
 import os
 import socket
 import struct
+from mmap import PAGESIZE
 from random import Random
 
 import pytest
@@ -165,7 +166,7 @@ def test_a_file_whose_lock_is_lost_is_not_read(run):
     async def scenario():
         client, volume = await opened_volume()
         kernel = Kernel(client, volume)
-        read = struct.pack("=QQI", kernel.handle, 0, 10)
+        read = struct.pack("=QQI4x", kernel.handle, 0, 10)
         assert await kernel.flock(1, fcntl.F_RDLCK) == 0
         client.machine.wait(31)
         assert await kernel.ask(1, wire.Opcode.READ, kernel.inode, read) == errno.EIO
@@ -462,10 +463,50 @@ def test_a_page_that_is_read_during_a_write_has_the_written_bytes(run, flags, or
         client.delay = 0.01
         bodies = {
             wire.Opcode.WRITE: struct.pack("=QQ4xI8xI4x", kernel.handle, 0, 0, flags) + b"new",
-            wire.Opcode.READ: struct.pack("=QQI", kernel.handle, 0, 4096),
+            wire.Opcode.READ: struct.pack("=QQII", kernel.handle, 0, 4096, 0),
         }
         replies = {opcode: kernel.ask(opcode, opcode, kernel.inode, bodies[opcode]) for opcode in order}
         assert await replies[wire.Opcode.READ] == 0
         assert kernel.result == b"new"
+
+    run(scenario())
+
+
+WAYS_TO_WRITE = {"append": (2, os.O_APPEND), "write": (0, 0), "write back": (1, 0)}
+FILLED = b"x" * (PAGESIZE - 2)
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected"),
+    [
+        (["read", ("append", 2, b"cd"), ("write back", 0, b"Ab\0\0")], b"Abcd"),
+        (["read", ("append", 2, b"cd"), ("write back", 0, b"\0\0C\0")], b"\0\0Cd"),
+        ([("append", 2, b"cd"), "read", ("write back", 0, b"Ab"), ("write back", 0, b"AB\0\0")], b"ABcd"),
+        (
+            ["read", ("append", 2, FILLED + b"y"), ("write back", 0, b"Ab" + bytes(len(FILLED)) + b"Y")],
+            b"Ab" + FILLED + b"Y",
+        ),
+        # These zeros are the program's own.
+        (["read", ("append", 2, b"cd"), "read", ("write back", 0, b"ab\0\0")], b"ab\0\0"),
+        (["read", ("append", 2, FILLED), "read", ("write back", 0, bytes(PAGESIZE))], bytes(PAGESIZE)),
+        (["read", ("write", 2, b"cd"), ("write back", 0, b"ab\0\0")], b"ab\0\0"),
+        (["read", ("write back", 0, b"abcd"), ("write back", 0, b"ab\0\0")], b"ab\0\0"),
+    ],
+    ids=range(8),
+)
+def test_the_padding_of_a_mapped_page_does_not_replace_an_append(run, steps, expected):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        client.machine.run(op.Write(kernel.inode, 0, b"ab"))
+        for step in (*steps, "read"):
+            if step == "read":
+                opcode, body = wire.Opcode.READ, struct.pack("=QQII", kernel.handle, 0, 2 * PAGESIZE, 0)
+            else:
+                way, offset, data = step
+                header = struct.pack("=QQ4xI8xI4x", kernel.handle, offset, *WAYS_TO_WRITE[way])
+                opcode, body = wire.Opcode.WRITE, header + data
+            assert await kernel.ask(1, opcode, kernel.inode, body) == 0
+        assert kernel.result == expected
 
     run(scenario())

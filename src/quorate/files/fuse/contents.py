@@ -14,7 +14,7 @@ from quorate.files.client import refusal
 from quorate.files.fuse import wire
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
-from quorate.files.fuse.open_files import Handle
+from quorate.files.fuse.open_files import Handle, OpenFile
 from quorate.files.fuse.opening import TRIES, new_handle, open_inode, open_name
 from quorate.files.fuse.room import cost_of
 from quorate.files.protocol import operations as op
@@ -22,7 +22,7 @@ from quorate.files.protocol.results import Attributes, Data
 
 _OPEN: Final = Struct("=I")
 _CREATE: Final = Struct("=II8x")
-_READ: Final = Struct("=QQI")
+_READ: Final = Struct("=QQII")
 _WRITE: Final = Struct("=QQ4xI8xI4x")
 _HANDLE: Final = Struct("=Q")
 _FLUSH: Final = Struct("=Q8xQ")
@@ -30,6 +30,8 @@ _FALLOCATE: Final = Struct("=8xQQI")
 _AT_ONCE: Final = os.O_APPEND | os.O_DSYNC | os.O_DIRECT
 _DIRECT_IO: Final = 1
 _FROM_MAPPED_MEMORY: Final = 1
+_AROUND_THE_CACHE: Final = 2
+"""Only such reads and writes name the owner of locks, which this flag says."""
 _PUNCH_HOLE_AND_KEEP_SIZE: Final = 3
 
 
@@ -95,7 +97,7 @@ async def _hand_over(job: Job, handle: Handle, flags: int) -> bytes:
 
 
 async def read(job: Job) -> bytes:
-    """The answer includes a `write` that is under way. The kernel has put that into a page before it asked, and may
+    """A page includes a `write` that is under way. The kernel has put that into a page before it asked, and may
     have dropped the page since. Read anew without those bytes, it would stay so, and a mapping would write it back."""
 
     async def ask(offset: int, count: int) -> Data:
@@ -107,21 +109,29 @@ async def read(job: Job) -> bytes:
         await job.open_files.flush(job.inode)
         return await job.wait_for(lambda: file.cache.read(offset, count, ask))
 
-    number, offset, count = _READ.unpack_from(job.request.body)
-    file = job.open_files[number].file
+    number, offset, count, origin = _READ.unpack_from(job.request.body)
+    file: OpenFile = job.open_files[number].file
+    if origin & _AROUND_THE_CACHE:
+        return await read_after(None)
     data = await read_after(known := file.latest_write)
-    # Once more is enough: any later write to these pages waits in the kernel for this answer.
-    return data if file.latest_write is known else await read_after(file.latest_write)
+    if file.latest_write is not known:  # once is enough: a later write to these pages waits for this answer
+        data = await read_after(file.latest_write)
+    file.padding.note_read(offset, len(data))
+    return data
 
 
 async def write(job: Job) -> bytes:
     number, offset, origin, flags = _WRITE.unpack_from(job.request.body)
     handle, data = job.open_files[number], job.request.body[_WRITE.size :]
     if origin & _FROM_MAPPED_MEMORY:  # nobody would hear of a refusal
+        pieces = handle.file.padding.strip(offset, data)
         if not await _has_room(job, handle, len(data)):
             await job.open_files.flush_all()
-        await job.open_files.write(handle.file, job.author, offset, data)
+        for piece in pieces:
+            await job.open_files.write(handle.file, job.author, *piece)
     else:
+        if not origin & _AROUND_THE_CACHE:
+            handle.file.padding.note_write(offset, len(data))
         answered = handle.file.latest_write = asyncio.Event()
         try:
             await _write_for_program(job, handle, offset, data, flags)

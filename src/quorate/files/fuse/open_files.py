@@ -14,6 +14,7 @@ from quorate.files.client import refusal
 from quorate.files.fuse.cluster import log
 from quorate.files.fuse.gathering import Author, Batch, Gathered
 from quorate.files.fuse.lease import Lease
+from quorate.files.fuse.padding import Padding
 from quorate.files.fuse.reading import Cache, Extents
 from quorate.files.fuse.second_tries import SecondTries
 from quorate.files.protocol.operations import Opened, Write
@@ -48,6 +49,7 @@ class OpenFile:
     """Whether the kernel may have cached old contents, and cannot know."""
     pages_since: int | None = None
     """Its ctime when the kernel last dropped its pages."""
+    padding: Padding = field(default_factory=Padding)
     latest_write: asyncio.Event | None = None
     """It is set once the latest `write` of a program is answered."""
 
