@@ -98,6 +98,7 @@ def test_check_names_the_file_of_each_problem(tmp_path):
     )
 
 
+ONLY_AT_FIRST = "import sys\nif not hasattr(sys, 'seen'):\n    sys.seen = 1\n    class Once(str): ..."
 HIDDEN = "import importlib; importlib.import_module('hid' + 'den')\n"
 
 
@@ -108,8 +109,9 @@ HIDDEN = "import importlib; importlib.import_module('hid' + 'den')\n"
         ("shop", package(body="from . import late", more={"shop/late.py": "\nreturn"}), "shop/late.py, line 2"),
         ("shop", package("import multiprocessing as m; m.set_start_method('spawn')"), "importing it twice"),
         ("shop.cart", package(more={"shop/__init__.py": HIDDEN, "hidden.py": ""}), "write `import hidden`"),
+        ("shop", package(ONLY_AT_FIRST), "other classes when it is imported again"),
     ],
-    ids=["exits", "a late import is broken", "cannot be imported twice", "needs a file that is not kept"],
+    ids=["exits", "a late import is broken", "cannot be imported twice", "needs a file that is not kept", "varies"],
 )
 def test_stage_refuses_what_would_fail_at_a_running_replica(tmp_path, name, files, hint):
     code, output = command(tmp_path, files, "stage", name)

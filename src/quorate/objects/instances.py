@@ -58,10 +58,18 @@ class Parts(NamedTuple):
 
 def module_of(cls: type) -> str:
     """The module of a class. A script counts as the module that replicas import it as."""
+    cls = generic_origin_of(cls) or cls
     if cls.__module__ not in ("__main__", "__mp_main__"):
         return cls.__module__
     main = sys.modules[cls.__module__]
     return getattr(main.__spec__, "name", None) or PurePath(getattr(main, "__file__", "__main__")).stem
+
+
+def generic_origin_of(cls: type) -> type | None:
+    """`RootModel` for `RootModel[int]`. Pydantic makes such a class once in a process, and may give it to whichever
+    module asks first. So where it is says in which order this replica has loaded its versions."""
+    origin: type | None = vars(cls).get("__pydantic_generic_metadata__", {}).get("origin")
+    return origin
 
 
 class Layout:

@@ -12,7 +12,7 @@ from importlib import import_module
 from types import ModuleType
 from typing import Any, Final
 
-from quorate.objects.instances import Layout, Parts, defines_equality, layout_of, module_of
+from quorate.objects.instances import Layout, Parts, defines_equality, generic_origin_of, layout_of, module_of
 
 _EXACT: Final = " (of another module)"
 """Behind the name of a class: it is found in its own module only."""
@@ -21,8 +21,8 @@ _EXACT: Final = " (of another module)"
 def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[type]:
     """The classes among the names of a module, with those inside them and those of the modules that it imports. One
     whose metaclass defines `==` is left out, as some of `typing` are: to look it up may warn or raise."""
-    for value in list(names.values()):
-        if isinstance(value, type) and defines_equality(type(value)):
+    for key, value in list(names.items()):
+        if isinstance(value, type) and (defines_equality(type(value)) or _is_there_by_chance(key, value, names)):
             continue
         if isinstance(value, type) and (not is_imported or value.__module__ == names.get("__name__")):
             yield value
@@ -31,6 +31,12 @@ def classes_in(names: dict[str, Any], *, is_imported: bool = False) -> Iterator[
             yield from classes_in({name: one for name, one in inner.items() if one.__qualname__.startswith(inside)})
         elif isinstance(value, ModuleType) and not is_imported:
             yield from classes_in(vars(value), is_imported=True)
+
+
+def _is_there_by_chance(key: str, cls: type, names: dict[str, Any]) -> bool:
+    """Whether pydantic has put a library's generic model among the names, as this module asked for it first."""
+    origin = generic_origin_of(cls)
+    return origin is not None and not key.isidentifier() and origin.__module__ != names.get("__name__")
 
 
 Homes = dict[str, list[list[str]]]

@@ -17,6 +17,7 @@ from quorate.config import Settings
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError, NotReady
 from quorate.objects.classes import Kind, kinds_in
+from quorate.objects.migrations import Catalogue, updated
 from quorate.service_import import import_service, search_current_folder
 from quorate.services.objects import ObjectsService, service_of
 from quorate.services.registry import BUILT_IN, SHORT_NAMES, describe
@@ -107,7 +108,11 @@ def try_version(name: str, path: Path) -> None:
     for file, error in syntax_errors({file: files[file] for file in files if file in imported}).items():
         raise ConfigurationError(f"service {name!r}: {file}, line {error.lineno or 1}: {error.msg}; mend it")
     try:
-        Versions(name, path, _kinds_of).load_again()
+        versions = Versions(name, path, _kinds_of)
+        first = updated(Catalogue(), versions.kinds(versions.present), "")
+        versions.load_again()
+        if updated(Catalogue(), versions.kinds(versions.present), "") != first:
+            raise NotReady(f"{path.name} has other classes when it is imported again")
     except NotReady as error:
         remedy = "a running replica imports it after another version, so importing it twice has to work"
         remedy = "; ".join(getattr(error.__cause__, "__notes__", [remedy]))
