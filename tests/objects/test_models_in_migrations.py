@@ -1,8 +1,11 @@
 """Pydantic turns a dictionary into the first class that accepts it. A value from `old` has to keep its own."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from objects.test_migrations import HEAD, bank_of  # noqa: F401
+from quorate.objects.migrations import CATALOGUE, read_catalogue
 
 pytest.importorskip("pydantic")
 
@@ -116,3 +119,39 @@ def test_a_validator_changes_no_value_a_second_time(migrated, gained):
     head = CLASSES.replace("_seen: int = 0", f"_seen: int = 0; {gained}")
     with pytest.raises(Exception, match=r"would change `Doubled.n` again"):
         migrated("Tx(**old)", head, "[Doubled(n=5)]").show("self.last")
+
+
+@pytest.mark.parametrize("made", ["Aliased.model_validate(leg)", "Aliased(**leg)", "Aliased.model_validate(dict(leg))"])
+def test_a_field_with_an_alias_keeps_its_value(migrated, made):
+    account = migrated(f"Tx(legs={{'a': [{made} for leg in old['legs']['a']]}})", CLASSES, "[Aliased(N=4)]")
+    assert account.show("self.last.legs['a'][0].n") == "4"
+
+
+@pytest.mark.parametrize("n", [0, 5])
+def test_a_model_that_validates_its_own_value_keeps_all_of_it_or_is_refused(migrated, n):
+    legs = f"[(lambda leg: setattr(leg, '_seen', 7) or leg)(Doubled(n={n}))]"
+    account = migrated("Tx(legs={'a': [Doubled.model_validate(old['legs']['a'][0])]})", CLASSES, legs)
+    with pytest.raises(TypeError, match="again") if n else nullcontext():
+        assert account.show("self.last.legs['a'][0]._seen") == "7"
+
+
+@pytest.mark.parametrize(
+    "generic",
+    [
+        "class Ids(pydantic.RootModel[tuple[int, bytes]]): ...",
+        "Ids = pydantic.RootModel[tuple[int, bytes, bytes]]",
+        "T = typing.TypeVar('T')\nclass Page(BaseModel, typing.Generic[T]): ...\nclass Ids(Page[int]): ...",
+    ],
+)
+def test_a_version_has_the_same_classes_whichever_was_loaded_before(bank_of, generic):  # noqa: F811
+    """A replica that restarts loads the newest version first, and one that keeps running loads it last."""
+    bank, homes = bank_of("pass"), []
+    for remark in ("", "# again\n"):
+        bank.switch("pass", f"{remark}{CLASSES}{generic}\n{HEAD}")
+        homes.append(read_catalogue(bank.service.table.get(CATALOGUE)).homes)
+    assert homes[0] == homes[1]
+    assert not any(name.startswith("RootModel") for name in homes[0])
+
+
+def test_a_model_in_two_places_stays_one(migrated):
+    assert migrated("Tx(**old)", CLASSES, "[Debit(n=2)] * 2").show("operator.is_(*self.last.legs['a'])") == "True"

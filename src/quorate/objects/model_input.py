@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from quorate.objects import codec
 from quorate.objects.hints import Strictly, record_of
-from quorate.objects.instances import Layout, Parts, StandIn, layout_of, parts_of
+from quorate.objects.instances import PRIVATE, Layout, Parts, StandIn, UnknownRecord, layout_of, parts_of
 from quorate.objects.scopes import Scope
 
 _VALIDATOR: Final = "__pydantic_validator__"
@@ -31,7 +31,7 @@ def classes_kept(models: list[type], scope: Scope) -> Iterator[None]:
     """Meanwhile these *models* get the values of `old` with their classes."""
     own = {cls: vars(cls)[_VALIDATOR] for cls in models}
     for cls, validator in own.items():
-        setattr(cls, _VALIDATOR, _Validator(validator, scope))
+        setattr(cls, _VALIDATOR, _Validator(cls, validator, scope))
     try:
         yield
     finally:
@@ -46,26 +46,38 @@ class _LostClass(TypeError):
 class _Validator:
     """Stands before the validator of a model."""
 
-    def __init__(self, inner: Any, scope: Scope) -> None:
-        self._inner, self._scope = inner, scope
+    def __init__(self, model: Any, inner: Any, scope: Scope) -> None:
+        self._model, self._inner, self._scope = model, inner, scope
+        self._made: dict[int, tuple[StandIn, Any]] = {}
+        """By id what the values of the present input have become. One that is in two places stays one."""
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._inner, name)
 
     def validate_python(self, given: Any, **options: Any) -> Any:
+        self._made = {}
         if type(given).__name__ == "ArgsKwargs":  # of a dataclass
             given = type(given)(tuple(map(self._typed, given.args)), self._typed(given.kwargs))
-        else:  # `Model.model_validate(old)` names the class itself
-            given = self._typed(dict(given) if isinstance(given, dict) and isinstance(given, StandIn) else given)
+        elif not isinstance(given, UnknownRecord):
+            given = self._typed(given)
+        elif (layout := self._class_of(given.parts)) is not None and layout.cls is self._model:
+            return self._validated(layout, given, options)
+        else:  # `Model.model_validate(old)` names another class
+            given = self._typed(dict(given))
+        if any(field.validation_alias for field in self._model.__pydantic_fields__.values()):
+            options["by_name"] = True  # `old` has no aliases, and pydantic would drop these fields in silence
         return self._inner.validate_python(given, **options)
 
     def validate_assignment(self, model: Any, name: str, value: Any, **options: Any) -> Any:
+        self._made = {}
         return self._inner.validate_assignment(model, name, self._typed(value), **options)
 
     def _typed(self, value: Any) -> Any:
         """The value with classes at any depth. A collection that has nothing from `old` stays the same one."""
         if isinstance(value, StandIn):
-            return self._instance(value)
+            if id(value) not in (made := self._made):
+                made[id(value)] = value, self._instance(value)
+            return made[id(value)][1]
         if isinstance(value, Mapping):
             pairs = list(value.items())
             return value if (typed := self._typed(pairs)) is pairs else dict(typed)
@@ -82,10 +94,10 @@ class _Validator:
         parts = parts_of(value)
         assert parts is not None
         layout = self._class_of(parts)
-        if layout is not None and isinstance(value, dict) and hasattr(layout.cls, _VALIDATOR):
+        if layout is not None and isinstance(value, UnknownRecord) and hasattr(layout.cls, _VALIDATOR):
             made = self._put_together(layout, parts) if value.keys() >= layout.fields.keys() else None
             if made is None or not _is_unchanged(layout, parts, made):  # its validators may know the old form
-                return self._validated(layout, value)
+                return self._validated(layout, value, {})
             return record_of(layout.cls).adapt(made, strictly=Strictly.FULLY)
         if layout is None or (made := self._put_together(layout, parts)) is None:
             raise _LostClass(
@@ -94,21 +106,24 @@ class _Validator:
             )
         return made
 
-    def _validated(self, layout: Layout, stored: dict[str, Any]) -> Any:
-        """What a model that has changed makes of its stored fields. Those that still fit have been through its
+    def _validated(self, layout: Layout, stored: UnknownRecord, options: dict[str, Any]) -> Any:
+        """What a model makes of its stored fields. Those that still fit have been through its
         validators, and must stay: a password is not hashed twice."""
         fields, kept = record_of(layout.cls).fields, {}
         for name in (name for name in fields if name in stored):
             with suppress(_LostClass, ValueError):  # the model's own validators may know what to do with it
                 if fields[name].fits(value := self._typed(stored[name])):
                     kept[name] = fields[name].adapt(deepcopy(value), strictly=Strictly.FULLY)
-        made = getattr(layout.cls, _VALIDATOR).validate_python(stored, by_name=True)
+        made = getattr(layout.cls, _VALIDATOR).validate_python(dict(stored), **options | {"by_name": True})
         for name, value in kept.items():
             if getattr(made, name) != value and codec.write(getattr(made, name)) != codec.write(value):
                 raise TypeError(
                     f"a validator would change `{layout.name}.{name}` again: make each {layout.name} of `old` "
                     "yourself, with `model_construct` to keep that value, or with its constructor to change it"
                 )
+        for name, value in ((stored.parts.attributes or {}).get(PRIVATE) or {}).items():
+            if name in getattr(layout.cls, "__private_attributes__", ()):
+                setattr(made, name, self._typed(value))
         return made
 
     def _class_of(self, parts: Parts) -> Layout | None:
