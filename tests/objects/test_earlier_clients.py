@@ -93,3 +93,14 @@ def test_no_dictionary_is_returned_in_place_of_a_record(declared, result):
     later = defined(KEY + "    b: int = 0\nclass Later(Key): ...\n" + keys, "keys")["Keys"]
     with pytest.raises(TypeError, match=r"`(Key|Later)` does not fit"):
         Replica(later).open(defined(KEY + keys, "keys")["Keys"], "k").get()
+
+
+def test_a_field_that_the_clients_model_lacks_is_one_of_its_extras():
+    model = "class Note(pydantic.BaseModel, extra='allow'):\n    n: int = 0\n"
+    notes = "import quorate\n@quorate.replicated\nclass Notes:\n    def see(self, note: Note): return note, repr(note)"
+    earlier, later = (defined(model + field + notes, "notes") for field in ("", "    text: str = ''\n"))
+    opened = Replica(later["Notes"]).open(earlier["Notes"], "n")
+    note, _ = opened.see(earlier["Note"](text="old"))
+    assert note.model_dump() == {"n": 0, "text": "old"}
+    note.text = "new"
+    assert opened.see(note) == (note, "Note(n=0, text='new')")

@@ -234,6 +234,8 @@ class Layout:
             raise TypeError
         if not attributes.keys() >= self._attributes.keys():
             attributes = self._completed(self._with_extras_as_fields(attributes))
+        if len(attributes) > len(self._attributes) and EXTRA in self._attributes:
+            attributes = self._with_fields_as_extras(attributes)
         if self.descriptors:
             attributes = {name: value for name, value in attributes.items() if name not in self.descriptors}
         if gained := self._private.keys() - (attributes.get(PRIVATE) or {}).keys():
@@ -267,6 +269,14 @@ class Layout:
         gained = {name: one for name, one in extras.items() if name in self.fields and name not in attributes}
         others = {name: one for name, one in extras.items() if name not in gained}
         return attributes | gained | {EXTRA: others} if gained else attributes
+
+    def _with_fields_as_extras(self, attributes: dict[str, Any]) -> dict[str, Any]:
+        """The other way round, as at an earlier client. A mere attribute would hide the extra that is assigned next."""
+        if self.cls.model_config.get("extra") != "allow":
+            return attributes
+        known = {name: one for name, one in attributes.items() if name in self._attributes or name.startswith("_")}
+        extras = {name: one for name, one in attributes.items() if name not in known}
+        return known | {EXTRA: (known[EXTRA] or {}) | extras}
 
     def _member(self, name: str | None, value: Any) -> Any:
         """A member is found by its name, since a new one may renumber those of `auto()`. But a named combination of
