@@ -5,11 +5,12 @@ from __future__ import annotations
 import pytest
 
 from core.group import Group
-from quorate.core import pings, retransmission
+from quorate.config import Settings
+from quorate.core import pings, retransmission, view_change
 from quorate.core.estimates import BANDWIDTH_LASTS, BLOCK_BYTES, NEARBY, UNEVEN, Estimate, Estimator, believed
 from quorate.core.links import UNDER_WAY_MAX
 from quorate.core.suspicion import timers
-from quorate.messages.protocol import FetchBatches, Message, PrePrepare
+from quorate.messages.protocol import Checkpoint, FetchBatches, Message, NewView, PrePrepare, Status, ViewChange
 
 MILLISECOND = 1000
 TIMEOUT = 1000 * MILLISECOND
@@ -142,3 +143,50 @@ def test_timer_14_the_primary_gets_the_networks_time_up_to_ten_timeouts() -> Non
     core = connected(800 * MILLISECOND).core(3)
     core.parked.add(1)
     assert timers.time_for_network(core) == 10 * TIMEOUT
+
+
+@pytest.mark.parametrize("kind", [ViewChange, NewView, Checkpoint])
+def test_link_7_a_large_group_does_not_flood_a_peer_that_is_late(kind: type) -> None:
+    """With 10 of 31 replicas dead, the others did nothing but check the same signatures."""
+    group = Group(13, Settings(checkpoint_interval=2, view_change_timeout_ms=10_000))
+    group.replicas[3].greet(5)
+    status = retransmission.own_status(group.core(5))
+    group.say(5, status, 3)
+    group.run()
+    group.stopped |= {1, 5} if kind is ViewChange else {5}
+    for timestamp in (1, 2):
+        group.open_session(timestamp=timestamp)
+    for number in sorted(set(range(13)) - group.stopped):
+        view_change.start(group.core(number), 1, "a test")
+        group.settle(number)
+    group.run()
+
+    def is_sent(milliseconds: int, has_ponged: bool) -> bool:
+        if has_ponged:
+            stamp = group.core(3).links.opened[5].pinged
+            group.say(5, FetchBatches((pings.PONG + stamp.to_bytes(8, "big"),), 5), 3)
+        group.sent.clear()
+        group.now += milliseconds * MILLISECOND
+        group.say(5, status, 3)
+        return any(sender == 3 and isinstance(message, kind) for sender, message in group.sent)
+
+    assert not is_sent(100, has_ponged=False)
+    assert not is_sent(200, has_ponged=False)
+    assert is_sent(60, has_ponged=True)
+    assert not is_sent(60, has_ponged=True)
+    assert is_sent(100, has_ponged=True)
+    if kind is ViewChange:
+        assert {message.replica for _, message in group.sent if isinstance(message, ViewChange)} == {3}
+        assert is_sent(1500, has_ponged=True)
+        assert sum(isinstance(message, ViewChange) for _, message in group.sent) == 11
+
+
+@pytest.mark.parametrize(("count", "said"), [(4, 30), (31, 10)])
+def test_link_7_a_large_group_says_status_less_often_in_a_view_change(count: int, said: int) -> None:
+    group = Group(count)
+    group.stopped |= set(range(count)) - {3}
+    view_change.start(group.core(3), 1, "a test")
+    group.settle(3)
+    group.sent.clear()
+    group.advance(3000)
+    assert sum(isinstance(message, Status) for _, message in group.sent) == said

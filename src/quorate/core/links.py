@@ -10,7 +10,8 @@ UNDER_WAY_MAX: Final = 1024
 """So many questions are remembered for one link, and so many things that its peer lacks."""
 
 Subject = bytes | tuple[int, ...]
-"""What is asked for or lacking: a batch's digest, (view,) for a NEW-VIEW, or (view, sequence number) for a slot."""
+"""What is asked for or lacking: a batch's digest, (view,) for a NEW-VIEW, (view, sequence number) for a slot, or
+(view, 0, sender) for a VIEW-CHANGE."""
 
 
 class Sent(NamedTuple):

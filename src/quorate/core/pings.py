@@ -5,6 +5,8 @@ LINK-1  A replica sends a PING to a peer about once a second, and behind each qu
 LINK-4  A peer is not asked for the same again before that PONG. Others are asked when the answer is overdue.
 LINK-5  What a STATUS lacks may be on its way. Over a long link, or if it is large, it is sent only if a STATUS still
         lacks it after a PONG, and after the time for its bytes.
+LINK-7  Every peer could pass on what is signed. In a group with f > 1 that waits for a PONG on any link, and for a
+        pause that grows with f. During a view change such a group also says STATUS less often.
 
 Clients measure their answers instead (LINK-6, `client.pacing`).
 
@@ -31,6 +33,8 @@ PING_INTERVALS: Final = 9
 """So many status intervals lie between two PINGs that only measure. An idle peer sends its STATUS after ten."""
 STATE: Final[Subject] = ()
 """The subject of every question for nodes of the state: a peer has one at a time."""
+CERTIFICATE: Final[Subject] = b"certificate"
+"""The subject of any stable checkpoint's certificate. A busy group has the next one before a pause is over."""
 
 
 def opened(core: Core, peer: int) -> None:
@@ -114,16 +118,31 @@ def is_expected(core: Core, subject: Subject) -> bool:
 # --------------------------------------------------------------------------------------------- repetitions (LINK-5)
 
 
-def may_repeat(core: Core, peer: int, subject: Subject, size: int) -> bool:
+def may_repeat(core: Core, peer: int, subject: Subject, size: int, pause: int = 0) -> bool:
     """Whether to send a peer what its STATUS lacks. Call `follow_repetitions` afterwards."""
     link, estimate = core.links.measured(peer), core.links.to(peer)
-    if link is None or (size < BLOCK_BYTES and not estimate.round_trip):
+    if link is None or (size < BLOCK_BYTES and not estimate.round_trip and not pause):
         return True
     sent = link.lacked.get(subject)
-    is_lost = sent is not None and sent.stamp <= link.ponged and core.now >= sent.stamp + estimate.carrying(size)
+    wait = pause + estimate.carrying(size)
+    is_lost = sent is not None and sent.stamp <= link.ponged and core.now >= sent.stamp + wait
     if sent is None or is_lost:
         remember(link.lacked, subject, Sent(link.next_stamp(core.now), size))
     return is_lost
+
+
+def may_pass_on(core: Core, peer: int, subject: Subject, size: int, pauses: int = 1) -> bool:
+    """LINK-7: whether to send a peer something signed, which all the others could send too.
+
+    Example: 21 replicas change the view. If each answered every STATUS with all VIEW-CHANGEs, a peer that is a moment
+    late would have 4,000 signatures a second to check, and fall further behind."""
+    pause = pauses * passing_pause(core)
+    return not pause or may_repeat(core, peer, subject, size, pause)
+
+
+def passing_pause(core: Core) -> int:
+    """The pause of LINK-7. It leaves half a timeout for what is then passed on."""
+    return min(max(0, core.quorums.faults - 1) * core.status_interval, core.timers.base) // 2
 
 
 def follow_repetitions(core: Core, peer: int) -> None:

@@ -33,6 +33,9 @@ from quorate.messages.protocol import (
 NATURAL_MAX: Final = 2**63 - 1
 IDLE_FACTOR: Final = 10
 """A replica that lacks nothing sends its STATUS so many times less often."""
+GUESS_PAUSES: Final = 10
+"""A STATUS does not say which VIEW-CHANGEs of later views are there. All but their sender repeat these so many times
+less often (LINK-7)."""
 DECIDED_MAX: Final = 256
 FETCH_MAX: Final = 64
 """So many batches are asked for in one message."""
@@ -67,11 +70,19 @@ def settle(core: Core) -> None:
     core.timers.stuck_rounds = core.timers.stuck_rounds + 1 if is_stuck else 0
     core.timers.executed_at_status = core.last_executed
     core.timers.status_due = core.now + core.status_interval * (1 if lacks_something(core) else IDLE_FACTOR)
-    if is_stuck or core.now >= core.timers.status_forced:
+    if (is_stuck and not has_just_said(core)) or core.now >= core.timers.status_forced:
         core.timers.status_forced = core.now + core.status_interval * IDLE_FACTOR
         session_keys.repeat(core)
         say_status(core)
         fetch(core, sorted(core.missing, key=core.missing.__getitem__))  # what nobody has keeps nothing from its turn
+
+
+def has_just_said(core: Core) -> bool:
+    """LINK-7: in a view change all replicas are stuck at once, and their STATUS alone can keep a large group busy. A
+    quarter of a timeout is too short to be taken for silence (TIMER-12)."""
+    pause = min(pings.passing_pause(core), core.timers.base // 4)
+    is_slowed = core.mode is Mode.VIEW_CHANGE and pause > core.status_interval
+    return is_slowed and core.now < core.timers.status_said + pause
 
 
 def want_ahead(core: Core) -> None:
@@ -172,19 +183,23 @@ def help_with_views(core: Core, message: Status) -> None:
     if core.mode is Mode.NORMAL:
         frame = core.views.new_view_frame
         may_answer = frame and core.primary != message.replica and allowance.may_answer(core, message.replica)
-        if may_answer and pings.may_repeat(core, message.replica, (core.view,), len(frame)):
+        pause = 0 if core.is_primary else pings.passing_pause(core)
+        if may_answer and pings.may_repeat(core, message.replica, (core.view,), len(frame), pause):
             allowance.charge(core, message.replica, 1, len(frame))
             core.forward(message.replica, decode(decode_envelope(frame).payload), frame)
         return
     held = message.view_changes if message.view == core.view else 0
     for replica, (view_change, frame) in sorted(core.views.view_changes.items()):
-        if view_change.view >= core.view and replica != message.replica and not held >> replica & 1:
+        is_lacking = view_change.view >= core.view and replica != message.replica and not held >> replica & 1
+        pauses = GUESS_PAUSES if view_change.view > message.view and replica != core.replica_id else 1
+        if is_lacking and pings.may_pass_on(core, message.replica, (view_change.view, 0, replica), len(frame), pauses):
             core.forward(message.replica, view_change, frame)
 
 
 def help_with_checkpoints(core: Core, message: Status) -> None:
     """Send the certificate of the stable checkpoint, and this replica's CHECKPOINTs above the peer's low watermark."""
-    if message.low_watermark < core.log.low_watermark:
+    is_behind = message.low_watermark < core.log.low_watermark
+    if is_behind and pings.may_pass_on(core, message.replica, pings.CERTIFICATE, 0):
         for frame in core.checkpoints.stable_certificate:
             core.forward(message.replica, decode(decode_envelope(frame).payload), frame)
     for sequence_number, votes in sorted(core.checkpoints.votes.items()):
