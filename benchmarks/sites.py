@@ -27,6 +27,7 @@ from benchmarks.systems.quorate import make_cluster
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.waiting import ClientLimits
 from quorate.config import Settings
+from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
 from quorate.lab.relay import Relay
 from quorate.lab.sites import MEGABIT, SHAPES, Line, Path, draw_lines, line_of
@@ -37,6 +38,7 @@ CLIENT: Final = REPLICAS
 ROUND_TRIPS: Final = {(0, 1): 20, (0, 2): 80, (0, 3): 150, (1, 2): 70, (1, 3): 140, (2, 3): 100}
 """Milliseconds between four sites. The primary and the client are at the first."""
 _PATIENCE_SECONDS: Final = 300.0
+_TIMEOUT_MS: Final = Settings().view_change_timeout_ms
 _CALLERS: Final = 16
 _REST_SECONDS: Final = 2.2
 _LARGE_BYTES: Final = 1_900_000
@@ -54,6 +56,8 @@ class Terms(NamedTuple):
     seconds: float
     sessions: int
     batches_in_flight: int
+    many: int
+    status_interval_ms: int
 
 
 class Cluster(NamedTuple):
@@ -91,20 +95,24 @@ class Cluster(NamedTuple):
 
     async def view(self) -> int:
         """The highest view that a replica is in, or wants."""
-        return max([int((await self.report(replica))["view"]) for replica in range(REPLICAS)])
+        count = self.client.configuration.replica_count
+        return max([int((await self.report(replica))["view"]) for replica in range(count)])
 
 
 @asynccontextmanager
-async def running(terms: Terms, lines: Mapping[Path, Line]) -> AsyncIterator[Cluster]:
-    """A new cluster with these links."""
-    settings = Settings(durability="sync", batches_in_flight=terms.batches_in_flight)
+async def running(terms: Terms, lines: Mapping[Path, Line] | None, count: int = REPLICAS) -> AsyncIterator[Cluster]:
+    """A new cluster with these links. None: without the relay."""
+    settings = Settings(
+        durability="sync", batches_in_flight=terms.batches_in_flight, status_interval_ms=terms.status_interval_ms
+    )
     with tempfile.TemporaryDirectory(dir=terms.directory) as folder, Processes(FilePath(folder)) as processes:
-        made, relay = make_cluster(processes, settings, REPLICAS, Place()), Relay(lines)
+        made, relay = make_cluster(processes, settings, count, Place()), Relay(lines or {})
         try:
-            await relay.stand_between(made.configuration, [*made.replicas(), made.client()])
+            if lines is not None:
+                await relay.stand_between(made.configuration, [*made.replicas(), made.client()])
             async with connect(made.client(), sessions=terms.sessions, wait_seconds=0) as client:
                 cluster = Cluster(processes, relay, client)
-                for replica in range(REPLICAS):
+                for replica in range(count):
                     cluster.start(replica)
                 await cluster.view()
                 await asyncio.sleep(_REST_SECONDS)  # the replicas dial one another, with pauses
@@ -117,6 +125,11 @@ async def running(terms: Terms, lines: Mapping[Path, Line]) -> AsyncIterator[Clu
 def way(here: int, there: int) -> float:
     """The milliseconds of one message between two of the four sites."""
     return 0 if here == there else ROUND_TRIPS[min(here, there), max(here, there)] / 2
+
+
+def four_sites() -> dict[Path, Line]:
+    """The lines with the `ROUND_TRIPS`."""
+    return {(a, b): line_of(way(a % CLIENT, b % CLIENT)) for a, b in permutations(range(REPLICAS + 1), 2)}
 
 
 def best_possible() -> tuple[float, float]:
@@ -140,9 +153,8 @@ async def timed(call: Callable[[], Awaitable[None]], count: int, pause: float = 
 
 async def latencies(terms: Terms) -> AsyncIterator[str]:
     """Medians of writes and reads."""
-    paths = permutations(range(REPLICAS + 1), 2)
     write, read = best_possible()
-    async with running(terms, {(a, b): line_of(way(a % CLIENT, b % CLIENT)) for a, b in paths}) as cluster:
+    async with running(terms, four_sites()) as cluster:
         rows = {"a write": (await timed(cluster.write, 40), write), "a read": (await timed(cluster.read, 20), read)}
         rows["a write after a rest"] = (await timed(cluster.write, 5, _REST_SECONDS), write)
         callers = asyncio.gather(*(timed(cluster.write, 60, 0.013) for _ in range(_CALLERS)))
@@ -208,7 +220,45 @@ async def views(terms: Terms) -> AsyncIterator[str]:
             yield f"views lost on {shape} links ({description}): {await cluster.view() - first}"
 
 
-PARTS: Final = {"latencies": latencies, "large-request": large_request, "transfer": state_transfer, "views": views}
+async def hand_over(terms: Terms) -> AsyncIterator[str]:
+    """The primary gets SIGTERM while one caller writes. The pause is what the longest write takes beyond those after
+    it, which are slower for good where the next primary is further away."""
+    near = dict.fromkeys(permutations(range(REPLICAS + 1), 2), line_of(10))
+    for name, lines in {"one site": None, "round trips of 20 ms": near, "four sites": four_sites()}.items():
+        async with running(terms, lines) as cluster:
+            await timed(cluster.write, 20)
+            primary = cluster.processes.named(f"replica-{await cluster.view() % REPLICAS}")
+            primary.terminate()
+            times = []
+            async with asyncio.timeout(_PATIENCE_SECONDS):
+                while primary.poll() is None:
+                    times += await timed(cluster.write, 5)
+            cluster.processes.end(primary)
+            after = await timed(cluster.write, 20)
+        pause = max(times + after) - median(after)
+        yield f"a stopped primary, {name}: a pause of {pause:.0f} ms, {pause / _TIMEOUT_MS:.2f} timeouts"
+
+
+async def dead_primaries(terms: Terms) -> AsyncIterator[str]:
+    """The next f primaries of a large cluster are killed. One relay cannot carry so many links, so there is none."""
+    faults = quorums_of(terms.many).faults
+    async with running(terms, None, terms.many) as cluster:
+        await timed(cluster.write, 20)
+        first = await cluster.view()
+        for view in range(first, first + faults):
+            cluster.processes.named(f"replica-{view % terms.many}").kill()
+        (took,) = await timed(cluster.write, 1)
+    yield f"{faults} of {terms.many} replicas die: the first answer after {took / _TIMEOUT_MS:.1f} timeouts"
+
+
+PARTS: Final = {
+    "latencies": latencies,
+    "large-request": large_request,
+    "transfer": state_transfer,
+    "views": views,
+    "hand-over": hand_over,
+    "dead-primaries": dead_primaries,
+}
 
 
 async def measure(terms: Terms, parts: Sequence[str]) -> None:
@@ -225,10 +275,19 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--seconds", type=float, default=600.0, help="how long lost views are counted, in all")
     parser.add_argument("--sessions", type=int, default=ClientLimits().sessions, help="of the client")
     parser.add_argument("--batches-in-flight", type=int, default=Settings().batches_in_flight)
+    parser.add_argument("--status-interval-ms", type=int, default=Settings().status_interval_ms)
+    parser.add_argument("--many", type=int, default=31, help="the replicas of the part dead-primaries")
     parser.add_argument("--directory", type=FilePath, default="/var/tmp", help="where the replicas keep their files")
     chosen = parser.parse_args(arguments)
     print(", ".join(f"{name} {value}" for name, value in machine.describe(chosen.directory).items()), flush=True)
-    terms = Terms(chosen.directory, chosen.seconds, chosen.sessions, chosen.batches_in_flight)
+    terms = Terms(
+        chosen.directory,
+        chosen.seconds,
+        chosen.sessions,
+        chosen.batches_in_flight,
+        chosen.many,
+        chosen.status_interval_ms,
+    )
     asyncio.run(measure(terms, chosen.only or list(PARTS)))
 
 
