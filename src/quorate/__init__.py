@@ -110,7 +110,7 @@ __all__ = [
     "timeout",
 ]
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 forward()
 

@@ -1,0 +1,24 @@
+"""The version tells this release from earlier ones, and is the same in both packages."""
+
+import tomllib
+from pathlib import Path
+
+import quorate
+
+HERE = Path(__file__).parent
+NATIVE = HERE.parents[1] / "native"
+RELEASES = {"517f5e8": "0.2.0", "af37676": "0.2.0"}
+"""What each recorded release calls itself."""
+
+
+def test_no_earlier_release_has_this_version() -> None:
+    assert RELEASES.keys() == {path.stem for path in HERE.glob("*.txt")}
+    assert quorate.__version__ not in RELEASES.values()
+
+
+def test_both_packages_have_one_version() -> None:
+    project, crate, lock = (
+        tomllib.loads((NATIVE / name).read_text()) for name in ("pyproject.toml", "Cargo.toml", "Cargo.lock")
+    )
+    (locked,) = (package for package in lock["package"] if package["name"] == "quorate-native")
+    assert {project["project"]["version"], crate["package"]["version"], locked["version"]} == {quorate.__version__}
