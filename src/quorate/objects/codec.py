@@ -21,6 +21,7 @@ from msgspec.msgpack import Ext
 
 from quorate.objects.forms import AGAIN, BY_TAG, FORMS, INSTANCE, pairs_in_a_row
 from quorate.objects.instances import (
+    EXTRA,
     MEMBER,
     Layout,
     Parts,
@@ -473,7 +474,8 @@ class _Reader:
                 unknown.later_names = later
             return unknown
         if self._repeated_max is not None and layout.validate is not None:
-            missing = [] if parts.base else [name for name in layout.fields if name not in (parts.attributes or ())]
+            sent = {*(attributes := parts.attributes or {}), *(attributes.get(EXTRA) or ())}
+            missing = [] if parts.base else [name for name in layout.fields if name not in sent]
             self.to_validate.append((layout, made, missing))
         return made
 
