@@ -4,7 +4,7 @@ from itertools import product
 
 import pytest
 
-from objects.test_migrations import bank_of  # noqa: F401 - a fixture
+from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
 
 FIELDS = {"none": "", "dict": "x: dict[str, int] = {}", "Map": "x: quorate.Map[str, int] = quorate.Map()"}
 MIGRATIONS = {
@@ -33,3 +33,21 @@ def test_a_map_that_goes_or_comes_between_migrations(bank_of, course):  # noqa: 
     awake, asleep = (bank[name].show("self.n, dict(self.x)") for name in ("awake", "asleep"))
     assert asleep == awake
     assert ("'k'" in awake) == (first == "dict")
+
+
+@pytest.mark.parametrize(
+    ("first", "later", "value", "remade"),
+    [
+        ("Enum('T', 'A B')", "Enum('T', 'Z A B')", "T.B", "T({} + 0)"),
+        ("namedtuple('T', 'a b')", "namedtuple('T', 'b a')", "T(a=1, b=2)", "T(*{})"),
+    ],
+)
+def test_a_migration_gets_values_as_the_version_before_it_has_them(bank_of, first, later, value, remade):  # noqa: F811
+    first, later = (f"from collections import *; from enum import *\nT = {one}\n{HEAD}" for one in (first, later))
+    bank = bank_of(fields := "x: object = None\nlog: quorate.Log[object] = quorate.Log()\n")
+    bank.switch(fields, first)
+    bank["a"].do(f"self.x = {value}; self.log.append({value})")
+    bank.switch(fields, later)
+    of_entries = f"@staticmethod\ndef upgrade_log(old): return {remade.format('old')}\n"
+    bank.switch(fields + of_entries + "def upgrade(self, old): self.x = " + remade.format("old['x']"), later)
+    assert bank["a"].show(f"self.x == {value}, self.log[0] == {value}") == "(True, True)"

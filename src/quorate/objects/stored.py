@@ -25,7 +25,7 @@ from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents
 from quorate.objects.format_2.classes import SHAPE
 from quorate.objects.hints import ANY, Misfit, Strictly, check_classes, type_of
-from quorate.objects.instances import UnknownRecord
+from quorate.objects.instances import ITEMS, MEMBER, UnknownRecord
 from quorate.objects.migrations import Declared, History, Migration
 from quorate.objects.model_input import classes_kept, models_among
 from quorate.objects.outdated import as_one_call
@@ -55,6 +55,12 @@ def shapes_in(row: bytes) -> dict[str, int]:
         return {}
     _, shapes, written = _read_row(row)
     return dict(zip(_read_fields(written), shapes, strict=True))
+
+
+def may_differ_in_one_shape(written: bytes) -> bool:
+    """Whether a value may have the member of an enum or a named tuple. A version can renumber the one, and under `Any`
+    reorder the other, and no shape shows that."""
+    return encode(MEMBER) in written or encode(ITEMS) in written
 
 
 def with_level(row: bytes, level: int) -> bytes:
@@ -383,8 +389,8 @@ class StoredClass:
 
     def _migrated_entry(self, name: str, entry: Entry) -> Entry:
         for _, migration in self._missed(0 if entry.stamp is None else entry.stamp[0], [name]):
-            before = migration.replaced
-            if before is not None and (entry.stamp is None or entry.stamp[1] != migration.before):
+            before, has_other_shape = migration.replaced, entry.stamp is None or entry.stamp[1] != migration.before
+            if before is not None and (has_other_shape or may_differ_in_one_shape(bytes(entry.value))):
                 entry = self.in_version(self, before, partial(StoredClass._completed_entry, name=name, entry=entry))
             entry = self.run_migration(migration, partial(StoredClass._upgrade_entry, name=name, entry=entry))
         return entry

@@ -20,7 +20,7 @@ from quorate.objects.instances import UnknownRecord
 from quorate.objects.methods import finish
 from quorate.objects.migrations import Migration
 from quorate.objects.rows import ChangedRows, Rows
-from quorate.objects.stored import Fields, StoredClass, has_types, shapes_in, with_level
+from quorate.objects.stored import Fields, StoredClass, has_types, may_differ_in_one_shape, shapes_in, with_level
 
 
 def migrate(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
@@ -28,9 +28,10 @@ def migrate(stored: StoredClass, rows: Rows, key: bytes, row: bytes) -> bytes:
     seen: dict[str, Any] = {}
     dropped: Set[str] = set()
     for level, migration in stored.missed_by(row):
-        if migration.replaced is not None and shapes_in(row) != migration.replaced.fields:
+        before = migration.replaced
+        if before is not None and (shapes_in(row) != before.fields or may_differ_in_one_shape(row)):
             complete = partial(_completed, rows=rows, key=key, row=row, dropped=dropped)
-            row, dropped = stored.in_version(stored, migration.replaced, complete)
+            row, dropped = stored.in_version(stored, before, complete)
         if migration.target and has_types(row):
             _empty(stored, rows, key, dropped & {migration.target})
             move = partial(StoredClass.move_out, rows=rows, key=key, row=row, name=migration.target, level=level - 1)
