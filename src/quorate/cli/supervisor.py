@@ -155,7 +155,7 @@ class Supervisor:
     async def _use_present_classes(self, client: AsyncClient) -> None:
         """If the file with the replicated classes has changed since the last start, switch the cluster to it."""
         service = client.configuration.service
-        if source_of(service) is None:
+        if (path := source_of(service)) is None:
             return
         try:
             switched = await switch(client, service, _SWITCH_SECONDS)
@@ -164,7 +164,8 @@ class Supervisor:
             say(describe_failed_switch(assess(client.configuration, answers), error))
             return
         if switched.is_new:
-            say(f"{service}.py has changed: the cluster uses version {switched.version} now")
+            name = service if path.stem == "__init__" else f"{service}.py"
+            say(f"{name} has changed: the cluster uses version {switched.version} now")
 
     def _describe_waiting(self, waiting: set[int]) -> str:
         """Which replicas are not up yet, and how much each of them has to read."""
