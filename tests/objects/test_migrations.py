@@ -995,3 +995,28 @@ def test_a_read_migrates_each_entry_only_once(bank_of, capsys, container, values
     capsys.readouterr()
     assert bank["a"].show("self.texts[0].text, self.texts[1].text") == "('a', 'b')"
     assert capsys.readouterr().out.split() == ["a", "b"]
+
+
+@pytest.mark.parametrize(
+    "edited",
+    [
+        "self.euros = 100 * old['euros']",
+        "self.euros = None if old['euros'] is None else old['euros'] * 100",
+        "self.euros = old['euros'] * 100; self.tier = 2",
+    ],
+)
+def test_an_edit_that_comes_with_other_fields_does_not_repeat_a_migration(bank, edited):
+    bank.switch(EUROS + "\ndef upgrade(self, old): self.euros = old['euros'] * 100")
+    bank["a"].do("pass")
+    later = EUROS + "\ntier: int = 0\n{}\ndef upgrade(self, old): " + edited
+    with pytest.raises(ValueError, match="still computes what it did") as refused:
+        bank.switch(later.format(""))
+    bank.switch(later.format(str(refused.value).split("`")[1]))
+    assert [bank[name].show("self.euros") for name in "ab"] == ["500", "500"]
+
+
+@pytest.mark.parametrize("first", ["quorate.Map[str, int] = quorate.Map()", "dict[str, int] = {}"])
+def test_a_migration_of_entries_is_refused_for_a_renamed_field(bank_of, first):
+    bank = bank_of(f"euros: {first}")
+    with pytest.raises(ValueError, match=r'upgrade_cents would never run.*old\["euros"\]'):
+        bank.switch("cents: quorate.Map[str, int] = quorate.Map()\n@staticmethod\ndef upgrade_cents(old): return old")

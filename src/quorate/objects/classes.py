@@ -42,6 +42,7 @@ from quorate.objects.containers import Log, Map
 from quorate.objects.descriptors import shows
 from quorate.objects.fingerprints import (
     LABEL,
+    computation_of,
     digest_without_names,
     digests_with_helpers,
     fingerprint,
@@ -256,6 +257,11 @@ class Kind:
         return {target: digest_without_names(function) for target, function in self.upgrades.items()}
 
     @cached_property
+    def computations(self) -> dict[str, list[str]]:
+        """What each of its `upgrades` computes with."""
+        return {target: computation_of(function) for target, function in self.upgrades.items()}
+
+    @cached_property
     def chains(self) -> dict[str, list[Link]]:
         """For each of its `upgrades`, that one and those of its bases."""
         return chains_of(self.cls, self.upgrades)
@@ -346,6 +352,7 @@ class Kind:
             self.classes,
             self.migrations,
             self.migrations_without_names,
+            self.computations,
             self.chains,
             self.code_of_migrations,
             self.used_by_migrations,

@@ -45,6 +45,18 @@ def digest_without_names(function: Callable[..., Any]) -> str:
     return _digest([word for word in _words_of_body(definition) if word not in names])
 
 
+def computation_of(function: Callable[..., Any]) -> list[str]:
+    """Digests of the operators and constants of a migration, and of the fields that it sets. One that has all those of
+    another probably does the same again. Empty: it has no operator, and perhaps only moves values."""
+    definition = definition_of(inspect.unwrap(function))
+    body = [] if definition is None else definition.body[ast.get_docstring(definition) is not None :]
+    nodes = [node for statement in body for node in ast.walk(statement)]
+    operators = {type(node).__name__ for node in nodes if isinstance(node, ast.operator)} - {"BitOr"}
+    constants = {repr(node.value) for node in nodes if isinstance(node, ast.Constant) and node.value != ""}
+    fields = {f".{node.attr}" for node in nodes if isinstance(node, ast.Attribute) and type(node.ctx) is ast.Store}
+    return sorted(_digest([word]) for word in operators | constants | fields) if operators else []
+
+
 def name_of_migration(target: str) -> str:
     """The attribute that migrates the entries of a field, or with "" the object."""
     return f"upgrade_{target}" if target else "upgrade"

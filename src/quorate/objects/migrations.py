@@ -96,6 +96,8 @@ class Migration(msgspec.Struct, array_like=True):
     """The latest versions that have it."""
     without_names: str = ""
     """A digest of its code that stays when a class or function in it is renamed."""
+    computation: list[str] = []
+    """See `fingerprints.computation_of`."""
 
 
 class History(msgspec.Struct, array_like=True):
@@ -241,7 +243,7 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
         if found is not None:
             objections += _doubts(found, history, kind, version)
         else:
-            objections += _named_late(earlier[-1], history, kind) if earlier else []
+            objections += _repetition(earlier[-1], history, kind) if earlier else _no_entries(target, history, kind)
             migrations.append(found := Migration(target, name, history.shapes.get(target, 0), shapes[target]))
             found.replaced = history.declared
         if is_of_format_2 and not target:
@@ -284,20 +286,36 @@ def _doubts(known: Migration, history: History, kind: Kind, version: str) -> lis
     return [_UNCLEAR.format(change=change, name=known.name)]
 
 
-def _named_late(last: Migration, history: History, kind: Kind) -> list[str]:
-    """The reason to refuse a name that is only added to the migration in force: that is meant to protect it, and would
-    repeat it."""
-    is_in_force = history.declared is not None and history.declared.version in last.contained_in
-    had_no_name = last.name == digest_of_code(kind.upgrades[last.target])
-    if is_in_force and had_no_name and last.code == kind.code_of_migrations[last.target]:
-        return [_NAMED_LATE.format(title=_title_of(kind, last.target), name=last.name)]
+def _repetition(last: Migration, history: History, kind: Kind) -> list[str]:
+    """The reason to refuse a new migration that would repeat the one in force: that has only got a name, which is meant
+    to protect it, or it was edited and still computes all that it did."""
+    target, title = last.target, _title_of(kind, last.target)
+    if history.declared is None or history.declared.version not in last.contained_in:
+        return []
+    if last.name == digest_of_code(kind.upgrades[target]) and last.code == kind.code_of_migrations[target]:
+        return [_NAMED_LATE.format(title=title, name=last.name)]
+    if not _has_label(kind, target) and last.computation and set(last.computation) <= set(kind.computations[target]):
+        return [_UNCLEAR.format(change=f"{title} has changed, and still computes what it did", name=last.name)]
     return []
+
+
+def _no_entries(target: str, history: History, kind: Kind) -> list[str]:
+    """The reason to refuse a migration of entries that comes with a renamed field: it would never see them."""
+    before = {} if history.declared is None else history.declared.fields
+    gone = [name for name in before if name not in kind.fields]
+    if not target or target in before or target in history.containers or not gone:
+        return []
+    return [
+        f"{_title_of(kind, target)} would never run, as `{target}` is a new field: remove it, and fill the field in "
+        f'`upgrade`, as from `old["{gone[0]}"]`'
+    ]
 
 
 def _note_version(migration: Migration, history: History, kind: Kind, version: str, *, is_new: bool) -> None:
     """Note that this version contains a migration. It *is_new* if the replaced version had not run it."""
     migration.contained_in = [*(one for one in migration.contained_in if one != version), version][-_VERSIONS_MAX:]
     migration.without_names = kind.migrations_without_names[migration.target]
+    migration.computation = kind.computations[migration.target]
     code = kind.code_of_migrations[migration.target]
     later = history.migrations[migration.level : history.level] if migration.version and not migration.target else []
     changes_types = any(one.before != one.after for one in later)
