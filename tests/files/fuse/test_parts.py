@@ -491,8 +491,9 @@ FILLED = b"x" * (PAGESIZE - 2)
         (["read", ("append", 2, FILLED), "read", ("write back", 0, bytes(PAGESIZE))], bytes(PAGESIZE)),
         (["read", ("write", 2, b"cd"), ("write back", 0, b"ab\0\0")], b"ab\0\0"),
         (["read", ("write back", 0, b"abcd"), ("write back", 0, b"ab\0\0")], b"ab\0\0"),
+        (["read", ("write", 2, b"cd"), ("write back", 0, b"ab"), ("write back", 0, b"ab\0\0")], b"ab\0\0"),
     ],
-    ids=range(8),
+    ids=range(9),
 )
 def test_the_padding_of_a_mapped_page_does_not_replace_an_append(run, steps, expected):
     async def scenario():

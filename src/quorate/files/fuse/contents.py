@@ -130,8 +130,7 @@ async def write(job: Job) -> bytes:
         for piece in pieces:
             await job.open_files.write(handle.file, job.author, *piece)
     else:
-        if not origin & _AROUND_THE_CACHE:
-            handle.file.padding.note_write(offset, len(data))
+        handle.file.padding.note_write(offset, len(data), is_cached=not origin & _AROUND_THE_CACHE)
         answered = handle.file.latest_write = asyncio.Event()
         try:
             await _write_for_program(job, handle, offset, data, flags)

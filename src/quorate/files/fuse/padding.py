@@ -19,16 +19,19 @@ class Padding:
     def __init__(self) -> None:
         self._starts: dict[int, int] = {}
         """By the end of each such page."""
+        self._is_bypassed = False
+        """Whether the last write of a program went around the cache."""
 
     def note_read(self, offset: int, size: int) -> None:
         """The kernel has got so many bytes to fill pages with."""
         self._starts = {end: start for end, start in self._starts.items() if not offset < end <= offset + size}
         self._begin_at(offset + size)
 
-    def note_write(self, offset: int, size: int) -> None:
-        """A program has written through the cache."""
+    def note_write(self, offset: int, size: int, *, is_cached: bool) -> None:
+        """A program writes so many bytes."""
+        self._is_bypassed = not is_cached
         for end, start in self._starts.items():
-            if offset < end and start < offset + size:
+            if is_cached and offset < end and start < offset + size:
                 self._starts[end] = min(end, offset + size)
 
     def strip(self, offset: int, data: bytes) -> list[tuple[int, bytes]]:
@@ -41,7 +44,8 @@ class Padding:
                 pieces.append((position, data[position - offset : start - offset] + stored))
                 position = end
         pieces.append((position, data[position - offset :]))
-        self._begin_at(min(stop, self._starts.get(_end_of_page(stop), stop)))  # the kernel clears the rest as it writes
+        if self._is_bypassed:  # the kernel clears the rest of the page, and may not know the new size yet
+            self._begin_at(min(stop, self._starts.get(_end_of_page(stop), stop)))
         return [piece for piece in pieces if piece[1]]
 
     def _begin_at(self, start: int) -> None:
