@@ -51,6 +51,9 @@ _START: Final = datetime(2030, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 _STOPS_MAX: Final = 1_000_000
 """How often the clock stops for timers in one move. Timers that set timers would keep an endless wait going."""
+_SECOND: Final = 1_000_000
+_POLLED_MAX: Final = 100 * 366 * 86_400 * _SECOND
+"""A result that depends on the time, and has stayed for a hundred years, is taken to stay for ever."""
 _TURNS: Final = 100
 """So many turns of the event loop are left to other tasks, before a task that waits moves the clock."""
 
@@ -98,7 +101,7 @@ class _Replica:
         self.waiting: Final[set[asyncio.Event]] = set()
         """Each is set when the state may have changed."""
         self._seed: Final = seed
-        self._sequence_number = 0
+        self.sequence_number = 0
         self._failures: Final[list[tuple[str, Exception]]] = []
         self._repeated: Final[dict[Callable[[], object], tuple[int, int]]] = {}
         """What clients do in the background: when next, and how often."""
@@ -113,9 +116,9 @@ class _Replica:
     def _next_context(self, client: bytes) -> Context:
         for event in self.waiting:
             event.set()
-        self._sequence_number += 1
-        seed = sha256(b"%d %d" % (self._seed, self._sequence_number)).digest()
-        return Context(client, self.time, seed, self._sequence_number, state_format=self.state_format)
+        self.sequence_number += 1
+        seed = sha256(b"%d %d" % (self._seed, self.sequence_number)).digest()
+        return Context(client, self.time, seed, self.sequence_number, state_format=self.state_format)
 
     def monotonic(self) -> float:
         """The clock in seconds."""
@@ -273,6 +276,9 @@ class LocalWatch(Generic[_Result]):
         self._cluster, self._clock, self._calls = cluster, cluster.clock, (call,)
         self._operation, _ = written(self._calls)
         self._known: bytes | None = None
+        self._changed_at = 0
+        self._reads_the_clock = False
+        """Then the result may change without a timer. It is polled, less often the longer it has stayed."""
         self._is_closed = False
 
     def __iter__(self) -> Self:
@@ -316,6 +322,10 @@ class LocalWatch(Generic[_Result]):
             self._clock.waiting.remove(changed)
 
     def _step(self, end: float) -> bool:
+        now = self._clock.time
+        if self._reads_the_clock and now < min(end, self._changed_at + _POLLED_MAX):
+            self._clock.step(min(end, now + max(_SECOND, (now - self._changed_at) // 100)))
+            return True
         if self._clock.step(end):
             return True
         if end < math.inf:
@@ -323,11 +333,14 @@ class LocalWatch(Generic[_Result]):
         return False
 
     def _has_changed(self) -> bool:
-        answer = self._cluster.ask(self._operation, True)
+        before, answer = self._clock.sequence_number, self._cluster.ask(self._operation, True)
+        self._reads_the_clock = self._clock.sequence_number != before  # such a read has to be ordered
         if refuses_types(self._calls, answer):
             self._operation, _ = written(self._calls, has_types=False)
             return self._has_changed()
         known, self._known = self._known, answer
+        if answer != known:
+            self._changed_at = self._clock.time
         return answer != known
 
     def _result(self) -> _Result:

@@ -165,9 +165,9 @@ def test_a_call_waits_as_long_as_it_is_told_to(any_cluster, cls, is_async):
 def test_waiting_sends_nothing_that_is_ordered(cluster):
     lock = cluster.open(quorate.Lock, "x")
     lock.acquire(3600)
-    before = cluster.clock._sequence_number
+    before = cluster.clock.sequence_number
     assert lock.acquire(1, wait=None)
-    assert cluster.clock._sequence_number - before == 3, "two tries and the timer"
+    assert cluster.clock.sequence_number - before == 3, "two tries and the timer"
 
 
 @pytest.mark.parametrize("cls", LEASED)

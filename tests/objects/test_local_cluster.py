@@ -161,3 +161,20 @@ def test_objects_with_equal_fields_are_not_equal():
         assert cluster.open(Twin, "a").compare("b") == [False, True, False, 2]
         assert cluster.open(Twin, "a").compare("a") == [True, False, True, 1]
     assert Twin() != Twin()
+
+
+@pytest.mark.parametrize("timeout", [None, 3])
+def test_a_watch_sees_a_result_that_changes_with_the_time_alone(timeout):
+    cluster = LocalCluster()
+    until = cluster.now + timedelta(seconds=3)
+
+    @quorate.replicated
+    class Offer:
+        @quorate.reads
+        def is_open(self) -> bool:
+            return quorate.now() < until
+
+    watch = cluster.watch(quorate.call(cluster.open(Offer, "a").is_open), timeout=timeout)
+    assert (next(watch), next(watch), cluster.now) == (True, False, until)
+    with pytest.raises(quorate.WatchTimeout if timeout else RuntimeError):
+        next(watch)
