@@ -50,10 +50,12 @@ def gateway_metrics(
     if address is None:
         yield
         return
+    from quorate.monitor.answering import answering
     from quorate.monitor.endpoint import serving
     from quorate.monitor.gateway_metrics import GatewayFacts, GatewayMetrics
 
     metrics = GatewayMetrics(client.configuration, protocol)
-    metrics.pulse.start(lambda: GatewayFacts(traffic(), len(client.connected), client.waiting_operations))
-    with serving(metrics, *address):
-        yield
+    with answering(client) as replicas:
+        metrics.pulse.start(lambda: GatewayFacts(traffic(), replicas(), client.waiting_operations))
+        with serving(metrics, *address):
+            yield

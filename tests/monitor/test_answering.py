@@ -1,0 +1,35 @@
+"""A replica counts for a gateway only while it answers."""
+
+import asyncio
+from types import SimpleNamespace
+
+from quorate.errors import RequestTimeout
+from quorate.monitor import answering
+
+
+def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch):
+    monkeypatch.setattr(answering, "ASK_SECONDS", 0.001)
+    frozen = set()
+
+    async def inspect(replica_id, timeout):
+        await asyncio.sleep(timeout)
+        if replica_id in frozen:
+            raise RequestTimeout("no answer")
+
+    async def next_count(count):
+        before = count()
+        for _ in range(1000):
+            await asyncio.sleep(0.001)
+            if count() != before:
+                break
+        return count()
+
+    async def scenario():
+        client = SimpleNamespace(connected=[0, 1, 2], inspect=inspect, configuration=SimpleNamespace(replica_count=4))
+        with answering.answering(client) as count:
+            frozen.add(1)
+            assert await next_count(count) == 2
+            frozen.clear()
+            assert await next_count(count) == 3
+
+    run(scenario())
