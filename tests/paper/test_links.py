@@ -6,10 +6,11 @@ import pytest
 
 from core.group import Group
 from quorate.config import Settings
-from quorate.core import pings, retransmission, view_change
+from quorate.core import pings, retransmission, state_transfer, view_change
 from quorate.core.estimates import BANDWIDTH_LASTS, BLOCK_BYTES, NEARBY, UNEVEN, Estimate, Estimator, believed
 from quorate.core.links import UNDER_WAY_MAX
 from quorate.core.suspicion import timers
+from quorate.core.transfer import Transfer
 from quorate.messages.protocol import Checkpoint, FetchBatches, Message, NewView, PrePrepare, Status, ViewChange
 
 MILLISECOND = 1000
@@ -190,3 +191,15 @@ def test_link_7_a_large_group_says_status_less_often_in_a_view_change(count: int
     group.sent.clear()
     group.advance(3000)
     assert sum(isinstance(message, Status) for _, message in group.sent) == said
+
+
+def test_st_5_no_node_waits_for_a_peer_whose_link_has_never_opened() -> None:
+    group, transfer = Group(), Transfer(128, bytes(32), 0)
+    for peer in (1, 2):
+        group.replicas[3].greet(peer)
+    transfer.wanted = {(number,): bytes(32) for number in range(3 * state_transfer.PATHS_MAX)}
+    state_transfer.ask(group.core(3), transfer)
+    assert set(transfer.questions) == {1, 2}
+    group.replicas[3].greet(0)
+    state_transfer.ask(group.core(3), transfer)
+    assert set(transfer.questions) == {0, 1, 2}

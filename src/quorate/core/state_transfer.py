@@ -162,7 +162,8 @@ def ask(core: Core, transfer: Transfer) -> None:
         if core.now >= due or (core.links.measured(peer) and not pings.may_still_answer(core, peer, pings.STATE)):
             transfer.end_question(peer)
     peers = others(core)
-    free = [peer for peer in peers if not pings.may_still_answer(core, peer, pings.STATE)]
+    linked = sorted(core.links.opened) or peers  # a network without connections opens none
+    free = [peer for peer in linked if not pings.may_still_answer(core, peer, pings.STATE)]
     if transfer.tables is None and core.now >= transfer.root_due and free:
         transfer.root_due = core.now + 5 * core.status_interval
         for peer in free:
