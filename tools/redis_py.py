@@ -66,7 +66,8 @@ def install() -> None:
     archive = ["--no-deps", "--no-binary", "redis", "--dest", str(FOLDER), f"redis=={VERSION}"]
     subprocess.run([*pip, "download", *archive], check=True)
     with tarfile.open(FOLDER / f"redis-{VERSION}.tar.gz") as archive_file:
-        archive_file.extractall(FOLDER, filter="data")
+        archive_file.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has no filters
+        archive_file.extractall(FOLDER)
     subprocess.run([*pip, "install", *REQUIREMENTS, str(SOURCE)], check=True)
     (FOLDER / "installed").touch()
 

@@ -12,11 +12,12 @@ So the cluster's votes hold requests that no checkpoint covers yet, and the back
 
 from __future__ import annotations
 
-import tarfile
 from pathlib import Path
 from typing import Any, Final
 
 import redis
+
+from end_to_end.archives import unpack_archive
 
 ARCHIVE: Final = Path(__file__).with_name("format-1.tar.xz")
 _YEAR_2100: Final = 4_102_444_800
@@ -80,8 +81,7 @@ IN_THE_CLUSTER: Final[dict[bytes, Any]] = {
 
 def unpack(folder: Path) -> None:
     """Put the folder `cluster` and the file `backup` into *folder*."""
-    with tarfile.open(ARCHIVE) as archive:
-        archive.extractall(folder, filter="data")
+    unpack_archive(ARCHIVE, folder)
 
 
 def contents(client: redis.Redis) -> dict[bytes, Any]:

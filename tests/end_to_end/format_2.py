@@ -18,9 +18,10 @@ started again after the backup, so the cluster is in view 1.
 
 from __future__ import annotations
 
-import tarfile
 from pathlib import Path
 from typing import Final
+
+from end_to_end.archives import unpack_archive
 
 ARCHIVE: Final = Path(__file__).with_name("format-2.tar.xz")
 BALANCE_IN_THE_BACKUP: Final = 2000
@@ -30,5 +31,4 @@ LAST_TOKEN: Final = 4
 
 def unpack(folder: Path) -> None:
     """Put all of it into *folder*."""
-    with tarfile.open(ARCHIVE) as archive:
-        archive.extractall(folder, filter="data")
+    unpack_archive(ARCHIVE, folder)
