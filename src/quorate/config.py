@@ -126,7 +126,7 @@ SETTING_COMMENTS: Final = {
     "batch_bytes_max": "bytes in one batch",
     "request_bytes_max": "bytes in one request; at most batch_bytes_max",
     "batches_in_flight": "batches that the primary orders at once",
-    "reply_bytes_max": "bytes of the results of one request; what is beyond it is not returned",
+    "reply_bytes_max": "bytes of the result of one operation; a larger one is not returned",
     "waiting_requests_max": "requests that wait at a replica; more are refused",
     "waiting_bytes_per_client_max": "bytes of one client's requests that wait at a replica; more are refused",
     "client_requests_per_second": "requests that a replica reads from one client, over all its links",

@@ -329,10 +329,16 @@ class TestCertificates:
 
         assert bench.reply(63, Outcome.EXECUTED, b"1", view=9) == []
 
-    def test_as_many_results_as_operations(self, bench: Bench) -> None:
+    @pytest.mark.parametrize("results", [(), (b"1", b"2", b"3")])
+    def test_no_results_or_more_than_operations(self, bench: Bench, results: tuple[bytes, ...]) -> None:
         bench.open(b"a", b"b")
 
-        assert "outcome unknown" in str(failure(bench.certificate(Outcome.EXECUTED, b"1")))
+        assert "outcome unknown" in str(failure(bench.certificate(Outcome.EXECUTED, *results)))
+
+    def test_exec_3_a_full_reply_has_the_first_results(self, bench: Bench) -> None:
+        bench.open(b"a", b"b")
+
+        assert bench.certificate(Outcome.EXECUTED, b"1") == [Completed((b"1",))]
 
     def test_an_outcome_of_a_later_version_is_refused(self, bench: Bench) -> None:
         bench.open(b"a")

@@ -99,7 +99,8 @@ def test_the_largest_reply_fits(make_members: Callable, authentication: str) -> 
     members = make_members(settings=settings)
     authenticator = ReplicaAuthenticator(0, members.keys[0], members.configuration)
     client = members.keys[4].public_key
-    results = (bytes(settings.reply_bytes_max // OPERATIONS_MAX),) * OPERATIONS_MAX
+    filling = (bytes(settings.reply_bytes_max // (OPERATIONS_MAX - 1)),) * (OPERATIONS_MAX - 1)
+    results = (*filling, bytes(settings.reply_bytes_max))
 
     size = len(authenticator.seal(Reply(LARGEST, client, LARGEST, LARGEST, 15, results, 0)))
 

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
-from core.group import Group, key_pair, total_of
+from core import group as groups
+from core.group import Group, configuration_of, key_pair, total_of
 from quorate.auth.authenticator import ClientAuthenticator
+from quorate.compiled_replica import replica_for
 from quorate.config import Settings
 from quorate.core.access import AccessTable
 from quorate.core.effects import Trace
@@ -16,6 +19,7 @@ from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.access import Grant
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import REQUESTS_MAX, Batch, Outcome, PrePrepare, Reply, Request
+from quorate.services.counter import CounterService
 
 BOTH = pytest.mark.parametrize(
     "settings",
@@ -183,15 +187,38 @@ def test_exec_2_a_service_that_raises_is_answered_with_nothing_and_goes_on() -> 
     assert totals(group) == [3] * 4
 
 
-def test_exec_2_results_beyond_the_limit_of_a_reply_are_left_out() -> None:
-    """The operations are executed all the same, at every replica alike."""
-    group = Group(4, Settings(reply_bytes_max=1024, digest_replies=False))
+@pytest.mark.parametrize("rules", [None, replica_for], ids=["python", "native"])
+@pytest.mark.parametrize(
+    ("state_format", "asked", "sizes"),
+    [
+        (3, (600, 600, 1), (600, 600)),
+        (3, (2000, 600, 424, 1024, 1), (None, 600, 424, 1024)),
+        (3, (65,) * 20, (65,) * 16),
+        (3, (68,) * 15 + (1,), (68,) * 15 + (1,)),
+        (2, (600, 600, 2000, 424, 1), (600, None, None, 424, None)),
+    ],
+)
+def test_exec_3_operations_behind_a_full_reply_are_not_executed(monkeypatch, rules, state_format, asked, sizes) -> None:
+    """With format 2 they are, as at older replicas, and results without room are left out."""
+    executed = []
+
+    class Sizes(CounterService):
+        def execute(self, operation, context):
+            executed.append(operation)
+            return b"r" * int(operation)
+
+    def configuration(*arguments):
+        return replace(configuration_of(*arguments), state_format=state_format)
+
+    def make(number, configuration, service, authenticator, entropy):
+        return rules(configuration, authenticator, replica_id=number, service=service)
+
+    monkeypatch.setattr(groups, "configuration_of", configuration)
+    group = Group(4, Settings(reply_bytes_max=1024, digest_replies=False), rules=rules and make, service=Sizes)
     session = group.open_session()
-    for service in group.services:
-        service.execute = lambda operation, context: b"r" * int(operation)  # type: ignore[method-assign]
-    group.submit(group.request((b"600", b"600", b"2000", b"424", b"1"), session, 1), 0)
-    expected = (b"r" * 600, None, None, b"r" * 424, None)
-    assert {reply.results for reply in replies_to(group, 1, session)} == {expected}
+    group.submit(group.request(tuple(b"%d" % size for size in asked), session, 1), 0)
+    assert {reply.results for reply in replies_to(group, 1, session)} == {tuple(size and b"r" * size for size in sizes)}
+    assert len(executed) == 4 * len(sizes)
 
 
 def test_sess_1_a_session_is_named_by_what_opened_it() -> None:

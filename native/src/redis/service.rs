@@ -155,18 +155,19 @@ impl HotCommands {
 
 impl HotCommands {
     /// Executes operations that are ordered together, up to the first that is not for this part, or not wholly. `execute`
-    /// has to get that one next. `done` gets the replies to each.
+    /// has to get that one next. `done` gets the replies to each, and says whether to go on.
     pub fn execute_all<'operation>(
         &self,
         py: Python<'_>,
         operations: impl Iterator<Item = &'operation [u8]>,
         milliseconds: u64,
         state_format: u64,
-        mut done: impl FnMut(&[u8]),
+        mut done: impl FnMut(&[u8]) -> bool,
     ) -> PyResult<()> {
         for operation in operations {
             match self.try_to_begin(py, operation, milliseconds, state_format)? {
-                Some((replies, None)) => done(&replies),
+                Some((replies, None)) if done(&replies) => {}
+                Some((_, None)) => break,
                 begun => {
                     *self.begun.lock().unwrap_or_else(PoisonError::into_inner) = begun;
                     break;

@@ -327,9 +327,9 @@ impl Replica {
     /// The loop of `execution.run`: the results of the operations.
     fn execute_operations(&self, py: Python<'_>, number: u64, request: &Request, grant: &Grant) -> PyResult<Results> {
         let operations = wire::Request::read(&request.payload).expect("the request was read before").operations;
-        let mut results = Collected::new(operations.len(), self.python.settings.reply_bytes_max);
+        let mut results = Collected::new(self.python.settings.reply_bytes_max, self.state.state_format);
         let (commands, mut context, mut place) = (self.commands(py, grant)?, None, 0);
-        while place < operations.len() {
+        while place < operations.len() && !results.is_full() {
             if let Some(commands) = commands {
                 let (milliseconds, mut done) = (self.state.time.now as u64 / 1000, 0);
                 let noted = operations[place..].iter().inspect(|operation| self.note(py, &request.client, operation));
@@ -337,12 +337,13 @@ impl Replica {
                     commands.execute_all(py, noted.copied(), milliseconds, self.state.state_format, |replies| {
                         results.add(replies);
                         done += 1;
+                        !results.is_full()
                     });
                 if let Err(error) = executed {
                     return Err(self.own_trouble(py, error)?); // the replica goes back to the state before the batch
                 }
                 place += done;
-                if place == operations.len() {
+                if place == operations.len() || results.is_full() {
                     break;
                 }
             }
@@ -454,33 +455,49 @@ impl Replica {
 
 /// The results of a request while it is executed.
 struct Collected {
+    /// The results, behind `HEADER` bytes for their number.
     written: Writer,
+    count: usize,
     size: usize,
-    room: usize,
+    limit: usize,
+    state_format: u64,
 }
 
 impl Collected {
-    fn new(count: usize, room: usize) -> Self {
-        let mut written = Writer::with_capacity(16 * count + 8);
-        written.array(count);
-        Collected { written, size: 0, room }
+    /// The longest header of an array.
+    const HEADER: usize = 5;
+
+    fn new(limit: usize, state_format: u64) -> Self {
+        let mut written = Writer::with_capacity(1024);
+        written.data.resize(Self::HEADER, 0);
+        Collected { written, count: 0, size: 0, limit, state_format }
     }
 
-    /// A result, if the reply has room left for it.
+    /// EXEC-3: whether the remaining operations are left to the next request.
+    fn is_full(&self) -> bool {
+        self.size > self.limit
+    }
+
     fn add(&mut self, result: &[u8]) {
-        if self.size + result.len() > self.room {
+        if result.len() > if self.state_format >= 3 { self.limit } else { self.limit - self.size } {
             return self.add_none();
         }
+        self.count += 1;
         self.size += result.len();
         self.written.bytes(result);
     }
 
     fn add_none(&mut self) {
+        self.count += 1;
         self.written.data.push(0xc0);
     }
 
-    fn end(self) -> Results {
-        Results { written: self.written.data.into(), size: self.size }
+    fn end(mut self) -> Results {
+        let mut header = Writer::default();
+        header.array(self.count);
+        let start = Self::HEADER - header.data.len();
+        self.written.data[start..Self::HEADER].copy_from_slice(&header.data);
+        Results { written: bytes::Bytes::from(self.written.data).slice(start..), size: self.size }
     }
 }
 

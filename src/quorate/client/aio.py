@@ -28,7 +28,7 @@ from quorate.client.session import Session
 from quorate.client.silence import START_THEM, Reach
 from quorate.client.single_reads import SingleReads
 from quorate.client.timeouts import INVOKE_SECONDS as INVOKE_SECONDS
-from quorate.client.timeouts import WithDefault, attempts, seconds_to_send, timeout_of
+from quorate.client.timeouts import WithDefault, seconds_to_send, timeout_of
 from quorate.client.upgraded import UpgradeWatch
 from quorate.client.waiting import ClientLimits, Operation, Receiver, Waiting, bytes_of, deadline_after
 from quorate.client.watches import AsyncWatch
@@ -45,7 +45,6 @@ from quorate.net.switchboard import FRAMES_MAX
 from quorate.net.tls import Credentials, credentials_of
 from quorate.objects.classes import NAMES
 from quorate.objects.opened import Pending, call_of_all, deletion, open_object, perform_later
-from quorate.objects.room import NO_ROOM
 from quorate.service_import import connecting
 
 if TYPE_CHECKING:
@@ -215,10 +214,7 @@ class AsyncClient:
 
     async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The answer to an operation on replicated objects."""
-        timeouts = attempts(timeout)
-        while (answer := await self.submit(operation, next(timeouts), only_reads=only_reads)) == NO_ROOM:
-            pass
-        return answer
+        return await self.submit(operation, seconds_to_send(timeout), only_reads=only_reads)
 
     async def inspect(self, replica_id: int, timeout: float = INSPECT_SECONDS) -> dict[str, object]:
         """What one replica says about itself. Raises RequestTimeout if it does not answer."""

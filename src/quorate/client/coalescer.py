@@ -332,11 +332,14 @@ class Coalescer:
             self._settle(lane, now)
 
     def _finish(self, lane: _Lane, completed: Completed) -> None:
-        carried = lane.carried
+        carried = list(lane.carried)
         if self._mailbox is not None:
             self._mailbox.finish(lane.number)
+        if postponed := carried[len(completed.results) :]:  # EXEC-3
+            self._do_writes_wait = self._do_writes_wait or lane.writes
+            self.take_over(postponed)
         self._end(lane, microseconds_now())
-        for waiting, result in zip(carried, completed.results, strict=True):
+        for waiting, result in zip(carried, completed.results, strict=False):
             if waiting.future.done():
                 continue  # its time was up, or its caller gave up
             if result is None and completed.is_restricted:

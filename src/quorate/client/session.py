@@ -63,7 +63,8 @@ class SendRequest(NamedTuple):
 
 class Completed(NamedTuple):
     """The results of the request's operations, in their order. A result is None if the service failed, or if the
-    client may only read and the operation may have changed something."""
+    client may only read and the operation may have changed something. If there are fewer results than operations,
+    the reply was full, and the others were not executed (EXEC-3)."""
 
     results: Results
     is_restricted: bool = False
@@ -435,7 +436,7 @@ class Session:
 
     def _on_executed(self, ballot: Ballot, now: int) -> None:
         assert self._operations is not None
-        if len(ballot.results) != len(self._operations):
+        if not 0 < len(ballot.results) <= len(self._operations):
             self._on_unexpected(ballot, now)
             return
         self._last_used = now

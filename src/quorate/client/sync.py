@@ -19,13 +19,12 @@ from weakref import WeakSet
 from quorate.client.aio import CONNECT_SECONDS, INSPECT_SECONDS, connect
 from quorate.client.client_thread import ClientThread, Job, Work
 from quorate.client.handover import real_reentrant_lock, refuse_at_exit
-from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, attempts, seconds_to_send, timeout_of
+from quorate.client.timeouts import INVOKE_SECONDS, WithDefault, seconds_to_send, timeout_of
 from quorate.client.waiting import CLOSED, ClientLimits, Operation, bytes_of
 from quorate.client.watches import Watch
 from quorate.errors import RequestFailed
 from quorate.objects.classes import NAMES
 from quorate.objects.opened import Pending, call_of_all, deletion, open_object, perform
-from quorate.objects.room import NO_ROOM
 from quorate.service_import import connecting
 
 _Class = TypeVar("_Class")
@@ -118,10 +117,7 @@ class Client:
 
     def ask(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The answer to an operation on replicated objects."""
-        timeouts = attempts(timeout)
-        while (answer := self._submit(operation, only_reads, next(timeouts))) == NO_ROOM:
-            pass
-        return answer
+        return self._submit(operation, only_reads, seconds_to_send(timeout))
 
     async def ask_later(self, operation: bytes, only_reads: bool, timeout: float | None = INVOKE_SECONDS) -> bytes:
         """The same for a caller in an event loop, which goes on meanwhile."""

@@ -72,16 +72,6 @@ def seconds_to_send(seconds: float | None) -> float | None:
     return seconds_left(seconds)
 
 
-def attempts(seconds: float | None) -> Iterator[float | None]:
-    """The timeout of each attempt at a call, which is sent again while the reply has no room for its result. Raises
-    RequestTimeout when the time is up."""
-    began, left = time.monotonic(), seconds
-    while True:
-        yield seconds_to_send(left)
-        if seconds is not None and (left := seconds - (time.monotonic() - began)) <= 0:
-            raise RequestTimeout("the results of other calls left no room for this one: nothing was changed")
-
-
 class _Client(Protocol):
     def ask(self, operation: bytes, only_reads: bool, timeout: float | None) -> bytes: ...
 

@@ -263,8 +263,10 @@ def recover(core: Core, request: Request, sequence_number: int) -> Execution:
 
 
 def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Results]:
-    """Run the operations of a request. A result is None if the service raised, or if the reply has no room left for it.
-    A later, smaller result may still have room.
+    """Run the operations of a request. A result is None if the service raised, or if it is above `reply_bytes_max`.
+
+    EXEC-3: once the results together are above that, the remaining operations are not executed and have no place in
+    the reply. The client sends them again. Before state format 3 they are executed, and results without room are None.
 
     ACCESS-4: if the client may only read, operations that may change something are not executed. Their results are
     None, and the outcome says why.
@@ -285,16 +287,18 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
     )
     outcome = Outcome.EXECUTED
     results: list[bytes | None] = []
-    room = core.settings.reply_bytes_max
+    limit, size = core.settings.reply_bytes_max, 0
     for operation in request.operations:
+        if size > limit:
+            break
         if grant.is_read_only and not only_reads(core, operation):
             outcome = Outcome.READ_ONLY
             results.append(None)
             continue
         result = execute_operation(core, operation, context)
-        if result is not None and len(result) > room:
+        if result is not None and len(result) > (limit if tables.state_format >= 3 else limit - size):
             result = None
-        room -= 0 if result is None else len(result)
+        size += 0 if result is None else len(result)
         results.append(result)
     return outcome, tuple(results)
 

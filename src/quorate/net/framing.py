@@ -151,7 +151,7 @@ def _pre_prepare_bytes(configuration: ClusterConfiguration) -> int:
 
 
 def _reply_bytes(configuration: ClusterConfiguration) -> int:
-    """The size of a REPLY. `reply_bytes_max` counts the results, and each of them has a header."""
+    """The size of a REPLY, without the result that fills it (EXEC-3). Each result has a header."""
     results = configuration.settings.reply_bytes_max + OPERATIONS_MAX * _HEADER
     return _envelope_bytes(configuration, _FIXED + _HEADER + results)
 
@@ -196,7 +196,7 @@ def frame_bytes_max_of(configuration: ClusterConfiguration) -> int:
             f"a frame of this cluster may need {size} bytes, above the limit of {FRAME_BYTES_LIMIT}: "
             "lower checkpoint_interval, batch_bytes_max or reply_bytes_max, or use fewer replicas"
         )
-    return size
+    return max(size, _reply_bytes(configuration) + configuration.settings.reply_bytes_max)
 
 
 def client_frame_bytes_max_of(configuration: ClusterConfiguration) -> int:

@@ -76,7 +76,7 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
 
 def _with(settings: Settings, service: Service) -> Service:
     if isinstance(service, ObjectsService):
-        service.room.whole = settings.reply_bytes_max
+        service.reply_bytes_max = settings.reply_bytes_max
     return service
 
 

@@ -42,7 +42,6 @@ from quorate.objects.losses import losses_of_upgrade
 from quorate.objects.messages import equal_everywhere, without_addresses
 from quorate.objects.migrations import CATALOGUE, Catalogue, read_catalogue, updated
 from quorate.objects.outdated import is_outdated
-from quorate.objects.room import NO_ROOM, Room
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
 from quorate.objects.samples import sample_call
 from quorate.objects.served import Served
@@ -96,7 +95,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """The classes as they were last served, with their catalogue."""
         self.stored_checksums: Final = array("I", [0])
         """The sum of the checksums of what operations have written. A replay has to come to the same (DISK-7)."""
-        self.room: Final = Room(Settings().reply_bytes_max)
+        self.reply_bytes_max = Settings().reply_bytes_max
         self.objects_opened = 0
         """How often a method has opened another object."""
         self.on_timer_failure: Callable[[str, Exception], None] = _log_timer_failure
@@ -150,10 +149,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         answer = encode_plain(ReturnedWithTypes(values) if has_types else Returned(values))
         if served is not None and not self.table.is_asked and not may_be_direct(served, calls[has_types:]):
             self._raise_own_trouble(None)
-            if len(answer) > self.room.whole:  # the protocol tells the client so
+            if len(answer) > self.reply_bytes_max:  # the protocol drops it, so the call must change nothing
                 return answer
-            if not self.room.take(len(answer), context):
-                return NO_ROOM
         self._write(rows)
         return answer
 
@@ -250,13 +247,11 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
     def revert(self) -> None:
         """Go back to the newest checkpoint, and to the classes that were in force there."""
         self._note_force(0)
-        self.room.forget()
         super().revert()
 
     def install(self, sequence_number: int, leaves: Mapping[Path, bytes]) -> None:
         """Replace the contents with those of another replica's checkpoint, whose classes are in force from now on."""
         self._note_force(0)
-        self.room.forget()
         super().install(sequence_number, leaves)
 
     def _prepare(self, context: Context) -> Served | None:

@@ -259,7 +259,8 @@ class ClientNode:
                 case SendRequest():
                     self._send(outcome)
                 case Completed():
-                    self._known.results.update(zip(self._known.ordered, outcome.results, strict=True))
+                    self._known.results.update(zip(self._known.ordered, outcome.results, strict=False))
+                    self._drop_postponed()
                     self._complete()
                 case Failed():
                     self._world.tell(self.address, f"fails: {outcome.error}")
@@ -286,6 +287,17 @@ class ClientNode:
         for sent in [request] if self._liar is None else self._liar.rewrite(request, self._world.now):
             for receiver in sent.receivers:
                 self._world.transmit(self.address, receiver, sent.frame)
+
+    def _drop_postponed(self) -> None:
+        """Go on as if the operations that a full reply has left out (EXEC-3) had not been asked for."""
+        if self.attempt is not None:
+            results, ordered = self._known
+            places = sorted(results)
+            self.attempt = self.attempt._replace(operations=tuple(self.attempt.operations[place] for place in places))
+            self._known = Known(
+                {new: results[place] for new, place in enumerate(places)},
+                tuple(new for new, place in enumerate(places) if place in ordered),
+            )
 
     def _complete(self) -> None:
         attempt, self.attempt = self.attempt, None
