@@ -7,6 +7,7 @@ PREFIX + number    the item
 from __future__ import annotations
 
 import operator
+from collections import UserList
 from collections.abc import (
     Callable,
     Iterable,
@@ -156,8 +157,7 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
     def __add__(self, other: list[Any] | Log[Any]) -> list[Any]:
         return self.copy() + _as_list(other)  # type: ignore[no-any-return]
 
-    def __radd__(self, other: list[Any]) -> list[Any]:
-        return other + self.copy()
+    # It has no `__radd__`. Python would call that for `items += log` too, and leave the list `items` as it was.
 
     def __mul__(self, times: SupportsIndex) -> list[_Item]:
         return self.copy() * times
@@ -169,7 +169,9 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
         return self
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, list | Log) and len(self) == len(other) and self.copy() == _as_list(other)
+        if not isinstance(other, list | Log):
+            return self.copy() == other if isinstance(other, UserList) else NotImplemented
+        return len(self) == len(other) and self.copy() == _as_list(other)
 
     __hash__ = None  # type: ignore[assignment]
 

@@ -159,10 +159,10 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         return None if entry is None or entry.before is None else self._key(entry.before, self._known(entry.before))
 
     def __or__(self, other: Mapping[Any, Any]) -> dict[Any, Any]:
-        return self.copy() | dict(other) if isinstance(other, Mapping) else NotImplemented
+        return self.copy() | _as_dict(other) if isinstance(other, Mapping) else NotImplemented
 
     def __ror__(self, other: Mapping[Any, Any]) -> dict[Any, Any]:
-        return dict(other) | self.copy() if isinstance(other, Mapping) else NotImplemented
+        return _as_dict(other) | self.copy() if isinstance(other, Mapping) else NotImplemented
 
     def __ior__(self, other: Any) -> Self:  # type: ignore[misc]
         self.update(other)
@@ -311,6 +311,11 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
 
     def _put(self, place: bytes, entry: Entry) -> None:
         self._rows.put(self._prefix(self._head()) + place, encode(entry))
+
+
+def _as_dict(other: Any) -> Any:
+    """Any other mapping stays as it is, since it may decide the class of a result, as a `defaultdict` does."""
+    return other.copy() if isinstance(other, Map) else other
 
 
 def _is_member(key: Any) -> bool:
