@@ -68,8 +68,15 @@ def write(run: Execution, operation: operations.Write) -> Written:
         at = index * _BLOCK - offset
         block = old[:start].ljust(start, b"\0") + data[at + start : at + stop] + old[stop:]
         tree = trees.write(run.tx, tree, index, block)
-    after = inodes.save(run.tx, _rewritten(run, inode, tree, max(inode.size, end)))
-    return Written(inodes.change(inode, after), offset)
+    after = _rewritten(run, inode, tree, max(inode.size, end))
+    if operation.time is not None:
+        after = replace(after, mtime=min(after.mtime, _mtime_after(inode, operation.time)))
+    return Written(inodes.change(inode, inodes.save(run.tx, after)), offset)
+
+
+def _mtime_after(inode: Inode, time: int) -> int:
+    """Programs tell versions apart by the mtime, so it grows, unless somebody has set it to the future."""
+    return inode.mtime + 1 if time <= inode.mtime <= inode.ctime else time
 
 
 def punch_hole(run: Execution, operation: operations.PunchHole) -> Change:

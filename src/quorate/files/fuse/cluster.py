@@ -10,6 +10,7 @@ from typing import Final
 from quorate.errors import PermissionDenied, RequestFailed
 from quorate.files.calling import Calls, Steps
 from quorate.files.client import AsyncFiles, R, refusal
+from quorate.files.fuse.clock import Clock
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.operations import Operation
 
@@ -26,10 +27,12 @@ class Cluster(Calls):
 
     def __init__(self, files: AsyncFiles) -> None:
         super().__init__(files)
+        self.clock: Final = Clock()
         self._is_silent = False
 
     async def run_at_once(self, operation: Operation[R], caller: Caller, after: Steps = (), lease: int = 0) -> R:
         timer = asyncio.get_running_loop().call_later(SILENCE_SECONDS, self._note_silence)
+        asked_at = self.clock.uptime()
         try:
             result = await super().run_at_once(operation, caller, after, lease)
         except RequestFailed as error:
@@ -37,6 +40,7 @@ class Cluster(Calls):
             raise refusal(errno.EACCES if isinstance(error, PermissionDenied) else errno.EIO) from error
         finally:
             timer.cancel()
+        self.clock.learn(operation, result, asked_at)
         if self._is_silent:
             self._is_silent = False
             log.warning("cluster-answers-again")

@@ -25,6 +25,8 @@ class Batch:
     pieces: list[tuple[int, bytearray]] = field(default_factory=list)
     """The offset and the data of each."""
     size: int = 0
+    time: int | None = None
+    """Of the last write."""
 
     def add(self, offset: int, data: bytes) -> None:
         """Add a write. One that continues the last becomes a part of it."""
@@ -47,12 +49,13 @@ class Gathered:
         """Whether it is time to send."""
         return len(self._batches) > 1 or any(batch.size >= self._batch_bytes for batch in self._batches)
 
-    def add(self, author: Author, offset: int, data: bytes) -> bool:
+    def add(self, author: Author, offset: int, data: bytes, time: int | None = None) -> bool:
         """Add a write after all others. Returns whether it begins a new piece."""
         if not self._has_room(author, len(data)):
             self._batches.append(Batch(author))
         batch, before = self._batches[-1], len(self._batches[-1].pieces)
         batch.add(offset, data)
+        batch.time = time
         return len(batch.pieces) > before
 
     def take(self) -> list[Batch]:

@@ -35,6 +35,7 @@ class Lease:
     """Lasts *seconds* after each renewal. Until `begin` there is none, and the mount can only read."""
 
     def __init__(self, cluster: Cluster, seconds: int) -> None:
+        self.clock: Final = cluster.clock
         self._cluster = cluster
         self._seconds = seconds
         self._has_begun = False

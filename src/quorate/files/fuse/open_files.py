@@ -61,6 +61,8 @@ class Handle:
     number: int
     file: OpenFile
     may_write: bool
+    may_store: bool = False
+    """Whether a mapping of it can change the file."""
     failure: int = 0
     """The errno of a gathered write to the file that failed, until `fsync` has told it."""
     fails_next_write: bool = False
@@ -98,11 +100,11 @@ class OpenFiles:
         if len(self._handles) >= HANDLES_MAX:
             raise refusal(errno.ENFILE)
 
-    def add(self, inode: int, *, may_write: bool) -> Handle:
+    def add(self, inode: int, *, may_write: bool, may_store: bool = False) -> Handle:
         """A new handle."""
         if inode not in self._files:
             self._files[inode] = OpenFile(inode, Gathered(self._batch_bytes), Cache(self._extents))
-        handle = Handle(next(self._numbers), self._files[inode], may_write)
+        handle = Handle(next(self._numbers), self._files[inode], may_write, may_store)
         self._handles[handle.number] = handle
         handle.file.handles.add(handle)
         return handle
@@ -133,6 +135,10 @@ class OpenFiles:
         self._removing.add(task := asyncio.create_task(remove()))
         task.add_done_callback(self._removing.discard)
 
+    def may_have_stores(self, inode: int) -> bool:
+        """Whether the kernel may have pages of a file that a mapping has changed."""
+        return inode in self._files and any(handle.may_store for handle in self._files[inode].handles)
+
     def note_owner(self, now: Attributes) -> None:
         """A file has a new owner."""
         if (file := self._files.get(now.inode)) is not None:
@@ -154,7 +160,7 @@ class OpenFiles:
 
     async def write(self, file: OpenFile, author: Author, offset: int, data: bytes) -> None:
         """Gather a write. It waits for the cluster only if enough has been gathered."""
-        self.unwritten_pieces += file.gathered.add(author, offset, data)
+        self.unwritten_pieces += file.gathered.add(author, offset, data, self._lease.clock.now())
         self.unwritten[file.inode] = self.unwritten.get(file.inode, 0) + len(data)
         if file.gathered.is_full or sum(self.unwritten.values()) > GATHERED_BYTES_MAX:
             await self.flush(file.inode)
@@ -188,7 +194,7 @@ class OpenFiles:
                 file.cache.doubt()
 
     async def _send(self, file: OpenFile, batch: Batch) -> None:
-        *first, last = (Write(file.inode, offset, bytes(data), Opened.YES) for offset, data in batch.pieces)
+        *first, last = (Write(file.inode, offset, bytes(data), Opened.YES, batch.time) for offset, data in batch.pieces)
         try:
             await self._lease.change(last, batch.author, first)
         except OSError as error:

@@ -169,8 +169,8 @@ def attributes(file: Attributes, cache_seconds: int = CACHE_SECONDS) -> bytes:
 
 def misleading_attributes(file: Attributes) -> bytes:
     """The same with a wrong mtime, which the kernel may not keep. So no program sees it, but the kernel finds a change,
-    now or when it asks again, and drops the file's cached contents."""
-    return attributes(replace(file, mtime=file.mtime ^ 1), cache_seconds=0)
+    now or when it asks again, and drops the file's cached contents. It is an earlier one, which no write can bring."""
+    return attributes(replace(file, mtime=file.mtime - 1), cache_seconds=0)
 
 
 def opened(handle: int, flags: int = 0) -> bytes:

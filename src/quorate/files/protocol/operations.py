@@ -288,6 +288,9 @@ class Write(Operation[results.Written], frozen=True):
     """None appends."""
     data: Annotated[bytes, Meta(max_length=limits.TRANSFER_BYTES_MAX)]
     opened: Opened = Opened.NO
+    time: Time | None = None
+    """When a program made the write, if the client has held it back. The mtime becomes that instead of the agreed time,
+    but not a later one than that, and it does not go back behind another write."""
 
 
 class PunchHole(Operation[results.Change], frozen=True):
