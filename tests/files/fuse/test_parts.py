@@ -511,3 +511,65 @@ def test_the_padding_of_a_mapped_page_does_not_replace_an_append(run, steps, exp
         assert kernel.result == expected
 
     run(scenario())
+
+
+@pytest.mark.parametrize(("is_flock", "last", "outcome"), [(1, 2**63 - 1, 0), (0, 2**63 - 1, 0), (0, 9, errno.EAGAIN)])
+def test_a_lock_on_a_whole_file_outwaits_the_release_at_another_mount(run, is_flock, last, outcome):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel, other = Kernel(client, volume), client.machine.run(op.BeginLease()).number
+        held = op.LockRange(1, op.LockKind.EXCLUSIVE, is_flock=bool(is_flock))
+        client.machine.run(op.SetLock(kernel.inode, held), lease=other)
+        body = struct.pack("=QQQQIII", kernel.handle, 1, 0, last, op.LockKind.EXCLUSIVE, 0, is_flock)
+        assert await kernel.ask(1, wire.Opcode.SETLK, kernel.inode, body) == errno.EAGAIN
+
+        before, reply = client.calls, kernel.ask(1, wire.Opcode.SETLK, kernel.inode, body)
+        while client.calls == before:
+            await asyncio.sleep(0)
+        client.machine.run(op.EndLease(), lease=other)
+        assert await reply == outcome
+
+    run(scenario())
+
+
+def test_a_listing_leaves_out_newer_names_until_it_is_rewound(run):
+    async def names_after(kernel, handle, cookie):
+        assert await kernel.ask(1, wire.Opcode.READDIR, wire.ROOT_NODE, struct.pack("=QQI", handle, cookie, 4096)) == 0
+        return [name.rstrip(b"\0") for (name,) in struct.iter_unpack("=24x8s", kernel.result)]
+
+    async def open_directory(kernel):
+        assert await kernel.ask(1, wire.Opcode.OPENDIR, wire.ROOT_NODE, bytes(8)) == 0
+        return struct.unpack_from("=Q", kernel.result)[0]
+
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        one, other = await open_directory(kernel), await open_directory(kernel)
+        assert await names_after(kernel, one, 0) == [b".", b"..", b"file"]
+        client.machine.run(op.Rename(op.ROOT, b"file", op.ROOT, b"new"))
+        assert await names_after(kernel, other, 0) == [b".", b"..", b"new"]
+        assert await names_after(kernel, one, 3) == []
+        assert await names_after(kernel, one, 0) == [b".", b"..", b"new"]
+        for handle in (one, other):
+            assert await kernel.ask(1, wire.Opcode.RELEASEDIR, wire.ROOT_NODE, struct.pack("=Q16x", handle)) == 0
+        assert not volume.open_files.listing_ends
+
+    run(scenario())
+
+
+@pytest.mark.parametrize(
+    ("flags", "if_missing", "if_present"),
+    [(0, 0, 0), (1, 0, errno.EEXIST), (2, errno.ENODATA, 0), (3, errno.ENODATA, errno.EEXIST)],
+)
+def test_the_flags_of_setxattr_are_those_of_linux(run, flags, if_missing, if_present):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        client.machine.run(op.SetXattr(kernel.inode, b"user.present", b"old"))
+        for name, outcome in ((b"user.missing", if_missing), (b"user.present", if_present)):
+            before = client.machine.run(op.GetAttributes(kernel.inode))
+            body = struct.pack("=II", 3, flags) + name + b"\0new"
+            assert await kernel.ask(1, wire.Opcode.SETXATTR, kernel.inode, body) == outcome
+            assert (client.machine.run(op.GetAttributes(kernel.inode)) == before) == bool(outcome)
+
+    run(scenario())

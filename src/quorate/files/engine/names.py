@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from itertools import islice
+from itertools import islice, takewhile
 from stat import S_IFBLK, S_IFCHR, S_IFDIR, S_IFIFO, S_IFLNK, S_IFREG, S_IFSOCK, S_ISGID, S_ISLNK, S_ISREG, S_IXGRP
 
 from msgspec.structs import replace
@@ -29,11 +29,14 @@ def read_directory(run: Execution, operation: operations.ReadDirectory) -> Listi
     need(directory.is_directory, Errno.ENOTDIR)
     need_rights(run.caller, directory, READ, operation.opened)
     need(directory.links, Errno.ENOENT)
-    following = directories.entries_after(run.tx, directory, operation.after)
+    last = directory.last_cookie if operation.until is None else operation.until
+    following = takewhile(
+        lambda entry: entry.cookie <= last, directories.entries_after(run.tx, directory, operation.after)
+    )
     entries = list(islice(following, min(operation.count, limits.ENTRIES_MAX)))
     if operation.with_attributes and permissions.rights(run.caller, directory) & EXECUTE:
         entries = [replace(entry, file=INODES.get(run.tx, entry.inode).attributes) for entry in entries]
-    return Listing(directory.attributes, entries, is_complete=next(following, None) is None)
+    return Listing(directory.attributes, entries, is_complete=next(following, None) is None, last_cookie=last)
 
 
 def read_link(run: Execution, operation: operations.ReadLink) -> Data:

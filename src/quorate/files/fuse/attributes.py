@@ -18,8 +18,8 @@ _BEFORE_A_READ: Final = 1
 _SETATTR: Final = Struct("=I12xQ8xqq8xII4xI4xII")
 _SETXATTR: Final = Struct("=4xI")
 _GETXATTR: Final = Struct("=I4x")
-_MUST_EXIST: Final = {1: False, 2: True}
-"""For XATTR_CREATE and XATTR_REPLACE."""
+_MUST_EXIST: Final = {2: True, 1: False}
+"""For XATTR_REPLACE and XATTR_CREATE. With both flags, one of the two steps fails, and so the call."""
 _NAMESPACES: Final = (b"user.", b"trusted.")
 
 
@@ -115,7 +115,9 @@ def _fitted(job: Job, value: bytes) -> bytes:
 async def set_xattr(job: Job) -> bytes:
     [flags] = _SETXATTR.unpack_from(job.request.body)
     name, _, value = job.request.body[_SETXATTR.size :].partition(b"\0")
-    await job.change(op.SetXattr(job.inode, name, value, _MUST_EXIST.get(flags)))
+    conditions: list[bool | None] = [must_exist for flag, must_exist in _MUST_EXIST.items() if flags & flag]
+    *first, last = (op.SetXattr(job.inode, name, value, must_exist) for must_exist in conditions or [None])
+    await job.lease.change(last, job.author, first)
     return b""
 
 

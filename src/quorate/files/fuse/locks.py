@@ -15,6 +15,7 @@ from typing import Final
 from quorate.files.client import refusal
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
+from quorate.files.protocol.limits import FILE_BYTES_MAX
 from quorate.files.protocol.operations import GetLock, LockKind, LockRange
 
 WAITERS_MAX: Final = 4096
@@ -24,6 +25,7 @@ _LOCK_OUT: Final = Struct("=QQII")
 _IS_FLOCK: Final = 1
 _FIRST_PAUSE_SECONDS: Final = 0.005
 _LONGEST_PAUSE_SECONDS: Final = 0.2
+_CLOSING_PAUSES_SECONDS: Final = (0.0, 0.02, 0.08)
 
 
 async def get_lock(job: Job) -> bytes:
@@ -36,6 +38,25 @@ async def get_lock(job: Job) -> bytes:
 
 
 async def set_lock(job: Job) -> bytes:
+    """The kernel tells a mount that a `flock` or an open file's lock has ended only after `close` has returned. So a
+    lock on a whole file is not refused at once. One on a range is: databases are refused those all the time."""
+    wanted = _decode(job)[1]
+    try:
+        return await _set_at_once(job)
+    except BlockingIOError:
+        if (wanted.first, wanted.last) != (0, FILE_BYTES_MAX):
+            raise
+    for pause in _CLOSING_PAUSES_SECONDS:
+        await asyncio.sleep(pause)
+        held = (await job.ask(GetLock(job.inode, wanted))).lock
+        if held is None:
+            return await _set_at_once(job)
+        if held.lease == job.lease.number:  # this mount hears of a `close` before any later request
+            break
+    raise refusal(errno.EAGAIN)
+
+
+async def _set_at_once(job: Job) -> bytes:
     handle, lock = _decode(job)
     if lock.kind is LockKind.UNLOCK:
         async with job.open_files.turn(job.inode):
@@ -48,13 +69,13 @@ async def set_lock(job: Job) -> bytes:
 
 async def wait_for_lock(job: Job) -> bytes:
     if _decode(job)[1].kind is LockKind.UNLOCK:
-        return await set_lock(job)
+        return await _set_at_once(job)
     if job.open_files.waiters >= WAITERS_MAX:
         raise refusal(errno.ENOLCK)
     job.open_files.waiters += 1
     try:
         with suppress(BlockingIOError):
-            return await set_lock(job)
+            return await _set_at_once(job)
         return await _take_when_free(job)
     finally:
         job.open_files.waiters -= 1

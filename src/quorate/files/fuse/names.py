@@ -17,8 +17,9 @@ from quorate.files.protocol import operations as op
 _MKNOD: Final = Struct("=II8x")
 _MKDIR: Final = Struct("=I4x")
 _NODE: Final = Struct("=Q")
+_HANDLE: Final = Struct("=Q")
 _RENAME2: Final = Struct("=QI4x")
-_READDIR: Final = Struct("=8xQI")
+_READDIR: Final = Struct("=QQI")
 
 
 async def lookup(job: Job) -> bytes:
@@ -37,19 +38,27 @@ async def lookup(job: Job) -> bytes:
 
 
 async def open_directory(job: Job) -> bytes:
-    """A listing needs no state here: the kernel's offset is the cookie."""
-    return wire.opened(0)
+    return wire.opened(job.open_files.new_number())
+
+
+async def release_directory(job: Job) -> bytes:
+    job.open_files.listing_ends.pop(_HANDLE.unpack_from(job.request.body)[0], None)
+    return b""
 
 
 async def do_nothing(job: Job) -> bytes:
-    """For closing and syncing a directory. Its changes were committed when they were answered."""
+    """For syncing a directory. Its changes were committed when they were answered."""
     return b""
 
 
 async def read_directory(job: Job) -> bytes:
-    cookie, room = _READDIR.unpack_from(job.request.body)
-    query = op.ReadDirectory(job.inode, cookie, room // wire.ENTRY_BYTES_MIN, opened=op.Opened.YES)
-    return wire.listing((await job.ask(query)).entries, room)
+    """The kernel's offset is the cookie. Newer names are left out, or a program that renames each would never end."""
+    handle, cookie, room = _READDIR.unpack_from(job.request.body)
+    ends = job.open_files.listing_ends
+    count, until = room // wire.ENTRY_BYTES_MIN, ends.get(handle) if cookie else None
+    listing = await job.ask(op.ReadDirectory(job.inode, cookie, count, opened=op.Opened.YES, until=until))
+    ends[handle] = listing.last_cookie
+    return wire.listing(listing.entries, room)
 
 
 async def read_link(job: Job) -> bytes:

@@ -85,6 +85,8 @@ class OpenFiles:
         self.untold: Final[dict[int, int]] = {}
         """By inode, the oldest first: the errno of a failed write that no `write` or `fsync` has told. It outlasts the
         handles, so that `sync FILE` finds what a shell's `>` has ignored."""
+        self.listing_ends: Final[dict[int, int]] = {}
+        """By the handle of a directory: its last cookie when the listing began."""
         self.second_tries: Final = SecondTries()
         self._removing: set[asyncio.Task[None]] = set()
         self.waiters = 0
@@ -100,11 +102,15 @@ class OpenFiles:
         if len(self._handles) >= HANDLES_MAX:
             raise refusal(errno.ENFILE)
 
+    def new_number(self) -> int:
+        """For a handle of a file or a directory."""
+        return next(self._numbers)
+
     def add(self, inode: int, *, may_write: bool, may_store: bool = False) -> Handle:
         """A new handle."""
         if inode not in self._files:
             self._files[inode] = OpenFile(inode, Gathered(self._batch_bytes), Cache(self._extents))
-        handle = Handle(next(self._numbers), self._files[inode], may_write, may_store)
+        handle = Handle(self.new_number(), self._files[inode], may_write, may_store)
         self._handles[handle.number] = handle
         handle.file.handles.add(handle)
         return handle

@@ -25,7 +25,7 @@ HANDLERS: Final[dict[int, Callable[[Job], Awaitable[bytes]]]] = {
     Opcode.OPENDIR: names.open_directory,
     Opcode.READDIR: names.read_directory,
     Opcode.FSYNCDIR: names.do_nothing,
-    Opcode.RELEASEDIR: names.do_nothing,
+    Opcode.RELEASEDIR: names.release_directory,
     Opcode.READLINK: names.read_link,
     Opcode.MKDIR: names.make_directory,
     Opcode.SYMLINK: names.make_symlink,
@@ -57,7 +57,7 @@ HANDLERS: Final[dict[int, Callable[[Job], Awaitable[bytes]]]] = {
 
 JOBS_MAX: Final = 1024
 """Further requests get ENOMEM. Leaving them unread would also leave the interrupts unread."""
-_CLOSING: Final = (Opcode.FLUSH, Opcode.RELEASE)
+_CLOSING: Final = (Opcode.FLUSH, Opcode.RELEASE, Opcode.RELEASEDIR)
 """The kernel never repeats these, so they have room of their own."""
 _CLOSING_JOBS_MAX: Final = 65_536
 _REQUESTS_A_TURN: Final = 64

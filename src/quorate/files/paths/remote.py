@@ -168,11 +168,11 @@ class Remote:
             return self._child(name, _find(self.connection, self.existing.inode, name))
 
     def children(self) -> Iterator[Self]:
-        """In the order in which they were made. A name that stays meanwhile comes exactly once."""
-        cookie, is_complete = 0, False
+        """In the order in which they were made. A name that stays meanwhile comes exactly once, a new one never."""
+        cookie, last, is_complete = 0, None, False
         while not is_complete:
             with about(self.path):
-                part = op.ReadDirectory(self.existing.inode, cookie, _ENTRIES_A_CALL, with_attributes=True)
+                part = op.ReadDirectory(self.existing.inode, cookie, _ENTRIES_A_CALL, with_attributes=True, until=last)
                 listing = self.connection.run(part)
             for entry in listing.entries:
                 cookie = entry.cookie
@@ -180,7 +180,7 @@ class Remote:
                     if entry.file is None:
                         raise self.error(errno.EACCES)
                     yield self._child(entry.name, entry.file)
-            is_complete = listing.is_complete
+            last, is_complete = listing.last_cookie, listing.is_complete
 
     def blocks(self, start: int = 0, end: int | None = None) -> Iterator[bytes]:
         """A range of the contents. ESTALE says that the file was removed or replaced since it was found."""

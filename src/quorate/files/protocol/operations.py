@@ -164,6 +164,8 @@ class ReadDirectory(Query[results.Listing], frozen=True):
     with_attributes: bool = False
     """They are left out all the same if the caller may not search the directory."""
     opened: Opened = Opened.NO
+    until: Number | None = None
+    """The `last_cookie` of a listing's first part. It leaves out newer names, so that the listing ends."""
 
 
 class ReadLink(Query[results.Data], frozen=True):

@@ -120,6 +120,8 @@ class Listing(Result, frozen=True):
     directory: Attributes
     entries: list[Entry]
     is_complete: bool
+    last_cookie: int
+    """No entry of this listing has a higher one."""
 
 
 class Names(Result, frozen=True):
