@@ -642,3 +642,41 @@ def test_a_pipe_is_refused_as_what_it_is():
     reading, writing = os.pipe()
     with open(reading), open(writing, "w"), pytest.raises(OSError, match="Pipes are not copied"):
         Local.locate(b"/dev/fd/%d" % reading)
+
+
+@pytest.mark.parametrize("name", ["/dev/fd/{}", "/proc/self/fd/{}", "link"])
+def test_the_file_behind_a_descriptor_is_not_replaced(fs, files, tmp_path, name):
+    fs.pipe("/body", b"body")
+    with (tmp_path / "out").open("ab", buffering=0) as out:
+        (tmp_path / "link").symlink_to(f"/dev/fd/{out.fileno()}")
+        assert "descriptor" in files("get", "/body", name.format(out.fileno()), code=2).stderr
+        fs.get_file("/body", name.format(out.fileno()))
+        out.write(b" and after")
+    assert (tmp_path / "out").read_bytes() == b"body and after"
+
+
+@pytest.mark.parametrize("key", ["a?", "a*", "a[1]"])
+def test_the_key_of_a_mapper_is_no_pattern(fs, key):
+    mapper = pickle.loads(pickle.dumps(fs.get_mapper("/m")))  # noqa: S301
+    mapper["a1"] = b"kept"
+    for use in (mapper.__delitem__, mapper.__getitem__, lambda key: mapper.getitems([key])):
+        with pytest.raises(KeyError):
+            use(key)
+    with pytest.raises(FileNotFoundError):
+        mapper.delitems([key])
+    assert (mapper.get(key), mapper.pop(key, 0), key in mapper) == (None, 0, False)
+    assert mapper.getitems([key, "a1"], on_error="omit") == {"a1": b"kept"}
+    assert isinstance(mapper.getitems([key], on_error="return")[key], KeyError)
+    fs.get_mapper("/[m]").clear()
+    mapper[key] = b"own"
+    assert mapper.pop(key) == b"own"
+    assert dict(mapper) == {"a1": b"kept"}
+
+
+def test_a_listing_leaves_out_newer_names(fs, monkeypatch):
+    monkeypatch.setattr("quorate.files.paths.remote._ENTRIES_A_CALL", 3)
+    fs.pipe({"/a": b"", "/b": b""})
+    children = fs._locate("/").children()
+    first = next(children)
+    fs.pipe("/new", b"")
+    assert [one.name for one in (first, *children)] == [b"a", b"b"]

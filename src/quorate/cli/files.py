@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import os
-import signal
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -26,11 +25,12 @@ from quorate.cli.main import Failure
 from quorate.cli.options import Seconds, wait_option
 from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.signals import signals_as_ctrl_c
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal
 from quorate.files.paths.connection import CALL_SECONDS, Connection
 from quorate.files.paths.copying import NO_ROOM, Copy, plan
-from quorate.files.paths.local import Local
+from quorate.files.paths.local import Local, names_descriptor
 from quorate.files.paths.places import Place
 from quorate.files.paths.remote import Remote, Volume
 from quorate.files.protocol.operations import DEFAULT_VOLUME
@@ -88,7 +88,7 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
     def connected(client_dir: Path, volume: str, timeout: float, patience: float, **arguments: Any) -> None:
         load_client(client_dir, ask_passphrase)
         try:
-            with _signals_as_ctrl_c(), Connection(client_dir, patience, timeout) as connection:
+            with signals_as_ctrl_c(), Connection(client_dir, patience, timeout) as connection:
                 command(Volume(connection, os.fsencode(volume)), **arguments)
         except OSError as error:
             if error.filename is None:  # it is about the output
@@ -96,19 +96,6 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
             raise ConfigurationError(_explained(error)) from None
 
     return connected
-
-
-@contextmanager
-def _signals_as_ctrl_c() -> Iterator[None]:
-    """So that unfinished files are removed. Under `nohup`, SIGHUP stays ignored."""
-    is_under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
-    numbers = [signal.SIGTERM] if is_under_nohup else [signal.SIGTERM, signal.SIGHUP]
-    before = {number: signal.signal(number, signal.default_int_handler) for number in numbers}
-    try:
-        yield
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
 
 
 @files.command()
@@ -154,6 +141,8 @@ def get(volume: Volume, remote: tuple[bytes, ...], local: bytes, as_json: bool) 
     target = Local.locate(local)
     if target.file is None and os.path.islink(local.rstrip(b"/")):
         raise refusal(errno.EEXIST, local, _DANGLING)
+    if names_descriptor(local) and not os.path.isdir(local):
+        raise refusal(errno.EINVAL, local, "A copy cannot replace an open descriptor: name a file, or use a mount")
     _copy([volume.locate(path) for path in remote], target, as_json)
 
 

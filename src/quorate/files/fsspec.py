@@ -21,7 +21,7 @@ from quorate.client.timeouts import checked
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal
 from quorate.files.paths.connection import CALL_SECONDS, Connection
-from quorate.files.paths.local import Local, Stat
+from quorate.files.paths.local import Local, Stat, names_descriptor
 from quorate.files.paths.remote import Remote, Volume, umask
 from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, NOW, SetAttributes
 
@@ -33,6 +33,7 @@ try:
     from fsspec.utils import other_paths
 
     from quorate.files.fsspec_files import Compressed, Reader, Writer
+    from quorate.files.fsspec_mapper import Mapper
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError('quorate:// needs fsspec: pip install "quorate[fsspec]"', name=error.name) from error
 
@@ -186,6 +187,12 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
         if not found:
             raise FileNotFoundError(path)
         return sorted(found)
+
+    def get_mapper(
+        self, root: str = "", check: bool = False, create: bool = False, missing_exceptions: Any = None
+    ) -> Mapper:
+        """Its keys are never patterns."""
+        return Mapper(root, self, check, create, missing_exceptions)
 
     def _is_pattern(self, path: str) -> bool:
         return has_magic(path) and not self.lexists(path)
@@ -366,7 +373,7 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
 
     def get_file(self, rpath: Path, lpath: Any = None, callback: Any = DEFAULT_CALLBACK, **kwargs: Any) -> None:
         """The local file is replaced only by a complete one. fsspec's own would empty it first."""
-        if not isinstance(lpath, str | os.PathLike) or (os.path.exists(lpath) and not os.path.isfile(lpath)):
+        if not isinstance(lpath, str | os.PathLike) or not _is_replaceable(os.fsencode(lpath)):
             super().get_file(rpath, lpath, callback, **kwargs)
         elif (source := self._locate(rpath)).is_directory:
             os.makedirs(lpath, exist_ok=True)
@@ -411,6 +418,10 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
         with Writer(self, target, "wb", target.overwrite(is_exclusive=False), {}) as file:
             for block in source.blocks():
                 file.write(block)
+
+
+def _is_replaceable(path: bytes) -> bool:
+    return not os.path.exists(path) or (os.path.isfile(path) and not names_descriptor(path))
 
 
 def _told(blocks: Iterator[bytes], callback: Any) -> Iterator[bytes]:

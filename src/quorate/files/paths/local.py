@@ -21,6 +21,7 @@ from quorate.files.paths.places import Status, copied_mode
 from quorate.files.paths.streams import draft_name, is_hole
 
 _BLOCK_BYTES: Final = 1 << 20
+_LINKS_MAX: Final = 40
 _TO_SEARCH: Final = getattr(os, "O_PATH", os.O_RDONLY)
 
 
@@ -151,6 +152,18 @@ class Local:
             with suppress(OSError):
                 os.unlink(name, dir_fd=self._at)
             raise
+
+
+def names_descriptor(path: bytes) -> bool:
+    """Whether a path is like /dev/stdout. Whoever has that file open would not notice if another took its place."""
+    for _ in range(_LINKS_MAX):
+        if not os.path.islink(path):
+            break
+        parent = os.path.realpath(os.path.dirname(path))
+        if parent.startswith(b"/proc/") and parent.endswith(b"/fd"):
+            return True
+        path = os.path.join(parent, os.readlink(path))
+    return False
 
 
 def _opened(path: bytes) -> _Directory:
