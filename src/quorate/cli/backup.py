@@ -30,6 +30,7 @@ from quorate.cli.init import addresses_of, describe_group
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
+from quorate.cli.signals import signals_as_ctrl_c
 from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
 from quorate.errors import BackupRefused, ConfigurationError
@@ -96,7 +97,7 @@ def backup(
     refuse_existing(file, may_replace)
     directory = directories[0]
     is_offline = len(directories) > 1 or is_replicas_folder(directory)
-    with put_in_place(file, may_replace) as out, _steps(not as_json) as tell:
+    with signals_as_ctrl_c(), put_in_place(file, may_replace) as out, _steps(not as_json) as tell:
         if is_offline:
             result = back_up_folders(directories, out, tell, ask_passphrase)
             directory = result.folder or directory
@@ -231,7 +232,7 @@ def restore(
         )
     if exists and keys is None and wanted is None:
         keys = directory
-    with open_backup(file) as reader, _bar("restoring", reader.size, not as_json) as tell:
+    with signals_as_ctrl_c(), open_backup(file) as reader, _bar("restoring", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)
         restorer = Restorer(reader, anchor, tell, ask_passphrase, Choices(certified, skip, adopt))
         restorer.on_batch = lambda number: tell(reader.size, f"executing batch {number:,}")
