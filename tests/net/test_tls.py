@@ -393,7 +393,7 @@ def show_authority(party: Party, authority: Authority) -> None:
 @pytest.mark.parametrize(
     ("spoil", "message"),
     [
-        (issue_expired, "tls.pem: the certificate has expired; `quorate init DIR --renew-certificates`"),
+        (issue_expired, "tls.pem: the certificate has expired, or an intermediate one, or that in authority.pem; `quo"),
         (issue_foreign, r"tls.pem: the certificate is signed by none of .*authority.pem; `quorate init DIR --renew"),
         (issue_for_another, r"tls.pem does not hold a certificate and its private key, readable for this member"),
         (remove_certificate, "tls.pem does not exist, and the cluster's transport is tls; `quorate init DIR --renew"),

@@ -177,7 +177,7 @@ def certificates(replicas: Sequence[Replica]) -> Iterator[str]:
     for replica in replicas:
         days = replica["certificate_days"]
         if days is not None and days < EXPIRY_DAYS:
-            yield f"the certificate of replica {replica['id']} ends in {days} days: {RENEW}"
+            yield f"the certificate of replica {replica['id']} ends in {days} days, or one that has signed it: {RENEW}"
 
 
 def _versions(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:

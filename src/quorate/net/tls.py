@@ -23,6 +23,7 @@ from quorate.auth.keyfile import refuse_open_file
 from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
+from quorate.net.chains import end_of_chain
 from quorate.net.handshake import MAGIC, TLS_HANDSHAKE, HandshakeRefused, Refusal, Role, refusal_bytes
 
 CHANNEL: Final = "quorate_channel"
@@ -49,7 +50,7 @@ class _Loaded(NamedTuple):
     digest: bytes
     """The digest of the member's own certificate."""
     expires: int
-    """When the member's own certificate ends, in seconds since 1970."""
+    """When the member's own certificate ends, or one that has signed it, in seconds since 1970."""
 
 
 class Credentials:
@@ -70,7 +71,7 @@ class Credentials:
 
     @property
     def expires(self) -> int:
-        """When the certificate in use ends, in seconds since 1970."""
+        """When the certificate in use ends, or one that has signed it, in seconds since 1970."""
         return self._loaded.expires
 
     def secure(self, protocol: asyncio.Protocol, role: Role) -> asyncio.Protocol:
@@ -138,7 +139,7 @@ class Credentials:
         except ssl.SSLError as error:
             raise ConfigurationError(f"{self._certificate} is of no use for TLS ({_reason(error)}); {_RENEW}") from None
         shown = dialer.getpeercert() or {}  # to the dialer, the listener showed the same certificate
-        return _digest(dialer), int(ssl.cert_time_to_seconds(str(shown["notAfter"])))
+        return _digest(dialer), end_of_chain(shown, (self._certificate, self._authority))
 
 
 def credentials_of(folder: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> Credentials | None:
@@ -389,7 +390,7 @@ _FOREIGN: Final = frozenset({2, 18, 19, 20, 21})
 
 def _fault_of(error: ssl.SSLCertVerificationError, authorities: str) -> str:
     if error.verify_code == _EXPIRED:
-        return "the certificate has expired"
+        return f"the certificate has expired, or an intermediate one, or that in {AUTHORITY_FILE}"
     if error.verify_code == _NOT_YET:
         return "the certificate is not valid yet: compare the clocks"
     if error.verify_code in _FOREIGN:
