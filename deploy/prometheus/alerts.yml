@@ -92,6 +92,12 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The disk of replica {{ $labels.replica }} is slow, or hangs"}
 
+      - alert: QuorateClockWrong
+        expr: abs(quorate_clock_timestamp_seconds - timestamp(quorate_clock_timestamp_seconds)) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The clock of replica {{ $labels.replica }} differs from that of Prometheus"}
+
       - alert: QuorateCertificateEnds
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         labels: {severity: warning}

@@ -191,3 +191,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "warning", replica: "0", cluster_id: "a"}
             exp_annotations: {summary: "The certificate of replica 0 ends within two weeks"}
+
+  - name: a clock is a minute ahead
+    interval: 1m
+    input_series:
+      - {series: 'quorate_clock_timestamp_seconds{cluster_id="a",replica="0"}', values: 1+60x10}
+      - {series: 'quorate_clock_timestamp_seconds{cluster_id="a",replica="1"}', values: 60+60x10}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: QuorateClockWrong
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "1", cluster_id: "a"}
+            exp_annotations: {summary: "The clock of replica 1 differs from that of Prometheus"}

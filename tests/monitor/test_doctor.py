@@ -63,6 +63,7 @@ def test_a_healthy_cluster_leaves_only_its_backup_unknown(cluster_folder: Cluste
         ({"disk": disk(waiting_seconds=9.0)}, 1, ["replicas", "margin", "disks"], "replica 2 has not finished a write"),
         ({"disk": disk(sync_seconds=0.4)}, 3, ["disks"], "replica 2 takes 0.40 seconds"),
         ({"disk": disk(free_bytes=1 << 30)}, 3, ["disks"], "replica 2 has only 1,024 MB free"),
+        ({"disk": disk(free_bytes=4096)}, 1, ["margin", "disks"], "the disk of replica 2 is full"),
         ({"checkpoints": {"128": "cd" * 32}}, 1, ["states"], "the state of replica 2 differs"),
         ({"clock_ahead_us": 3_000_000}, 3, ["clocks"], "the clock of replica 2 is 3.0 seconds ahead"),
         ({"clock_ahead_us": -9_000_000}, 1, ["clocks"], "the clock of replica 2 is 9.0 seconds behind"),
@@ -78,6 +79,12 @@ def test_the_replica_and_its_fault_are_named(
 
     assert (found_code, set(found)) == (code, set(questions))
     assert words in found[questions[-1]]
+
+
+def test_nothing_is_affirmed_of_a_replica_that_does_not_answer(cluster_folder: ClusterFolder) -> None:
+    checks = examine(evidence_of(cluster_folder, [*answers_of(4)[:3], SILENT]))
+    unknown = {check.name for check in checks if check.answer == "unknown"}
+    assert unknown == {"lag", "disks", "clocks", "versions", "restore"}
 
 
 def test_a_dead_link_is_named(cluster_folder: ClusterFolder) -> None:

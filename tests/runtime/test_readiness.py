@@ -48,12 +48,13 @@ LEVEL, AHEAD = Heard(0, 1, 100 + LAG_MAX), Heard(0, 1, 249)
     ],
 )
 def test_who_is_ready(report: Report, heard: list[Heard], reason: str | None) -> None:
-    assert why_not_ready(report, None, heard, quorums_of(4)) == reason
+    assert why_not_ready(report, None, Disk(), heard, quorums_of(4)) == reason
 
 
 def test_a_replica_alone_needs_only_its_disk() -> None:
-    assert why_not_ready(Report(), None, [], quorums_of(1)) is None
-    assert why_not_ready(Report(), "/secret/place is full", [], quorums_of(1)) == "its disk cannot be written"
+    assert why_not_ready(Report(), None, Disk(), [], quorums_of(1)) is None
+    assert why_not_ready(Report(), "/secret/place is full", Disk(), [], quorums_of(1)) == "its disk cannot be written"
+    assert why_not_ready(Report(), None, Disk(waiting_seconds=9), [], quorums_of(1)) == "its disk hangs"
 
 
 def test_what_was_said_before_a_link_opened_is_forgotten() -> None:

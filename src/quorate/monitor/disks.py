@@ -9,6 +9,7 @@ from quorate.monitor.diagnosis import Replica
 from quorate.runtime.disk_probe import HANGS_SECONDS
 
 SLOW_SECONDS: Final = 0.25
+_FULL_BYTES: Final = 1 << 20
 _FREE_BYTES_MIN: Final = 100 << 20
 _FREE_BYTES_PLENTY: Final = 10 << 30
 _FREE_SHARE_MIN: Final = 0.05
@@ -34,11 +35,24 @@ def is_nearly_full(free: int, size: int) -> bool:
     return size > 0 and free < min(max(_FREE_BYTES_MIN, _FREE_SHARE_MIN * size), _FREE_BYTES_PLENTY, size / 2)
 
 
+def is_full(replica: Replica) -> bool:
+    """Whether its disk has no room. It may still vote, until it needs more than the files that it has."""
+    disk = replica["disk"]
+    return bool(disk and disk["size_bytes"]) and (disk["free_bytes"] or 0) < _FULL_BYTES
+
+
 def full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
-    """A note for each disk that is nearly full, and still takes writes."""
+    """A problem for each disk that is full, and has not refused a write yet."""
+    for replica in filter(is_full, replicas):
+        if not replica["storage_trouble"]:
+            yield f"the disk of replica {replica['id']} is full, so it will stop voting: make room"
+
+
+def nearly_full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
+    """A note for each disk that is nearly full."""
     for replica in replicas:
-        disk = replica["disk"]
-        if disk and not replica["storage_trouble"] and is_nearly_full(disk["free_bytes"] or 0, disk["size_bytes"] or 0):
+        disk = None if replica["storage_trouble"] or is_full(replica) else replica["disk"]
+        if disk and is_nearly_full(disk["free_bytes"] or 0, disk["size_bytes"] or 0):
             yield f"the disk of replica {replica['id']} has only {(disk['free_bytes'] or 0) >> 20:,} MB free: make room"
 
 

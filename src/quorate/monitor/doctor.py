@@ -81,6 +81,8 @@ class _Case:
         settings, service = evidence.configuration.settings, evidence.configuration.service
         self.terms = Terms(self.quorums, settings.view_change_timeout_ms, settings.clock_skew_ms, service)
         self.is_comparable = len(self.answering) >= min(2, len(self.replicas))
+        self.is_complete = len(self.answering) == len(self.replicas)
+        """Otherwise no question about every replica can be answered with yes."""
 
 
 def examine(evidence: Evidence) -> list[Check]:
@@ -161,7 +163,7 @@ def _lag(case: _Case) -> Trial:
         for replica in case.answering
         if replica["needs_state"]
     )
-    return Trial(case.is_comparable, _all("now", [*describe_lag(case.replicas), *fetching]))
+    return Trial(case.is_complete, _all("now", [*describe_lag(case.replicas), *fetching]))
 
 
 def _states(case: _Case) -> Trial:
@@ -187,11 +189,11 @@ def _disks(case: _Case) -> Trial:
         for replica in case.answering
         if any(what.startswith("STORAGE") for what in replica["incidents"] or ())
     )
-    findings = _all("now", [*refusing, *disks.hanging_disks(case.replicas)])
-    findings += _all("soon", [*disks.full_disks(case.replicas), *disks.slow_disks(case.replicas), *damaged])
+    findings = _all("now", [*refusing, *disks.hanging_disks(case.replicas), *disks.full_disks(case.replicas)])
+    findings += _all("soon", [*disks.nearly_full_disks(case.replicas), *disks.slow_disks(case.replicas), *damaged])
     if case.evidence.configuration.settings.durability == "memory":
         return Trial(False, [*findings, Finding("note", "nothing is on disk: the data ends when all replicas stop")])
-    return Trial(bool(case.answering) and all(replica["disk"] for replica in case.answering), findings)
+    return Trial(all(replica["disk"] for replica in case.replicas), findings)
 
 
 def _clocks(case: _Case) -> Trial:
@@ -200,7 +202,7 @@ def _clocks(case: _Case) -> Trial:
         Finding("now" if apart > skew else "soon" if apart > skew / 2 else "note", text)
         for apart, text in diagnosis.clocks(case.replicas)
     ]
-    return Trial(case.is_comparable, findings)
+    return Trial(case.is_complete, findings)
 
 
 def _sameness(case: _Case) -> Trial:
@@ -215,14 +217,14 @@ def _sameness(case: _Case) -> Trial:
         if len(groups := diagnosis.group_by_value(versions)) > 1:
             where = "; ".join(f"{version} at {name_replicas(group)}" for version, group in groups)
             findings.append(Finding("soon", f"the versions of {name} differ: {where}: finish the upgrade"))
-    return Trial(case.is_comparable, findings)
+    return Trial(case.is_complete, findings)
 
 
 def _certificates(case: _Case) -> Trial:
     if case.evidence.configuration.settings.transport != "tls":
         return Trial(True, [Finding("note", "there are none: links are authenticated, and not encrypted")])
     ending = [*diagnosis.certificates(case.replicas), *case.evidence.own_certificate]
-    return Trial(bool(case.answering), _all("soon", ending))
+    return Trial(case.is_complete, _all("soon", ending))
 
 
 def _refusals(case: _Case) -> Trial:

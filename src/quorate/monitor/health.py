@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple, cast
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format_in_use, stalled_seconds
-from quorate.monitor.disks import full_disks, hanging_disks, hangs
+from quorate.monitor.disks import full_disks, hanging_disks, hangs, is_full, nearly_full_disks
 from quorate.monitor.links import Pair, can_form_quorums, dead_links, describe_links, fully_linked, seen_by_others
 from quorate.runtime.readiness import LAG_MAX
 
@@ -75,8 +75,8 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     """The JSON document of `quorate status`, made of the replicas' answers.
 
     `faults_left` is how many more replicas may fail. It is below zero if too many are missing already. For example, -1
-    means that one more has to come back before the cluster answers. A replica that lags, and one end of a link that is
-    down, count as failed.
+    means that one more has to come back before the cluster answers. A replica that lags or has a full disk, and one end
+    of a link that is down, count as failed.
     """
     quorums = quorums_of(configuration.replica_count)
     replicas = [_replica(configuration, index, answer) for index, answer in enumerate(answers)]
@@ -91,8 +91,11 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     found = diagnose(replicas, told, terms)
     found.problems.extend(text for _, text in differing)
     dead = dead_links(replicas, _status_intervals(replicas, told, settings.status_interval_ms))
-    found.problems.extend([*describe_links(dead), *describe_lag(replicas), *hanging_disks(replicas)])
-    found.notes.extend([*seen_by_others(replicas, quorums.weak, settings.status_interval_ms), *full_disks(replicas)])
+    found.problems.extend(
+        [*describe_links(dead), *describe_lag(replicas), *hanging_disks(replicas), *full_disks(replicas)]
+    )
+    found.notes.extend(seen_by_others(replicas, quorums.weak, settings.status_interval_ms))
+    found.notes.extend(nearly_full_disks(replicas))
     silent = sum(1 for replica in replicas if replica["status"] in (LOST_VOTES, RECOVERING))
     return {
         "n": quorums.replica_count,
@@ -138,7 +141,8 @@ def describe_lag(replicas: Sequence[Mapping[str, Any]]) -> Iterator[str]:
 
 def _faults_left(voting: Sequence[Mapping[str, Any]], dead: Collection[Pair], quorums: Quorums) -> int:
     """How many may fail, whichever they are. It is below zero only if the cluster cannot go on as it is."""
-    spare = len(fully_linked([replica["id"] for replica in voting if not lags(replica)], dead)) - quorums.quorum
+    reliable = [replica["id"] for replica in voting if not lags(replica) and not is_full(replica)]
+    spare = len(fully_linked(reliable, dead)) - quorums.quorum
     everyone = [replica["id"] for replica in voting]
     if can_form_quorums(everyone, dead, quorums.quorum):
         return max(0, spare)

@@ -109,6 +109,7 @@ def _add_standing(families: Families, report: Report) -> None:
         families.gauge("status", "1 for its present status.", report["status"] == status, status=status)
     for name, (field, text) in _GAUGES.items():
         families.gauge(name, text, report[field])
+    families.gauge("clock_timestamp_seconds", "The time by its clock.", report["clock_us"] / 1e6)
     for name, (field, text) in _COUNTERS.items():
         families.counter(name, text, report[field])
 

@@ -22,6 +22,7 @@ from quorate.folder import ReplicaFolder
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.net.handshake import Refusal
 from quorate.net.links import Dialer
+from quorate.runtime.disk_probe import Disk
 from quorate.runtime.driver import Outlet
 from quorate.runtime.durability import Found
 from quorate.runtime.durable_service import KeptService
@@ -132,10 +133,10 @@ class Inspector:
             "class_version": _version_in_force(found.service, replica),
             "disk": lookout.disk._asdict(),
             "conditions": lookout.conditions,
-            **self._among_the_others(told),
+            **self._among_the_others(told, lookout.disk),
         }
 
-    def _among_the_others(self, told: Report) -> dict[str, object]:
+    def _among_the_others(self, told: Report, disk: Disk) -> dict[str, object]:
         """What it hears by its open links, and what follows from that for itself."""
         configuration = self._parts.folder.configuration
         quorums, interval = quorums_of(configuration.replica_count), configuration.settings.status_interval_ms
@@ -148,7 +149,7 @@ class Inspector:
         return {
             "peers": peers,
             "batches_behind": batches_behind(told, lately, quorums),
-            "not_ready": why_not_ready(told, self._parts.driver.trouble, lately, quorums),
+            "not_ready": why_not_ready(told, self._parts.driver.trouble, disk, lately, quorums),
         }
 
     def _link_state(self, replica_id: int) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Collection
 from typing import Final, Protocol
 
 from quorate.core.quorum import Quorums
+from quorate.runtime.disk_probe import HANGS_SECONDS, Disk
 from quorate.runtime.hearing import Heard
 
 LAG_MAX: Final = 32
@@ -43,12 +44,14 @@ def batches_behind(report: Report, heard: Collection[Heard], quorums: Quorums) -
 
 
 def why_not_ready(
-    report: Report, storage_trouble: str | None, heard: Collection[Heard], quorums: Quorums
+    report: Report, storage_trouble: str | None, disk: Disk, heard: Collection[Heard], quorums: Quorums
 ) -> str | None:
     """None: it is ready. *heard* is from the replicas whose links work. The reason names no path and no data, as
     `/readyz` tells it to anybody."""
     if storage_trouble is not None:
         return "its disk cannot be written"
+    if disk.waiting_seconds >= HANGS_SECONDS:
+        return "its disk hangs"
     if report.service_trouble is not None:
         return "it is stopped by its service"
     if report.status != "normal":
