@@ -7,6 +7,7 @@ import pytest
 from quorate.auth.authenticator import SIGNED_BYTES, ClientAuthenticator
 from quorate.auth.keys import KeyPair
 from quorate.client.openings import CHANCE_BITS, OPENING_TICKS, Openings, opening_timestamp
+from quorate.client.pacing import Pacing
 from quorate.client.session import (
     IDLE_MICROSECONDS,
     SIGNED_AFTERWARDS,
@@ -482,6 +483,24 @@ class TestDigests:
         assert bench.reply(bench.others[0], Outcome.EXECUTED, self.LARGE) == [Completed((self.LARGE,))]
         bench.begin(b"b")
         assert len(decode_envelope(bench.sent[-1].frame).authentication) != SIGNED_BYTES
+
+    @pytest.mark.parametrize("digests", [2, 3])
+    def test_link_6_large_results_on_a_narrow_link_are_not_asked_for_again(self, bench: Bench, digests: int) -> None:
+        large = bytes(2_000_000)
+        bench.session._pacing = Pacing(configuration_of(4))
+        bench.open(b"a")
+        bench.now += 800_000
+        assert bench.certificate(Outcome.EXECUTED, large) == [Completed((large,))]
+        assert bench.session.lend(bench.now) is None
+        bench.begin(b"a")
+        count = len(bench.sent)
+        for replica in bench.others[: digests - 1]:
+            bench.digest(replica, large)
+        bench.digest(bench.others[digests - 1], large if digests == 3 else b"a lie" * 100)
+        bench.now += 800_000
+        assert (bench.settle(), len(bench.sent)) == ([], count)
+        bench.now += 1_200_000
+        assert (bench.settle(), bench.sent[count].receivers) == ([], EVERYONE)
 
     def test_dig_4_after_that_it_is_sent_again_as_ever(self, bench: Bench) -> None:
         bench.open(b"a")

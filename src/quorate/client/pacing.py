@@ -1,7 +1,8 @@
 """When a client sends a request again, and which requests it sends to all replicas. Pure.
 
 LINK-6  A client measures how long its answers take (`core.estimates`). It sends a request again after a quarter of a
-        timeout, plus the time for two such round trips and for the request's bytes.
+        timeout, plus the time for two such round trips and for the request's bytes. Once a correct replica has
+        answered, it adds the time for its largest results, until none has been large for a minute.
 
 A *sample* is a request that goes to all replicas at once. By these the backups see how fast the primary proposes
 (TIMER-5). A sample costs more than another request. If there were one in each 100 ms, then clients that wait longer
@@ -13,7 +14,7 @@ from __future__ import annotations
 from typing import Final
 
 from quorate.config import ClusterConfiguration
-from quorate.core.estimates import NEAR, Estimator
+from quorate.core.estimates import BANDWIDTH_LASTS, NEAR, SAMPLE_BYTES, Estimator
 
 SAMPLE_MICROSECONDS: Final = 100_000
 """So much time lies between two samples at least."""
@@ -51,8 +52,12 @@ class FixedPacing:
         """Whether the replicas are known to be far away."""
         return False
 
-    def answered(self, began: int, size: int, now: int) -> None:
-        """A request of so many bytes has its answer."""
+    def answered(self, began: int, size: int, now: int, results: int = 0) -> None:
+        """A request of so many bytes has its answer, with so many bytes of *results*."""
+
+    def results_time(self, now: int) -> int:
+        """How much longer than their digest the results of a request may travel."""
+        return 0
 
     def interval(self, size: int = 0) -> int:
         """How long to wait for the answer to so many bytes."""
@@ -79,15 +84,24 @@ class Pacing(FixedPacing):
         self._eager = EAGER_SAMPLES
         self._unsampled = 0
         """The requests since the last sample."""
+        self._largest = self._largest_until = 0
+        """The bytes of the largest results that have come lately, and until when such are expected."""
 
     @property
     def is_far(self) -> bool:
         """Whether the replicas are known to be far away."""
         return self._estimator.shortest >= FAR
 
-    def answered(self, began: int, size: int, now: int) -> None:
+    def answered(self, began: int, size: int, now: int, results: int = 0) -> None:
         """A request of so many bytes has its answer. Repetitions do not matter: the caller waited that long."""
-        self._estimator.note(now - began, size, now)
+        self._estimator.note(now - began, size + results, now)
+        if results >= SAMPLE_BYTES:
+            self._largest = max(results, self._largest if now <= self._largest_until else 0)
+            self._largest_until = now + BANDWIDTH_LASTS
+
+    def results_time(self, now: int) -> int:
+        """How much longer than their digest the results of a request may travel."""
+        return self._estimator.estimate.carrying(self._largest) if now <= self._largest_until else 0
 
     def interval(self, size: int = 0) -> int:
         """How long to wait for the answer to so many bytes (LINK-6)."""

@@ -39,6 +39,7 @@ from quorate.client.votes import Ballot, Results
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import designated_of, primary_of, quorums_of
 from quorate.errors import PermissionDenied, RequestFailed, RequestRefused
+from quorate.messages.digests import results_bytes
 from quorate.messages.protocol import OPERATIONS_MAX, SEPARATE_BYTES, Outcome, Reply, Request
 
 IDLE_MICROSECONDS: Final = 2_000_000
@@ -251,6 +252,8 @@ class Session:
         while self._outstanding is not None:
             ballot = self._outstanding.votes.certified()
             if ballot is None:
+                if len(self._outstanding.votes) >= self._quorums.weak:
+                    self._outstanding.allow_for_results(self._pacing.results_time(now))
                 self._ask_for_results(self._outstanding, now)
                 self._retransmit_when_due(self._outstanding, now)
                 break
@@ -281,7 +284,7 @@ class Session:
         """Leave the next request to somebody who sends it as `begin` would, and tells its callers the results. It ends
         with `give_back`, or with `take_back` when it is not that simple. None: it needs the rules here from the
         start."""
-        if self._session is None or self._to_sign or self.needs_opening(now):
+        if self._session is None or self._to_sign or self.needs_opening(now) or self._pacing.results_time(now):
             return None
         timestamp, client = self._next_timestamp, self._authenticator.client_id
         if self._unreliable:
@@ -327,7 +330,7 @@ class Session:
         if has_designated and (outstanding.whole_due is None or now <= outstanding.whole_due):
             self._unreliable.discard(outstanding.designated)
         self._outstanding = None
-        self._pacing.answered(outstanding.began, len(outstanding.frame), now)
+        self._pacing.answered(outstanding.began, len(outstanding.frame), now, results_bytes(ballot.results))
         _RULES.get((outstanding.step, ballot.outcome), Session._on_unexpected)(self, ballot, now)
 
     # --------------------------------------------------------------------------------------------- sending
