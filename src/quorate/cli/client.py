@@ -122,9 +122,10 @@ def add(
     else:
         entry = _present(out, wanted)
     if monitor:
-        monitors.admit(ClusterFolder(directory, configuration), entry)
+        monitors.admit(ClusterFolder(directory, configuration), entry, out)
     else:
         _submit(directory, entry, out, timeout, is_new=is_new)
+        (out / monitors.LINE_FILE).unlink(missing_ok=True)
     if configuration.settings.transport == "tls":
         with suppress(OSError):  # the authority may be on a read-only medium; renewing has --client for that
             added_clients.note(_authority_of(directory, authority), name, out)

@@ -17,6 +17,7 @@ import uvloop
 import quorate
 from quorate.cli.gateway_tls import GatewayCertificate, certificate_of
 from quorate.cli.metrics import Address, gateway_metrics, metrics_option
+from quorate.cli.monitors import refuse_monitor
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import Seconds, log_level_option, wait_option
 from quorate.cli.output import print_json, say
@@ -150,6 +151,8 @@ def redis(
     _, configuration = load_client(client_dir, ask_passphrase)
     others = other_users(clients, configuration)
     need_service(client_dir, configuration.service, REDIS, "a Redis gateway")
+    for folder in (client_dir, *others.values()):
+        refuse_monitor(folder, "a Redis gateway")
     if others and read_password(client_dir) is None:
         warn_of_open_default(client_dir, listen)
     listener = _Listener(

@@ -20,6 +20,7 @@ import uvloop
 import quorate
 from quorate.cli.gateway import connects
 from quorate.cli.metrics import Address, gateway_metrics, metrics_option
+from quorate.cli.monitors import refuse_monitor
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option, wait_option
 from quorate.cli.output import print_json, say
@@ -127,6 +128,7 @@ def nfs(
 
 def _check_cluster(client_dir: Path, configuration: ClusterConfiguration) -> None:
     need_service(client_dir, configuration.service, FILES, "an NFS gateway")
+    refuse_monitor(client_dir, "an NFS gateway")
     if largest_operation(configuration) < _OPERATION_BYTES_MIN:
         raise ConfigurationError(
             f"{client_dir} is of a cluster whose request_bytes_max is too small for NFS; "

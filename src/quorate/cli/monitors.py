@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Final
 
 from quorate.cli.output import say
 from quorate.config import ClientEntry
@@ -10,10 +11,22 @@ from quorate.errors import ConfigurationError
 from quorate.folder import ClusterFolder
 from quorate.runtime.monitors import MONITORS_FILE, line_for
 
+LINE_FILE: Final = "monitor"
+"""In a monitor's own folder: its line for the replicas' files."""
 
-def admit(cluster: ClusterFolder, entry: ClientEntry) -> None:
+
+def refuse_monitor(folder: Path, user: str) -> None:
+    """Replicas ignore the requests of a monitor, so a *user* of its folder would wait for ever."""
+    if (folder / LINE_FILE).is_file():
+        raise ConfigurationError(
+            f"{folder} is a monitor's folder, and {user} needs a client's: `quorate client add` makes one"
+        )
+
+
+def admit(cluster: ClusterFolder, entry: ClientEntry, own_folder: Path) -> None:
     """Add the monitor to the replicas' folders that are here, and say how to add it to the others."""
     line = line_for(entry.public_key, entry.name)
+    _append(own_folder / LINE_FILE, line)
     here = [folder for folder in cluster.replicas() if folder.is_dir()]
     for folder in here:
         _append(folder / MONITORS_FILE, line)

@@ -15,6 +15,7 @@ import click
 import uvloop
 
 import quorate
+from quorate.cli.monitors import refuse_monitor
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option, wait_option
 from quorate.cli.output import print_json, say
@@ -81,6 +82,7 @@ def mount(
     log_if_native_is_missing()
     _, configuration = load_client(client_dir, ask_passphrase)
     need_service(client_dir, configuration.service, FILES, "a mount")
+    refuse_monitor(client_dir, "a mount")
     wanted = Wanted(device.prepare(folder), volume, allow_other, lease)
     uvloop.run(_until_signal(_mount(client_dir, wanted, patience, as_json)))
 
