@@ -109,8 +109,8 @@ class PermissionDenied(RequestRefused):
 
 
 class OperationFailed(RequestFailed):
-    """The service raised while it executed the operation, which is a defect of the service. Or the result did not fit
-    into the reply (`reply_bytes_max`).
+    """The service raised while it executed the operation, which is a defect of the service. Or its result was above
+    `reply_bytes_max`.
 
     Executed: Yes. What a service of bytes changed before it raised stays. If the result did not fit, its changes stay
     too. Those of a replicated class are undone, unless all its fields are `int`, `str` or `bytes`.
