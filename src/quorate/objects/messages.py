@@ -11,8 +11,9 @@ _ADDRESS: Final = re.compile(r"(?<= at 0x)[0-9a-fA-F]+(?=[>;,])")
 _FOLDER: Final = r"/(?:[^/\n']{0,255}+/){0,64}?(?=[\w.-]{1,255}\.(?:py|pyc|so)[')])"
 _FOLDER_OF_MODULE: Final = re.compile(rf"(<module '[\w.]{{1,255}}' from '){_FOLDER}")
 _FOLDER_IN_ERROR: Final = re.compile(rf"( \(| from '|renaming '){_FOLDER}")
-_TOKEN: Final = re.compile(r"""(?<=[{(\[ =:<])b?(['"])(?:\\.|(?!\1)[^\\\n])*+\1|, |:|[][(){}]""")
-"""What gives a `repr` its structure. Brackets inside quotes do not count."""
+_TOKEN: Final = re.compile(r"""(?<=[{(\[ =:<])b?(?:'(?:\\.|[^'\\\n])*+'|"(?:\\.|[^"\\\n])*+")|, |:|[][(){}]""")
+"""What gives a `repr` its structure. Brackets inside quotes do not count. Python 3.11.2 would match a lookahead inside
+`*+` wrongly."""
 _BRACE: Final = re.compile("{")
 _CLOSING: Final = {"(": ")", "[": "]", "{": "}"}
 _DEPTH_MAX: Final = 500
