@@ -7,6 +7,7 @@ from decimal import DivisionByZero, getcontext, localcontext
 import pytest
 
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
+from quorate.core.ports import Context
 from quorate.services.loading import load_service
 
 BODY = "n: int = 0"
@@ -83,3 +84,47 @@ def test_what_a_library_sets_stays_for_later_versions(bank, tmp_path_factory, mo
     bank.switch(BODY, head("import rounds_down"))
     assert two_thirds(bank) == SETTINGS["getcontext().rounding = ROUND_DOWN"]
     del sys.modules["rounds_down"]
+
+
+CHANGES = [
+    "getcontext().prec = 3",
+    "getcontext().rounding = ROUND_DOWN",
+    "getcontext().Emax = 5",
+    "getcontext().capitals = 0",
+    "getcontext().traps[Inexact] = True",
+    "setcontext(Context(prec=3))",
+    "DefaultContext.prec = 3",
+    "getcontext().prec = 3; 1 / 0",
+]
+CONTEXTS = "getcontext(), DefaultContext"
+
+
+@pytest.mark.parametrize("fields", [BODY, "n: float = 0"], ids=["called directly", "called by Python"])
+@pytest.mark.parametrize("line", CHANGES)
+def test_a_method_that_changes_the_context_is_refused(bank, fields, line):
+    bank.switch(fields, head(""))
+    before = bank["a"].show(CONTEXTS)
+    with pytest.raises(TypeError, match=r"use `with decimal.localcontext\(\)`"):
+        bank["a"].do(f"self.n = 1; {line}")
+    assert (bank["a"].show(CONTEXTS), bank["a"].show("self.n")) == (before, "0")
+    bank["a"].do("with localcontext(prec=3): self.n = int(Decimal(2000) / 3)")
+    assert (bank["a"].show(CONTEXTS), bank["a"].show("self.n")) == (before, "667")
+
+
+def test_a_call_does_not_see_the_flags_of_an_earlier_one(bank):
+    bank.switch(BODY, head(""))
+    two_thirds(bank)
+    assert bank["a"].show("getcontext().flags[Inexact]") == "False"
+
+
+def test_a_timer_or_a_migration_leaves_the_context_as_it_was(bank):
+    bank.switch(BODY, head(""))
+    bank["a"].do("quorate.call_later(0, self.do, 'getcontext().prec = 3')")
+    bank.service.tick(Context(b"", bank.time + 10, b"", 1))
+    assert two_thirds(bank) == USUAL
+    bank.switch(BODY + "\ndef upgrade(self, old): getcontext().prec = 3", head("getcontext().prec = 5"))
+    bank.switch(BODY, head("# later"))
+    for _ in range(2):
+        with pytest.raises(TypeError, match="localcontext"):
+            bank["a"].do("pass")
+    assert bank["b"].show("Decimal(2) / 3") == USUAL

@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 from quorate.objects.classes import Kind
 from quorate.objects.codec import ATOMS
 from quorate.objects.containers.base import Container
+from quorate.objects.decimal_context import CHANGED_CONTEXT, Noted, put_context_back
 from quorate.objects.default_arguments import CHANGED_DEFAULT, defaults_of
 from quorate.objects.instances import layout_of
 from quorate.objects.rows import MemoryRows
@@ -79,10 +80,15 @@ class ClassValues:
         if self._iterators or not self._watch.is_untouched():
             self._note()
 
-    def refuse_changes(self) -> None:
-        """If anything has changed, put it back and raise TypeError."""
+    def refuse_changes(self, context: Noted) -> None:
+        """If anything has changed, put it back and raise TypeError. That includes the *context* of `decimal`, which
+        is only put back for the classes that are not watched, as state format 2 allowed it."""
+        has_changed_context = put_context_back(context)
         if self._iterators or not self._watch.is_untouched():
             self._put_back()
+        if has_changed_context and self._kinds:
+            _forget_modules(name for kind in self._importing for name in kind.unimported)  # as in `_put_back`
+            raise TypeError(CHANGED_CONTEXT)
         for kind in self._importing:  # these imports have changed no class, and need never run again
             kind.unimported[:] = [name for name in kind.unimported if name not in sys.modules]
 

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple, NoReturn
 from quorate.nesting import call_nested
 from quorate.objects.calls import Call
 from quorate.objects.class_values import ClassValues
+from quorate.objects.decimal_context import note_context
 from quorate.objects.format_2.classes import OF_SERVICE
 from quorate.objects.hints import Scalar, Type
 from quorate.objects.served import Served
@@ -78,17 +79,18 @@ def _plans(stored: StoredClass, watched: ClassValues) -> dict[str, Plan]:
             defaults = {name: value for name, value in method.defaults.items() if type(value) in _SIMPLE}
             parameters = [(name, one.hint, defaults.get(name)) for name, one in method.types.items()]
             row = stored.kind.cls, f"{stored.name}/", stored.header, fields
-            is_watched = not (stored.kind.is_built_in or stored.is_lenient)
+            is_watched = not stored.kind.is_built_in
             function = partial(partial(_call_watched, watched) if is_watched else call_nested, method.function)
             plans[name] = Plan(*row, function, parameters, method.write_result, method.only_reads)
     return plans
 
 
 def _call_watched(watched: ClassValues, function: Callable[..., Any], *arguments: Any) -> Any:
+    context = note_context()
     try:
         return call_nested(function, *arguments)
     finally:
-        watched.refuse_changes()
+        watched.refuse_changes(context)
 
 
 def _are_simple(types: Iterable[Type]) -> bool:

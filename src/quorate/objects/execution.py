@@ -17,6 +17,7 @@ from quorate.core.ports import Context
 from quorate.objects import calls, codec, timers
 from quorate.objects.calls import Call
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
+from quorate.objects.decimal_context import note_context
 from quorate.objects.descriptors import unreadable
 from quorate.objects.format_2.classes import in_format_2
 from quorate.objects.hints import ANY
@@ -52,6 +53,7 @@ class Service(Protocol):
     """What outlasts an operation."""
 
     objects_opened: int
+    reply_bytes_max: int
 
     def next_seed(self, context: Context) -> bytes:
         """Another seed for each operation."""
@@ -106,13 +108,15 @@ class Execution:
         self._hidden: ExitStack | None = None
         """While a method runs that only reads: the fields that it may not look at."""
         self.next_seed, self.token_floor = service.next_seed, service.token_floor
+        self.reply_bytes_max: Final = service.reply_bytes_max
 
     def call(self, call: Call, *, has_types: bool) -> bytes:
         """The written result of one call."""
+        context = note_context()
         try:
             return self._call(call, has_types)
         finally:  # checks of arguments and migrations run the user's code too
-            self._served.class_values.refuse_changes()
+            self._served.class_values.refuse_changes(context)
 
     def _call(self, call: Call, has_types: bool) -> bytes:
         stored, method = method_of(self._served, call)
@@ -143,10 +147,11 @@ class Execution:
     def fire(self, timer: Timer) -> None:
         """Make the call of a timer, unless its object was deleted."""
         if self._has_its_object(timer):
+            context = note_context()
             try:
                 self._fire(timer)
             finally:
-                self._served.class_values.refuse_changes()
+                self._served.class_values.refuse_changes(context)
 
     def _fire(self, timer: Timer) -> None:
         try:
@@ -158,7 +163,7 @@ class Execution:
             if stored is None or not inspect.isfunction(getattr(stored.kind.cls, timer.method, None)):
                 raise LookupError("the version in force has no such method")
             method = method_named(stored.kind.cls, timer.method)
-            arguments = arguments_of(timer, method, stored.scope, is_strict=stored.is_strict)
+            arguments = arguments_of(timer, method, stored, is_strict=stored.is_strict)
         except Exception as error:
             mark_outdated(error)
             raise
@@ -341,8 +346,9 @@ class Execution:
         life = rows.get(used.loaded.key + _LIFE) or next_number(rows, _LIVES)
         rows.put(used.loaded.key + _LIFE, life)
         used.as_it_was = None
-        shapes = {name: found.types[name].shape for name in bound if name in found.types}
-        timer = Timer(stored.name, used.name, found.name, written, self._context.client, life, shapes)
+        own = timers.stamps_of(found, stored)
+        stamps = {name: own[name] for name in bound if name in own}
+        timer = Timer(stored.name, used.name, found.name, written, self._context.client, life, stamps)
         return timers.add(rows, due, timer)
 
     def cancel_timer(self, number: int) -> bool:

@@ -269,6 +269,9 @@ class Collection(Type):
     """`list[int]`, `set[str]`, `tuple[int, ...]`. As in Python, one may stand for another. But only a set may be a set,
     since whoever expects anything else goes through it, in an order that would differ from replica to replica."""
 
+    keeps_class = False
+    """Whether `adapt` converts only the items (`objects.sketches`)."""
+
     def __init__(self, hint: Any, cls: type, parts: tuple[Type, ...]) -> None:
         super().__init__(hint, f"{cls.__name__}[{', '.join(part.name for part in parts)}]")
         self.cls: Final[Any] = cls
@@ -286,6 +289,7 @@ class Collection(Type):
             return value
         items = [self.parts[0].adapt(item, strictly=strictly) for item in value]
         cls = self.cls if self.cls in _COLLECTIONS else _CONCRETE.get(self.cls, tuple if type(value) is tuple else list)
+        cls = type(value) if self.keeps_class else cls
         if all(map(operator.is_, items, value)) and type(value) is cls:
             return value
         if isinstance(value, list | deque) and type(value) is cls:
@@ -315,7 +319,11 @@ class Row(Collection):
     def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         if type(value) not in (tuple, list) or len(value) != len(self.parts):
             return value
-        return tuple(part.adapt(item, strictly=strictly) for part, item in zip(self.parts, value, strict=True))
+        items = tuple(part.adapt(item, strictly=strictly) for part, item in zip(self.parts, value, strict=True))
+        if self.keeps_class and type(value) is list:
+            value[:] = items
+            return value
+        return items
 
 
 class Dictionary(Collection):
@@ -335,7 +343,7 @@ class Dictionary(Collection):
         with suppress(TypeError):  # they cannot be hashed
             if len(dict(items)) < len(items):  # as "1.5" and "1.50" are one Decimal
                 return value
-        if self.cls in (OrderedDict, Counter) and type(value) is not self.cls:
+        if self.cls in (OrderedDict, Counter) and type(value) is not self.cls and not self.keeps_class:
             return self.cls(dict(items))
         value.clear()
         for key, item in items:
@@ -350,7 +358,7 @@ class Record(Type):
         super().__init__(hint, cls.__name__)
         self.cls: Final[Any] = cls
         self._layout: Final[Layout | None] = None if _is_typed_dict(cls) else layout_of(cls)
-        self._given: Final = given
+        self.given: Final = given
 
     @cached_property
     def fields(self) -> dict[str, Type]:
@@ -364,7 +372,7 @@ class Record(Type):
             with suppress(NameError, TypeError):  # as for names that only a type checker imports
                 hints = get_type_hints(cls, localns={cls.__name__: cls}, include_extras=True)
         names = hints if self._layout is None else self._layout.fields
-        return {name: type_of(hints.get(name, Any), self._given) for name in names}
+        return {name: type_of(hints.get(name, Any), self.given) for name in names}
 
     def check(self, value: Any) -> None:
         if self._layout is None:
@@ -397,7 +405,7 @@ class Record(Type):
     def adapt(self, value: Any, *, strictly: Strictly = Strictly.NOT) -> Any:
         layout = self._layout
         if layout is not None and isinstance(value, self.cls) and type(value) is not self.cls:
-            return record_of(type(value)).adapt(value, strictly=strictly)
+            return self._of_subclass(type(value)).adapt(value, strictly=strictly)
         parts = parts_of(value)
         if _is_of_other_class(value, parts, layout, strictly):
             return value
@@ -407,17 +415,23 @@ class Record(Type):
                 found = found if parts is None else layout.items_by_name(parts)
             except (TypeError, ValueError):
                 return value
-            pairs = zip(self.fields.values(), found, strict=False)
-            items = tuple(field.adapt(item, strictly=strictly) for field, item in pairs)
+            pairs = zip(self.fields, found, strict=False)
+            items = tuple(self._adapt_field(name, item, strictly) for name, item in pairs)
             made = layout.try_to_put_together(Parts("", "", None, (items + tuple(found[len(items) :]),)))
             return value if made is None else made
         is_handmade = strictly is Strictly.FULLY and parts is None
         if not isinstance(found, dict) or (is_handmade and self._needs_constructor(found)):
             return value
-        fields = {name: self.fields.get(name, ANY).adapt(item, strictly=strictly) for name, item in found.items()}
+        fields = {name: self._adapt_field(name, item, strictly) for name, item in found.items()}
         if isinstance(value, dict if layout is None else self.cls) and all(fields[one] is found[one] for one in found):
             return value
         return fields if layout is None else self._with(layout, value, fields)
+
+    def _of_subclass(self, cls: type) -> Record:
+        return record_of(cls)
+
+    def _adapt_field(self, name: str, value: Any, strictly: Strictly) -> Any:
+        return self.fields.get(name, ANY).adapt(value, strictly=strictly)
 
     def _needs_constructor(self, items: dict[Any, Any]) -> bool:
         """Whether the constructor would refuse one of these items, or run code of the user's."""
@@ -522,7 +536,7 @@ def classes_of(types: Iterable[Type]) -> Iterator[type]:
             yield one.hint
         elif isinstance(one, Record):
             yield one.cls
-            waiting += one._given.values()
+            waiting += one.given.values()
             if one.cls not in seen:
                 seen.add(one.cls)
                 waiting += one.fields.values()

@@ -147,9 +147,7 @@ def _stranded_timers(rows: Rows, before: Served, after: Served) -> Iterator[str]
     for timer in timers.some(rows, _TIMERS_TRIED):
         codec.read(timer.arguments, held)
         try:
-            timers.arguments_of(
-                timer, methods[timer.kind, timer.method], after.classes[timer.kind].scope, is_strict=True
-            )
+            timers.arguments_of(timer, methods[timer.kind, timer.method], after.classes[timer.kind], is_strict=True)
         except TypeError as error:
             yield f"a timer that is set could not call {error}: {_KEEP_IT}"
             return

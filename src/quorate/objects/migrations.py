@@ -18,6 +18,7 @@ import msgspec
 from quorate.objects.classes import Kind
 from quorate.objects.codec import write
 from quorate.objects.containers import Map
+from quorate.objects.conversions import Annotations, Stage, note_annotations
 from quorate.objects.fingerprints import LABEL, digest_of_code
 from quorate.objects.format_2.classes import shape_of
 from quorate.objects.hints import Either, Type, classes_of, record_of
@@ -61,7 +62,9 @@ class Declared(msgspec.Struct, array_like=True):
     version: str
     level: int
     fields: dict[str, int]
-    """With their shapes."""
+    """With their stamps."""
+    step: int = 0
+    """See `conversions.Stage`."""
 
 
 class Migration(msgspec.Struct, array_like=True):
@@ -98,6 +101,8 @@ class Migration(msgspec.Struct, array_like=True):
     """A digest of its code that stays when a class or function in it is renamed."""
     computation: list[str] = []
     """See `fingerprints.computation_of`."""
+    step: int = 0
+    """That of the version that runs it (`conversions.Stage`)."""
 
 
 class History(msgspec.Struct, array_like=True):
@@ -119,6 +124,9 @@ class History(msgspec.Struct, array_like=True):
     inherited: dict[str, list[str]] = {}
     """By target the names of the migrations that it or its bases ever had, also if they were overridden."""
     former_modules: list[str] = []
+    annotations: Annotations = {}
+    step: int = 0
+    """That of the version in force (`conversions.Stage`)."""
 
     def move_to(self, module: str) -> None:
         """The class is in another module now."""
@@ -255,11 +263,15 @@ def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2:
     level, history.level = history.level, _level_of(history, own, shapes, version)
     objections += _late_corrections(history, kind, own, shapes) or _unclear_direction(history, kind, own, shapes)
     objections += _stranded_entries(history, kind, level)
+    replaced = None if history.declared is None else Stage(history.step, history.declared.version, level)
+    history.step += note_annotations(
+        history.annotations, kind, Stage(history.step + 1, version, history.level), replaced
+    )
     for one in own:
         _note_version(one, history, kind, version, is_new=one not in migrations[:level])
         one.after = shapes[one.target]
-    fields = {name: declared.shape for name, declared in kind.types.items()}
-    history.shapes, history.declared = shapes, Declared(version, history.level, fields)
+    fields = {name: history.annotations[name][-1].stamp for name in kind.types}
+    history.shapes, history.declared = shapes, Declared(version, history.level, fields, history.step)
     return objections
 
 
@@ -323,9 +335,9 @@ def _note_version(migration: Migration, history: History, kind: Kind, version: s
     level = migration.level if later and not changes_types else history.level
     if is_new or code != migration.code:
         migration.version, migration.level, migration.code = version, level, code
-        migration.fields, migration.kept_by = list(kind.fields), None
+        migration.fields, migration.kept_by, migration.step = list(kind.fields), None, history.step
     elif not changes_types and not lacks_fields:
-        migration.kept_by = Declared(version, level, {})
+        migration.kept_by = Declared(version, level, {}, history.step)
 
 
 def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[str]:

@@ -10,8 +10,11 @@ from quorate.errors import NotReady
 from quorate.objects import codec
 from quorate.objects.class_values import ClassValues
 from quorate.objects.classes import Kind
+from quorate.objects.conversions import Stage
+from quorate.objects.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
+from quorate.objects.instances import layout_of
 from quorate.objects.migrations import Catalogue, Declared, Migration, history_of_built_in
-from quorate.objects.scopes import MarkingScope, Scope
+from quorate.objects.scopes import MarkingScope, Renamed, Scope
 from quorate.objects.stored import StoredClass
 
 
@@ -26,7 +29,7 @@ class Served:
         self.began_in_format_2: Final = catalogue.lenient is not None
         self._version = catalogue.version or ""
         """The one whose modules are used."""
-        self._earlier: Final[dict[tuple[str, str, int], StoredClass]] = {}
+        self._earlier: Final[dict[tuple[str, str, int, int], StoredClass]] = {}
         self.trouble: NotReady | None = None
         """This replica lacks the version of a migration. A method must not be able to catch that."""
         self.scope: Final = self._scope_of(kinds)
@@ -41,8 +44,7 @@ class Served:
             if kind.is_built_in:  # they hold the values of any program, whose classes may be named as the service's
                 stored = StoredClass(kind, name, history_of_built_in(kind), 0, exact, self._in_version, is_neutral=True)
             else:
-                history = catalogue.classes[name]
-                stored = StoredClass(kind, name, history, history.level, self.scope, self._in_version, is_lenient)
+                stored = self._in_force(kind, name, is_lenient=is_lenient)
             self.classes[name] = stored
         self.class_values: Final = ClassValues([one for one in kinds.values() if not (one.is_built_in or is_lenient)])
         self._by_class: Final = {
@@ -96,10 +98,15 @@ class Served:
             raise LookupError(f"the service has no replicated class {cls.__name__}: import it in the service's module")
         return self._by_class[cls]
 
+    def _in_force(self, kind: Kind, name: str, *, is_lenient: bool) -> StoredClass:
+        history = self._catalogue.classes[name]
+        stored = StoredClass(kind, name, history, history.level, self.scope, self._in_version, is_lenient)
+        return replace(stored, version=self._version, step=history.step)
+
     def _in_version(
-        self, present: StoredClass, migration: Migration | Declared, run: Callable[[StoredClass], Any]
+        self, present: StoredClass, migration: Migration | Declared | Stage, run: Callable[[StoredClass], Any]
     ) -> Any:
-        version, key = self._version, (present.name, migration.version, migration.level)
+        version, key = self._version, (present.name, migration.version, migration.level, migration.step)
         try:
             kinds = self._switch(migration.version)
             if key not in self._earlier:
@@ -107,11 +114,11 @@ class Served:
                 found = (kinds.get(f"{module}:{present.kind.name}") for module in modules)
                 kind = next(filter(None, found), None) or kinds[present.kind.name]
                 is_lenient = migration.version == self._catalogue.lenient
-                level, scope = migration.level, self._scope_of(kinds)
+                earlier = replace(present, version=migration.version, level=migration.level, step=migration.step)
                 self._earlier[key] = replace(
-                    present, kind=kind, level=level, scope=scope, is_lenient=is_lenient, is_migrating=True
+                    earlier, kind=kind, scope=self._earlier_scope(kinds), is_lenient=is_lenient, is_migrating=True
                 )
-            return run(self._earlier[key])
+            return _in_own_context(run, self._earlier[key])
         finally:
             self._switch(version)
 
@@ -123,6 +130,27 @@ class Served:
             self.trouble = error
             raise
 
+    def _earlier_scope(self, kinds: Mapping[str, Kind]) -> Scope:
+        """An earlier version may lack a class that has come back. It must not take its values for a namesake's."""
+        classes, homes = [cls for kind in kinds.values() for cls in kind.classes], self._catalogue.homes
+        own = {(layout.name, layout.module) for layout in filter(None, map(layout_of, classes))}
+        namesakes = ((name, home) for name, each in homes.items() if len(each) > 1 for home in each)
+        lacking = [(name, home) for name, home in namesakes if all((name, module) not in own for module in home)]
+        gone: Renamed = {f"{module}:{name}": [] for name, home in lacking for module in home}
+        return Scope(classes, homes=homes, renamed=gone | self._catalogue.renamed)
+
     def _scope_of(self, kinds: Mapping[str, Kind], *, is_exact: bool = False) -> Scope:
         classes = (cls for kind in kinds.values() for cls in kind.classes)
         return Scope(classes, is_exact=is_exact, homes=self._catalogue.homes, renamed=self._catalogue.renamed)
+
+
+def _in_own_context(run: Callable[[StoredClass], Any], stored: StoredClass) -> Any:
+    """What a migration sets in the context of `decimal` would otherwise pass for a setting of its version."""
+    context = note_context()
+    try:
+        result = run(stored)
+    finally:
+        has_changed = put_context_back(context)
+    if has_changed and not stored.is_lenient:
+        raise TypeError(CHANGED_CONTEXT)
+    return result

@@ -1,13 +1,13 @@
 """The objects of a class in their rows. `objects.upgrade` migrates them.
 
-    Class/name    [number of migrations, [shape of each field], {field: value}]
+    Class/name    [number of migrations, [stamp of each field], {field: value}]
 
 A container has None for its value. A field that the class has lost stays in the row until a migration has seen it.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict, deque
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, MappingView
 from collections.abc import Set as AbstractSet
 from contextlib import AbstractContextManager, suppress
@@ -23,18 +23,22 @@ from quorate.objects import codec
 from quorate.objects.classes import Kind, no_field
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents
+from quorate.objects.conversions import ENTRIES, Conversions, Stage, places_of
 from quorate.objects.format_2.classes import SHAPE
-from quorate.objects.hints import ANY, Misfit, Strictly, check_classes, type_of
+from quorate.objects.hints import ANY, Misfit, Strictly, Type, check_classes, type_of
 from quorate.objects.instances import ITEMS, MEMBER, UnknownRecord
 from quorate.objects.migrations import Declared, History, Migration
 from quorate.objects.model_input import classes_kept, models_among
 from quorate.objects.outdated import as_one_call
 from quorate.objects.rows import ChangedRows, Entry, Rows, encode
 from quorate.objects.scopes import Scope
+from quorate.objects.sketches import like_default
 from quorate.objects.surroundings import surround
 
 _ROW: Final = b"\x93"
 """Begins a row. Those of state format 2 are dictionaries."""
+_ONE_ITEM: Final = b"\x81"
+"""Begins a dictionary with one key."""
 _NONE: Final = msgspec.Raw(b"\xc0")
 _read_row: Final = msgspec.msgpack.Decoder(tuple[int, list[int], msgspec.Raw]).decode
 _read_fields: Final = msgspec.msgpack.Decoder(dict[str, msgspec.Raw]).decode
@@ -50,7 +54,7 @@ def has_types(row: bytes) -> bool:
 
 
 def shapes_in(row: bytes) -> dict[str, int]:
-    """By name the shapes of a row's fields. State format 2 has none."""
+    """By name the stamps of a row's fields. State format 2 has none."""
     if not has_types(row):
         return {}
     _, shapes, written = _read_row(row)
@@ -74,7 +78,7 @@ class Fields(NamedTuple):
     values: dict[str, Any]
     """The fields that the class declares, as far as the row has them."""
     lost: dict[str, tuple[int, Any]]
-    """The others, with their shapes."""
+    """The others, with their stamps."""
     misfits: dict[str, Misfit]
     """Declared fields whose values are of another type."""
 
@@ -151,12 +155,15 @@ class StoredClass:
     level: int
     """How many of its migrations this version has behind it."""
     scope: Scope
-    in_version: Callable[[StoredClass, Migration | Declared, Callable[[StoredClass], Any]], Any]
+    in_version: Callable[[StoredClass, Migration | Declared | Stage, Callable[[StoredClass], Any]], Any]
     """Calls a function with the class as the version of a migration has it, while that version's modules are used."""
     is_lenient: bool = False
     is_migrating: bool = False
     is_neutral: bool = False
     """Whether it only passes values on, as a ready-made class does for clients."""
+    version: str = ""
+    step: int = 0
+    """See `conversions.Stage`."""
 
     @property
     def is_strict(self) -> bool:
@@ -168,13 +175,18 @@ class StoredClass:
         return f"{self.name}/{name}".encode()
 
     @cached_property
-    def _shapes(self) -> list[int]:
-        return [self.kind.types[name].shape for name in self.kind.fields]
+    def conversions(self) -> Conversions:
+        """The annotations that the class has had."""
+        return Conversions(self.history.annotations, self.step, self.version)
+
+    @cached_property
+    def _stamps(self) -> dict[str, int]:
+        return {name: self.conversions.stamp_of(name, self.kind.types[name]) for name in self.kind.fields}
 
     @cached_property
     def header(self) -> bytes:
         """How a row begins that has the fields of this version, and no others."""
-        return _ROW + encode(self.level) + encode(self._shapes)
+        return _ROW + encode(self.level) + encode(list(self._stamps.values()))
 
     @cached_property
     def _contents(self) -> dict[str, Contents]:
@@ -187,13 +199,15 @@ class StoredClass:
         title, is_migrating = f"{self.kind.cls.__name__}.{name}", self.is_migrating
         converts = self.is_lenient or (is_migrating and bool(self.history.containers_of_format_2))
         contents = Contents(title, key, value, self.scope, self.level, migrate, self.is_lenient, converts, is_migrating)
-        return replace(contents, is_strict=self.is_strict)
+        stamp, convert = self.conversions.stamp_of(ENTRIES + name, value), partial(self._converted_entry, name, value)
+        return replace(contents, is_strict=self.is_strict, own_stamp=stamp, convert=convert)
 
-    def container(self, rows: Rows, key: bytes, name: str, *, is_plain: bool = False) -> Map[Any, Any] | Log[Any]:
+    def container(
+        self, rows: Rows, key: bytes, name: str, contents: Contents | None = None
+    ) -> Map[Any, Any] | Log[Any]:
         """A container of an object. The class may have lost the field."""
         container: Map[Any, Any] | Log[Any] = Map() if self.history.containers[name][0] else Log()
-        contents = self._contents.get(name) or self._contents_of(name)
-        container.attach(rows, _prefix_of(key, name), replace(contents, is_plain=True) if is_plain else contents)
+        container.attach(rows, _prefix_of(key, name), contents or self._contents.get(name) or self._contents_of(name))
         return container
 
     def load(self, rows: Rows, key: bytes, row: bytes | None) -> Loaded:
@@ -222,12 +236,15 @@ class StoredClass:
 
     def refuse_other_behaviour(self, name: str, value: Any) -> None:
         """Raise TypeError if a container would behave otherwise than *value*, whose entries it is to take."""
-        behaves_otherwise = hasattr(value, "__missing__") or getattr(value, "maxlen", None) is not None
-        if behaves_otherwise and not (self.is_lenient or self.is_migrating):
+        if self._behaves_otherwise(value):
             raise TypeError(
                 f"{self.kind.cls.__name__}.{name} would not behave like a {type(value).__name__}: assign a plain "
                 "`dict` or `list`"
             )
+
+    def _behaves_otherwise(self, value: Any) -> bool:
+        has_own_ways = hasattr(value, "__missing__") or getattr(value, "maxlen", None) is not None
+        return has_own_ways and not (self.is_lenient or self.is_migrating)
 
     def _new_fields(self, names: Iterable[str]) -> dict[str, Any]:
         return {name: self._converted(name, value) for name, value in self.kind.new_fields(names).items()}
@@ -239,17 +256,22 @@ class StoredClass:
         return declared.adapt(value, strictly=Strictly.unless(self.is_lenient))
 
     def read(self, row: bytes, mutables: list[Any] | None = None) -> Fields:
-        """The fields of a row. One whose annotation has changed is converted, if that is possible."""
+        """The fields of a row. One whose annotation has changed is converted, if that is possible. *mutables* is for
+        a migration, whose row has gone through the versions before it already."""
         kind, fields, problem = self.kind, Fields({}, {}, {}), ""
         if has_types(row):
+            written: bytes | msgspec.Raw
             _, shapes, written = _read_row(row)
+            if mutables is None and not row.startswith(self.header):
+                written, stamps = self.through_earlier_versions(bytes(written), shapes_in(row), kind.types)
+                shapes = list(stamps.values())
             values, problem = codec.read_and_judge(written, self.scope, mutables)
             found = zip(values.items(), shapes, strict=True)
         else:
             raws = {name: raw for name, raw in _read_fields(row).items() if name != SHAPE}
             values = {name: kind.types.get(name, ANY).read_format_2(raw) for name, raw in raws.items()}
             values |= dict.fromkeys(self.history.containers_of_format_2)
-            found = zip(values.items(), (kind.types.get(name, ANY).shape for name in values), strict=True)
+            found = zip(values.items(), (self._stamps.get(name, ANY.shape) for name in values), strict=True)
         for (name, value), shape in found:
             declared = kind.types.get(name)
             if declared is None:
@@ -257,8 +279,12 @@ class StoredClass:
                 continue
             try:
                 if value is not None or name not in kind.containers:
-                    value = value if shape == declared.shape else self._adapted(name, value)
+                    value = value if shape == self._stamps[name] else self.adapted(value, shape, name, declared)
                     declared.check(value)
+                    if name in kind.containers and self._behaves_otherwise(value):
+                        raise Misfit(
+                            f"A {kind.containers[name].__name__} would not behave like a {type(value).__name__}"
+                        )
                     if problem and self.is_strict:
                         check_classes(value, self.scope)
                 fields.values[name] = value
@@ -266,31 +292,23 @@ class StoredClass:
                 fields.misfits[name] = misfit
         return fields
 
-    def _adapted(self, name: str, value: Any) -> Any:
-        """What a field holds once its annotation has changed. Only the default knows the factory of a `defaultdict`
-        and the length of a `deque`. Raises Misfit."""
-        declared = self.kind.types[name]
-        adapted, cls = declared.adapt(value, strictly=Strictly.unless(self.is_lenient)), getattr(declared, "cls", None)
-        if cls not in (defaultdict, deque) or isinstance(value, cls) or not declared.fits(adapted):
-            return adapted
-        default = self.kind.defaults[name]()
-        if type(default) is defaultdict:
-            return defaultdict(default.default_factory, adapted)
-        if type(default) is deque and default.maxlen is not None:
-            if len(adapted) > default.maxlen:
-                raise Misfit(f"Expected at most {default.maxlen} items, got {len(adapted)}")
-            return deque(adapted, default.maxlen)
-        return adapted
-
-    def read_plain(self, rows: Rows, key: bytes, row: bytes, mutables: list[Any]) -> dict[str, Any]:
-        """The fields of a row without their classes, as `upgrade` gets them in `old`."""
+    def read_plain(
+        self, rows: Rows, key: bytes, row: bytes, mutables: list[Any], replaced: Declared | None
+    ) -> dict[str, Any]:
+        """The fields of a row without their classes, as `upgrade` gets them in `old`. Entries are as the version that
+        it has *replaced* would have written them."""
         if has_types(row):
             old: dict[str, Any] = codec.read(_read_row(row)[2], self.scope, mutables, is_plain=True)
         else:
             old = msgspec.msgpack.decode(row) | dict.fromkeys(self.history.containers_of_format_2)
             old.pop(SHAPE, None)
         containers = (name for name in self.history.containers if old.get(name, ...) is None)
-        return old | {name: self.container(rows, key, name, is_plain=True) for name in containers}
+        for name in list(containers):
+            migrate = partial(self._entry_before, name, replaced)
+            old[name] = self.container(
+                rows, key, name, replace(self._contents_of(name), is_plain=True, migrate=migrate)
+            )
+        return old
 
     def write(self, values: dict[str, Any], lost: dict[str, tuple[int, Any]], owners: codec.Owners | None) -> bytes:
         """The row of an object. Raises TypeError if a field cannot be stored, or is not what the class declares."""
@@ -310,9 +328,70 @@ class StoredClass:
             except Misfit as misfit:
                 raise TypeError(f"a field of {title} cannot be stored: {misfit.at(f'{title}.{name}')}") from None
         if lost or list(values) != list(self.kind.fields):
-            shapes = [*(types[name].shape for name in values), *(shape for shape, _ in lost.values())]
+            shapes = [*(self._stamps[name] for name in values), *(shape for shape, _ in lost.values())]
             header = _ROW + encode(self.level) + encode(shapes)
         return header + written
+
+    # Conversions
+
+    def adapted(self, value: Any, stamp: int, place: str, declared: Type) -> Any:
+        """What a value becomes that was stored under another annotation. Raises Misfit."""
+        changes = self.conversions.changes_since(stamp, place, declared)
+        adapted = changes.adapt(value, strictly=Strictly.unless(self.is_lenient))
+        return like_default(changes, value, adapted, self.kind.defaults.get(place))
+
+    def through_earlier_versions(
+        self, written: bytes, stamps: dict[str, int], types: Mapping[str, Type], prefix: str = ""
+    ) -> tuple[bytes, dict[str, int]]:
+        """Values by name and their stamps, after the conversions that they have missed before this version. Their
+        places have *prefix* before their names."""
+        missed: dict[Stage, list[str]] = {}
+        stages_since = partial(self.conversions.stages_since, has_names=may_differ_in_one_shape(written))
+        for name in (name for name in stamps if name in types):
+            for stage in dict.fromkeys(stages_since(stamps[name], prefix + name, types[name])):
+                missed.setdefault(stage, []).append(name)
+        for stage in sorted(missed, key=self.conversions.order_of):
+            convert = partial(StoredClass._convert, written=written, stamps=stamps, names=missed[stage], prefix=prefix)
+            written, stamps = self.in_version(self, stage, convert)
+        return written, stamps
+
+    def converted_row(self, row: bytes) -> bytes:
+        """The row with those fields converted that fit this version."""
+        level, _, written = _read_row(row)
+        missed = self.through_earlier_versions(bytes(written), shapes_in(row), self.kind.types)
+        converted, stamps = self._convert(*missed, list(missed[1]), "")
+        return _ROW + encode(level) + encode(list(stamps.values())) + converted
+
+    @cached_property
+    def _places(self) -> dict[str, Type]:
+        return places_of(self.kind)
+
+    def _convert(
+        self, written: bytes, stamps: dict[str, int], names: list[str], prefix: str
+    ) -> tuple[bytes, dict[str, int]]:
+        """Write some of the values as this version would. One that it could not use stays as it is."""
+        values, new = codec.read(written, self.scope), dict(stamps)
+        for name in names:
+            place = prefix + name
+            if (declared := self._places.get(place)) is None:
+                continue
+            try:
+                new[name] = self.conversions.stamp_of(place, declared)
+                if new[name] != stamps[name] and not (values[name] is None and place in self.kind.containers):
+                    declared.check(adapted := self.adapted(values[name], stamps[name], place, declared))
+                    values[name] = adapted
+            except Misfit:  # parts of it may have been converted in place, so all is read again
+                return self._convert(written, stamps, [other for other in names if other != name], prefix)
+        with suppress(TypeError):
+            return codec.write(values, self.scope), new
+        return written, stamps
+
+    def _converted_entry(self, name: str, declared: Type, written: bytes, stamp: int) -> tuple[Any, str]:
+        start = _ONE_ITEM + encode(name)
+        written, stamps = self.through_earlier_versions(start + written, {name: stamp}, {name: declared}, ENTRIES)
+        value, problem = codec.read_and_judge(written.removeprefix(start), self.scope)
+        is_converted = stamps[name] == self.conversions.stamp_of(ENTRIES + name, declared)
+        return value if is_converted else self.adapted(value, stamps[name], ENTRIES + name, declared), problem
 
     # Migrations
 
@@ -375,6 +454,7 @@ class StoredClass:
         if not isinstance(found, Mapping if isinstance(container, Map) else list | tuple | deque | AbstractSet):
             return row
         contents = replace(self._contents[name], value=ANY, migrations=level, migrate=None, converts=False)
+        contents = replace(contents, own_stamp=None, convert=None)
         changed = ChangedRows(rows)
         container.attach(changed, _prefix_of(key, name), replace(contents, is_migrating=False))
         if isinstance(found, Mapping):
@@ -389,18 +469,30 @@ class StoredClass:
 
     def _migrated_entry(self, name: str, entry: Entry) -> Entry:
         for _, migration in self._missed(0 if entry.stamp is None else entry.stamp[0], [name]):
-            before, has_other_shape = migration.replaced, entry.stamp is None or entry.stamp[1] != migration.before
-            if before is not None and (has_other_shape or may_differ_in_one_shape(bytes(entry.value))):
-                entry = self.in_version(self, before, partial(StoredClass._completed_entry, name=name, entry=entry))
+            entry = self._entry_in(migration.replaced, name, entry)
             entry = self.run_migration(migration, partial(StoredClass._upgrade_entry, name=name, entry=entry))
         return entry
+
+    def _entry_before(self, name: str, replaced: Declared | None, entry: Entry) -> Entry:
+        """An entry of `old[name]`."""
+        return self._entry_in(replaced, name, self._migrated_entry(name, entry))
+
+    def _entry_in(self, version: Declared | None, name: str, entry: Entry) -> Entry:
+        if version is None:
+            return entry
+        stamps = [
+            one.stamp for one in self.history.annotations.get(ENTRIES + name, ()) if one.first.step <= version.step
+        ]
+        if entry.stamp and [entry.stamp[1]] == stamps[-1:] and not may_differ_in_one_shape(bytes(entry.value)):
+            return entry
+        return self.in_version(self, version, partial(StoredClass._completed_entry, name=name, entry=entry))  # type: ignore[no-any-return]
 
     def _completed_entry(self, name: str, entry: Entry) -> Entry:
         """The entry as this version would have written it, had it been used: a migration expects that."""
         with suppress(KeyError, TypeError):  # this version could not read it either
             contents = replace(self._contents[name], migrate=None)
             written = contents.write(contents.try_to_read(entry))
-            return Entry(msgspec.Raw(written), stamp=(self.level, contents.value.shape))
+            return Entry(msgspec.Raw(written), stamp=contents.stamp)
         return entry
 
     def _upgrade_entry(self, name: str, entry: Entry) -> Entry:
@@ -418,7 +510,7 @@ class StoredClass:
         written = contents.write(value)
         if type(value) is dict and isinstance(old, UnknownRecord):
             self._refuse_lost_subclass(name, old, codec.read(written, self.scope))
-        return Entry(msgspec.Raw(written), stamp=(self.level, contents.value.shape))
+        return Entry(msgspec.Raw(written), stamp=contents.stamp)
 
     def _refuse_lost_subclass(self, name: str, old: UnknownRecord, made: Any) -> None:
         """A new dictionary, as in `old | {"n": 1}`, becomes the annotated class."""

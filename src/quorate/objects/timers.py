@@ -9,10 +9,10 @@ from typing import Any, Final
 import msgspec
 
 from quorate.objects import codec
-from quorate.objects.hints import ANY, Misfit, Strictly, check_classes
+from quorate.objects.hints import Misfit, check_classes
 from quorate.objects.methods import Method
 from quorate.objects.rows import Rows, encode, next_number
-from quorate.objects.scopes import Scope
+from quorate.objects.stored import StoredClass
 
 TIMERS_MAX: Final = 10_000_000
 _PAUSE_MIN: Final = 1_000_000
@@ -43,7 +43,7 @@ class Timer(msgspec.Struct, array_like=True):
     life: int
     """Tells its object from one that is deleted and made again."""
     parameters: dict[str, int] = msgspec.field(default_factory=dict)
-    """The names of its arguments, with the shapes that their annotations had."""
+    """The names of its arguments, with the stamps that their annotations had."""
     pause: int = 0
     """The microseconds for which it was last put off."""
 
@@ -59,20 +59,26 @@ def method_named(cls: type, name: str) -> Method:
     return Method(cls, name, getattr(cls, name))
 
 
-def arguments_of(timer: Timer, method: Method, scope: Scope, *, is_strict: bool) -> dict[str, Any]:
+def arguments_of(timer: Timer, method: Method, stored: StoredClass, *, is_strict: bool) -> dict[str, Any]:
     """Those whose annotation has changed since are converted. Raises TypeError if the method does not take them, or
     if it *is_strict* and a record has lost its class."""
-    bound, problem = codec.read_and_judge(timer.arguments, scope)
-    types = {name: method.types.get(name, ANY) for name in timer.parameters}
-    changed = {name: one for name, one in types.items() if one.shape != timer.parameters[name]}
-    bound |= {name: one.adapt(bound[name], strictly=Strictly.FULLY) for name, one in changed.items()}
-    method.check(bound)
-    for name, value in bound.items() if problem and is_strict else ():
-        try:
-            check_classes(value, scope)
-        except Misfit as misfit:
-            raise TypeError(f"{method.title}: {misfit.at(name)}") from None
+    prefix, own = f"{method.name}.", stamps_of(method, stored)
+    written, stamps = stored.through_earlier_versions(timer.arguments, timer.parameters, method.types, prefix)
+    bound, problem = codec.read_and_judge(written, stored.scope)
+    try:
+        for name in (name for name in stamps if name in own and stamps[name] != own[name]):
+            bound[name] = stored.adapted(bound[name], stamps[name], prefix + name, method.types[name])
+        method.check(bound)
+        for name in bound if problem and is_strict else ():
+            check_classes(bound[name], stored.scope)
+    except Misfit as misfit:
+        raise TypeError(f"{method.title}: {misfit.at(name)}") from None
     return dict(bound)
+
+
+def stamps_of(method: Method, stored: StoredClass) -> dict[str, int]:
+    """By name the stamps of a method's parameters (`objects.conversions`)."""
+    return {name: stored.conversions.stamp_of(f"{method.name}.{name}", one) for name, one in method.types.items()}
 
 
 def next_due(rows: Rows) -> int | None:

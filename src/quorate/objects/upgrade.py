@@ -57,7 +57,10 @@ def _completed(stored: StoredClass, rows: Rows, key: bytes, row: bytes, dropped:
     containers that are still dropped."""
     _empty(stored, rows, key, dropped & stored.kind.containers.keys())
     fields = stored.read(row)
-    row = row if fields.misfits else stored.assemble(rows, key, fields).stored_alone()
+    if not fields.misfits:
+        row = stored.assemble(rows, key, fields).stored_alone()
+    elif has_types(row):
+        row = stored.converted_row(row)
     return row, dropped - stored.kind.containers.keys()
 
 
@@ -74,7 +77,8 @@ def _upgrade(
     before = stored if migration.replaced is None else replace(stored, level=migration.replaced.level)
     twins = _Twins()
     fields = stored.read(row, twins.typed)
-    old = _Old(before.read_plain(ChangedRows(rows), key, row, twins.plain), dict(seen))  # its changes are not stored
+    unstored = ChangedRows(rows)  # for the changes of `old`
+    old = _Old(before.read_plain(unstored, key, row, twins.plain, migration.replaced), dict(seen))
     twins.pair()
     seen |= old
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any, Final, Self
 
 import msgspec
@@ -48,6 +49,15 @@ class Contents:
     """Whether values are read without their classes, for a migration."""
     is_strict: bool = False
     """See `StoredClass`."""
+    own_stamp: int | None = None
+    """That of its annotation (`objects.conversions`). None: it is the shape."""
+    convert: Callable[[bytes, int], tuple[Any, str]] | None = None
+    """`codec.read_and_judge` for a value that has another stamp. Raises Misfit."""
+
+    @cached_property
+    def stamp(self) -> tuple[int, int]:
+        """What its entries are written with."""
+        return self.migrations, self.value.shape if self.own_stamp is None else self.own_stamp
 
     def read(self, entry: Entry, migrated: Migrated | None = None) -> Any:
         """The value of an entry. If that cannot be brought up to date, the present call fails."""
@@ -67,13 +77,8 @@ class Contents:
                 entry = migrated[stored] = new
         if self.is_plain:
             return self.read_plain(entry)
-        if entry.stamp is None:
-            value, problem = self.value.read_format_2(entry.value), ""
-        else:
-            value, problem = codec.read_and_judge(entry.value, self.scope)
-            if entry.stamp[1] != self.value.shape:
-                value = self.value.adapt(value, strictly=Strictly.unless(self.is_lenient))
         try:
+            value, problem = self._read_with_classes(entry)
             self.value.check(value)
             if problem and self.is_strict:
                 check_classes(value, self.scope)
@@ -84,6 +89,16 @@ class Contents:
                 f"method `def upgrade_{field}(old)` that returns the new value"
             ) from None
         return value
+
+    def _read_with_classes(self, entry: Entry) -> tuple[Any, str]:
+        if entry.stamp is None:
+            return self.value.read_format_2(entry.value), ""
+        if entry.stamp[1] == self.stamp[1]:
+            return codec.read_and_judge(entry.value, self.scope)
+        if self.convert is not None:
+            return self.convert(bytes(entry.value), entry.stamp[1])
+        value, problem = codec.read_and_judge(entry.value, self.scope)
+        return self.value.adapt(value, strictly=Strictly.unless(self.is_lenient)), problem
 
     def read_key(self, written: bytes) -> Any:
         """A key. Raises TypeError if it has lost its class."""
@@ -147,8 +162,7 @@ class Container:
     def flush(self, owners: codec.Owners | None = None, *, only_changes: bool = False) -> None:
         """Write the values that were stored or looked at. With *only_changes*, one that has not changed stays in its
         row, even if an older version wrote that."""
-        contents = self._contents
-        stamp = (contents.migrations, contents.value.shape)
+        contents, stamp = self._contents, self._contents.stamp
         for place, value in self._live.items():
             entry, written = self._known(place), contents.write(value, owners)
             if entry.stamp == stamp and bytes(entry.value) == written:

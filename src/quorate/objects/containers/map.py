@@ -20,7 +20,7 @@ from contextlib import suppress
 from enum import Enum
 from reprlib import recursive_repr
 from types import MappingProxyType
-from typing import Any, Final, Generic, Self, TypeVar
+from typing import Any, Final, Generic, Self, TypeVar, cast
 
 import msgspec
 
@@ -313,9 +313,9 @@ class Map(Container, MutableMapping[_Key, _Value], Generic[_Key, _Value]):
         self._rows.put(self._prefix(self._head()) + place, encode(entry))
 
 
-def _as_dict(other: Any) -> Any:
+def _as_dict(other: Any) -> dict[Any, Any]:
     """Any other mapping stays as it is, since it may decide the class of a result, as a `defaultdict` does."""
-    return other.copy() if isinstance(other, Map) else other
+    return other.copy() if isinstance(other, Map) else cast(dict[Any, Any], other)
 
 
 def _is_member(key: Any) -> bool:
