@@ -19,9 +19,10 @@ formats: a new field or public method in them would be answered differently by o
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 import quorate
 from quorate.blocking import (
@@ -35,9 +36,11 @@ from quorate.blocking import (
     waits,
     without_last_parameter,
 )
+from quorate.objects import codec
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
 from quorate.objects.opened import AsStored, method_of, watched_as, without_types
+from quorate.objects.surroundings import reply_bytes_max
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -453,6 +456,21 @@ class Taken(Generic[T]):
         self.id = self.id or self.number  # formats 1 and 2 have one number for both
 
 
+_DELIVERY_BYTES: Final = 256
+"""What a reply needs around the item of a `Taken`."""
+
+
+def _refuse_undeliverable(item: object) -> None:
+    """A `take` whose result is too large changes nothing, so such an item would block all behind it."""
+    most = reply_bytes_max()
+    with suppress(TypeError):  # storing it says better why it cannot travel
+        if most is not None and (size := len(codec.write(item))) > most - _DELIVERY_BYTES:
+            raise ValueError(
+                f"an item of {size:,} bytes could never be taken, as `reply_bytes_max` is {most:,}: store it in parts "
+                "elsewhere, and put its key into the queue"
+            )
+
+
 @quorate.replicated
 class Queue(Generic[T]):
     """A work queue with at-least-once delivery. Open it with its type: `quorate.Queue[str]`.
@@ -476,6 +494,7 @@ class Queue(Generic[T]):
 
     def put(self, item: T) -> int:
         """Add an item at the end. Returns its id, which no other item had, not even before a restore or a `delete`."""
+        _refuse_undeliverable(item)
         number = self._next_number()
         self.waiting[number] = (item, 0)
         return number

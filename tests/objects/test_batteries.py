@@ -143,3 +143,26 @@ def test_no_number_of_an_item_comes_again_after_a_restore(replica_of: Callable[.
     old, new = queue.take(60), queue.take(60)
     assert [(old.item, old.id), (new.item, new.number)] == [("old", 1), ("new", 1001)]
     assert [queue.done(2), queue.done(1), queue.done(old.number), queue.size()] == [False, False, True, 1]
+
+
+@quorate.replicated
+class Export:
+    def start(self, size: int) -> None:
+        quorate.open_object(quorate.Queue, "jobs").put(["x" * size])
+
+
+def test_a_queue_refuses_an_item_that_no_reply_could_deliver(replica_of: Callable[..., Any]) -> None:
+    replica = replica_of(quorate.Queue, Export)
+    replica.service.reply_bytes_max = 4096
+    export, jobs = replica.open(Export, "e"), replica.open(quorate.Queue, "jobs")
+    refusals, sizes = [], range(3700, 4200, 20)
+    for size in sizes:
+        try:
+            export.start(size) if size % 40 else jobs.put(["x" * size])
+        except ValueError as error:
+            refusals.append(str(error))
+        else:
+            assert jobs.done(jobs.take(30).number)
+        assert jobs.size() == 0
+    assert 0 < len(refusals) < len(sizes)
+    assert all("put its key" in one for one in refusals)

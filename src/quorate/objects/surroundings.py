@@ -111,6 +111,11 @@ def hash_of(instance: object) -> int:
     return hashes.get(id(instance)) or object.__hash__(instance)
 
 
+def reply_bytes_max() -> int | None:
+    """How large a result may be. None: there is no cluster."""
+    return None if _present is None else getattr(_present.host, "reply_bytes_max", None)
+
+
 def is_of_older_format() -> bool:
     """Whether a method runs in a cluster of state format 1 or 2."""
     return _present is not None and _present.context.state_format < 3
