@@ -106,7 +106,11 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.fuse": {"client", "errors", "files.calling", "files.client", "files.protocol"},
     "files.nfs": {"errors", "files.client", "files.protocol"},
     "files.paths": {"client", "errors", "files.calling", "files.client", "files.protocol", "services"},
-    "files.fsspec": {"client", "errors", "files.client", "files.fsspec_files", "files.paths", "files.protocol"},
+    "files.fsspec": {
+        *("client", "errors", "files.client", "files.fsspec_files", "files.fsspec_mapper", "files.paths"),
+        "files.protocol",
+    },
+    "files.fsspec_mapper": set(),
     "files.fsspec_files": {"files.client", "files.paths"},
     "files.text": {"errors", "files.protocol"},
     "files.tools": {"files.protocol"},
