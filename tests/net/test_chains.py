@@ -24,17 +24,37 @@ def issue(name, days, key, signer_name, signer_key):
     return builder.sign(signer_key, None).public_bytes(Encoding.PEM)
 
 
+def days_left(credentials):
+    return round((credentials.expires - time.time()) / 86400)
+
+
+@pytest.mark.parametrize("label", [b"CERTIFICATE", b"TRUSTED CERTIFICATE"])
+@pytest.mark.parametrize("spelling", [str.lower, str.upper])
 @pytest.mark.parametrize("shortest", ["member", "intermediate", "root"])
-def test_the_earliest_end_in_the_chain_counts(tmp_path, shortest):
-    days, keys = DAYS | {shortest: 10}, {name: Ed25519PrivateKey.generate() for name in DAYS}
+def test_the_earliest_end_in_the_chain_counts(tmp_path, shortest, spelling, label):
+    write_files(tmp_path, DAYS | {shortest: 10}, spelling, label)
+    assert days_left(Credentials(tmp_path, KeyPair(bytes(32)))) == 10
+
+
+def test_a_renewal_counts_before_the_next_connection(tmp_path):
+    write_files(tmp_path, DAYS | {"member": 5})
+    credentials = Credentials(tmp_path, KeyPair(bytes(32)))
+    (tmp_path / "new").mkdir()
+    write_files(tmp_path / "new", DAYS)
+    for file in (tmp_path / "new").iterdir():
+        file.rename(tmp_path / file.name)
+    assert days_left(credentials) == 300
+
+
+def write_files(folder, days, spelling=str, label=b"CERTIFICATE"):
+    keys = {name: Ed25519PrivateKey.generate() for name in DAYS}
 
     def signed(name, signer):
-        return issue(name, days[name], keys[name], signer, keys[signer])
+        return issue(name, days[name], keys[name], spelling(signer), keys[signer])
 
     private = keys["member"].private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     former = issue("root", days["former root"], keys["former root"], "root", keys["former root"])
-    (tmp_path / "authority.pem").write_bytes(signed("root", "root") + signed("stranger", "stranger") + former)
-    (tmp_path / "tls.pem").write_bytes(signed("member", "intermediate") + signed("intermediate", "root") + private)
-    (tmp_path / "tls.pem").chmod(0o600)
-
-    assert round((Credentials(tmp_path, KeyPair(bytes(32))).expires - time.time()) / 86400) == 10
+    authorities = signed("root", "root") + signed("stranger", "stranger") + former
+    (folder / "authority.pem").write_bytes(authorities.replace(b"CERTIFICATE", label))
+    (folder / "tls.pem").write_bytes(signed("member", "intermediate") + signed("intermediate", "root") + private)
+    (folder / "tls.pem").chmod(0o600)

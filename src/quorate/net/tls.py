@@ -23,7 +23,6 @@ from quorate.auth.keyfile import refuse_open_file
 from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
-from quorate.net.chains import end_of_chain
 from quorate.net.handshake import MAGIC, TLS_HANDSHAKE, HandshakeRefused, Refusal, Role, refusal_bytes
 
 CHANNEL: Final = "quorate_channel"
@@ -72,6 +71,7 @@ class Credentials:
     @property
     def expires(self) -> int:
         """When the certificate in use ends, or one that has signed it, in seconds since 1970."""
+        self._look_again()
         return self._loaded.expires
 
     def secure(self, protocol: asyncio.Protocol, role: Role) -> asyncio.Protocol:
@@ -138,8 +138,7 @@ class Credentials:
             ) from None
         except ssl.SSLError as error:
             raise ConfigurationError(f"{self._certificate} is of no use for TLS ({_reason(error)}); {_RENEW}") from None
-        shown = dialer.getpeercert() or {}  # to the dialer, the listener showed the same certificate
-        return _digest(dialer), end_of_chain(shown, (self._certificate, self._authority))
+        return _digest(dialer), _end_of_chain(dialer)  # to the dialer, the listener showed the same certificate
 
 
 def credentials_of(folder: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> Credentials | None:
@@ -374,6 +373,13 @@ def _look_at(path: Path, remedy: str) -> _Look:
 
 def _digest(side: ssl.SSLObject) -> bytes:
     return sha256(side.getpeercert(binary_form=True) or b"").digest()
+
+
+def _end_of_chain(side: ssl.SSLObject) -> int:
+    """The earliest end among the certificates that OpenSSL has verified. The public method for these is new in Python
+    3.13, and does not decode them."""
+    chain = cast(Any, side)._sslobj.get_verified_chain()
+    return min(int(ssl.cert_time_to_seconds(certificate.get_info()["notAfter"])) for certificate in chain)
 
 
 def _reason(error: Exception) -> str:
