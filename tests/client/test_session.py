@@ -502,6 +502,21 @@ class TestDigests:
         bench.now += 1_200_000
         assert (bench.settle(), bench.sent[count].receivers) == ([], EVERYONE)
 
+    def test_link_6_nothing_is_repeated_behind_the_copies_of_large_results(self, bench: Bench) -> None:
+        large = bytes(2_000_000)
+        bench.session._pacing = Pacing(configuration_of(4))
+        bench.open(b"a")
+        for replica in bench.others:
+            bench.digest(replica, large)
+        bench.now += 800_000
+        assert bench.reply(bench.others[0], Outcome.EXECUTED, large) == [Completed((large,))]
+        bench.begin(b"b")
+        count = len(bench.sent)
+        bench.now += 1_000_000
+        assert (bench.settle(), len(bench.sent)) == ([], count)
+        bench.session.link_changed(0, bench.now)
+        assert (bench.settle(), bench.sent[count].receivers) == ([], EVERYONE)
+
     def test_dig_4_after_that_it_is_sent_again_as_ever(self, bench: Bench) -> None:
         bench.open(b"a")
         count = len(bench.sent)

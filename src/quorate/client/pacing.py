@@ -28,6 +28,8 @@ USUAL_LASTS: Final = 512
 turn, which would be news all the time."""
 FAR: Final = 30_000
 """If even the quickest of the last answers took so many microseconds, a client saves round trips rather than work."""
+_NARROWEST_A_MEGABYTE: Final = 1_000_000
+"""Results are given up to so many microseconds for a megabyte: two sessions may share a link of 20 Mbit/s."""
 _MILLISECOND: Final = 1000
 _RETRANSMISSIONS_PER_VIEW_CHANGE: Final = 4
 """A request is sent again so many times sooner than a backup suspects the primary."""
@@ -46,6 +48,8 @@ class FixedPacing:
         self._first_interval = first_interval_of(configuration)
         self._has_samples = configuration.settings.slow_primary_factor > 0
         self._next_sample = 0
+        self.crowded_until = 0
+        """Until then copies of large results may fill all links, and hold up every other answer."""
 
     @property
     def is_far(self) -> bool:
@@ -57,6 +61,10 @@ class FixedPacing:
 
     def results_time(self, now: int) -> int:
         """How much longer than their digest the results of a request may travel."""
+        return 0
+
+    def unknown_results_time(self) -> int:
+        """The same for results that may have any size."""
         return 0
 
     def interval(self, size: int = 0) -> int:
@@ -77,6 +85,7 @@ class Pacing(FixedPacing):
     def __init__(self, configuration: ClusterConfiguration) -> None:
         super().__init__(configuration)
         self._estimator = Estimator(configuration.settings.view_change_timeout_ms * _MILLISECOND)
+        self._reply_bytes_max = configuration.settings.reply_bytes_max
         self._view = 0
         self._usual = 0
         """The round trip that answers have to double to be news."""
@@ -101,7 +110,15 @@ class Pacing(FixedPacing):
 
     def results_time(self, now: int) -> int:
         """How much longer than their digest the results of a request may travel."""
-        return self._estimator.estimate.carrying(self._largest) if now <= self._largest_until else 0
+        if now > self._largest_until:
+            return 0
+        estimate = self._estimator.estimate
+        longest = max(estimate.carrying_max, self._largest * _NARROWEST_A_MEGABYTE // 1_000_000)
+        return estimate._replace(carrying_max=longest).carrying(self._largest)
+
+    def unknown_results_time(self) -> int:
+        """The same for results that may have any size."""
+        return self._estimator.estimate.carrying(self._reply_bytes_max)
 
     def interval(self, size: int = 0) -> int:
         """How long to wait for the answer to so many bytes (LINK-6)."""

@@ -239,7 +239,7 @@ class Session:
         Replicas that have it already get it again, as they pass on a large request when it comes again (decisions;
         SEP-4)."""
         if self._outstanding is not None:
-            self._outstanding.deadline = now
+            self._outstanding.deadline, self._pacing.crowded_until = now, 0
 
     def abandon(self) -> None:
         """Give up the present request. It may still be executed; it is never sent again."""
@@ -331,6 +331,8 @@ class Session:
             self._unreliable.discard(outstanding.designated)
         self._outstanding = None
         self._pacing.answered(outstanding.began, len(outstanding.frame), now, results_bytes(ballot.results))
+        if outstanding.was_asked_whole:
+            self._expect_copies(now)
         _RULES.get((outstanding.step, ballot.outcome), Session._on_unexpected)(self, ballot, now)
 
     # --------------------------------------------------------------------------------------------- sending
@@ -406,12 +408,19 @@ class Session:
             return
         self._unreliable.add(designated)
         outstanding.was_asked_whole = True
+        outstanding.allow_for_results(self._pacing.unknown_results_time())
+        self._expect_copies(now)
         outstanding.deadline = now + outstanding.interval
         self._effects.append(SendRequest(self._everyone, outstanding.frame))
+
+    def _expect_copies(self, now: int) -> None:
+        """LINK-6: all replicas send results. Whatever asked again behind these would only draw more copies."""
+        self._pacing.crowded_until = now + self._pacing.results_time(now)
 
     def _retransmit_when_due(self, outstanding: Outstanding, now: int) -> None:
         """Send the request to all replicas, with growing pauses (OSDI'99 4.1). It is signed, and so are the next
         ones: perhaps some replicas believe nothing else of this client (REQ-3)."""
+        outstanding.deadline = max(outstanding.deadline, self._pacing.crowded_until)
         if now >= outstanding.deadline:
             if not outstanding.is_signed:
                 outstanding.frame = self._authenticator.seal(outstanding.request, True)
