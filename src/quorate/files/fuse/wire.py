@@ -168,8 +168,8 @@ def attributes(file: Attributes, cache_seconds: int = CACHE_SECONDS) -> bytes:
 
 
 def misleading_attributes(file: Attributes) -> bytes:
-    """The same with a wrong mtime, which the kernel may not keep. So no program sees it, but the kernel finds a change,
-    now or when it asks again, and drops the file's cached contents. It is an earlier one, which no write can bring."""
+    """The same with a wrong mtime, which the kernel may not keep. Only `AT_STATX_DONT_SYNC` shows it. But the kernel
+    finds a change, now or when it asks again, and drops the file's cached contents. No write brings an earlier one."""
     return attributes(replace(file, mtime=file.mtime - 1), cache_seconds=0)
 
 
