@@ -27,6 +27,7 @@ from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
 from quorate.cli.init import addresses_of, describe_group
+from quorate.cli.monitors import refuse_monitor
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
@@ -128,6 +129,7 @@ def _nothing(path: object, data: bytes) -> None:
 
 async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable: bool) -> Result:
     key_pair, configuration = load_client(directory, ask_passphrase)
+    refuse_monitor(directory, "a backup")
     supplement = Supplement(
         sources=sources_of(configuration.service),
         authorities=authorities_in(client_folder_of(directory), configuration),

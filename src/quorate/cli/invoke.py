@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from quorate.cli.monitors import refuse_monitor
 from quorate.cli.options import Seconds
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
@@ -57,6 +58,7 @@ def invoke(folder: Path, operation: tuple[str, ...], timeout: float) -> None:
     is no client's folder.
     """
     _, configuration = load_client(folder, ask_passphrase)
+    refuse_monitor(folder, "an operation")
     service = describe(configuration.service)
     result = asyncio.run(_invoke(folder, service.encode([os.fsencode(word) for word in operation]), timeout))
     click.echo(service.for_people(result) if sys.stdout.isatty() else service.for_programs(result))
