@@ -234,14 +234,6 @@ def test_a_file_that_is_closed_last_is_as_old_as_its_write(a, b):
     assert (b / "output").stat().st_mtime_ns < (b / "input").stat().st_mtime_ns
 
 
-def test_a_time_that_is_set_after_a_store_to_a_mapping_stays(a, b):
-    (a / "dated").write_bytes(b"abc")
-    store = "import mmap, os, sys; m = mmap.mmap(os.open(sys.argv[1], 2), 3); m[0] = 65; os.utime(sys.argv[1], (5, 5))"
-    subprocess.run([sys.executable, "-c", store, a / "dated"], check=True, timeout=SECONDS)
-    assert (a / "dated").read_bytes() == b"Abc"
-    assert (b / "dated").stat().st_mtime == 5
-
-
 def sent(file):
     with open(os.memfd_create("sent"), "r+b", buffering=0) as copy:
         while os.sendfile(copy.fileno(), file, copy.tell(), 1 << 20):

@@ -92,8 +92,7 @@ def test_a_dated_write_moves_the_mtime_on_but_not_into_the_future():
     assert mtime_after(start) == start + 6
     assert mtime_after(2**62) == machine.time * 1000
     machine.run(op.SetAttributes(inode, mtime=2**62))
-    later = machine.time * 1000 + 7
-    assert mtime_after(later) == later
+    assert mtime_after(start + 7) == start + 7
 
 
 @pytest.mark.parametrize(
@@ -108,15 +107,3 @@ def test_a_renewal_corrects_the_clock_and_a_late_answer_does_not(monkeypatch, ag
         own.learn(op.RenewLease(30), Lease(1, (time + 30) * SECOND), asked_at)
     monkeypatch.setattr(clock, "_uptime", lambda: 15 * SECOND)
     assert own.now() == expected * SECOND
-
-
-@pytest.mark.parametrize("named", [10**18, 4 * 10**18], ids=["past", "future"])
-def test_a_time_that_is_set_outlasts_the_writes_before_it_and_no_later_one(named):
-    machine = Machine()
-    inode, written = machine.create(), machine.time * 1000
-    machine.wait(1)
-    machine.run(op.SetAttributes(inode, mtime=named))
-    for _ in range(2):
-        assert machine.run(op.Write(inode, 0, b"x", time=written)).file.after.mtime == named
-    machine.wait(1)
-    assert machine.run(op.Write(inode, 0, b"x", time=machine.time * 1000)).file.after.mtime == machine.time * 1000

@@ -65,8 +65,6 @@ def _with_times(caller: Caller, inode: Inode, operation: SetAttributes) -> Inode
         permissions.need_rights(caller, inode, WRITE)
     if atime is not None:
         inode = replace(inode, atime=inode.ctime if atime == NOW else atime)
-    if mtime == NOW:
-        inode = replace(inode, mtime=inode.ctime)
-    elif mtime is not None:
-        inode = replace(inode, mtime=mtime, mtime_set_at=inode.ctime)
+    if mtime is not None:
+        inode = replace(inode, mtime=inode.ctime if mtime == NOW else mtime)
     return inode

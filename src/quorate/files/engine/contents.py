@@ -69,9 +69,7 @@ def write(run: Execution, operation: operations.Write) -> Written:
         block = old[:start].ljust(start, b"\0") + data[at + start : at + stop] + old[stop:]
         tree = trees.write(run.tx, tree, index, block)
     after = _rewritten(run, inode, tree, max(inode.size, end))
-    if operation.time is not None and operation.time < inode.mtime_set_at:
-        after = replace(after, mtime=inode.mtime)  # it was set after the program had written
-    elif operation.time is not None:
+    if operation.time is not None:
         after = replace(after, mtime=min(after.mtime, _mtime_after(inode, operation.time)))
     return Written(inodes.change(inode, inodes.save(run.tx, after)), offset)
 

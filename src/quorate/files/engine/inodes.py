@@ -36,8 +36,6 @@ class Inode(Struct, frozen=True, array_like=True):
     target: bytes = b""
     device: tuple[int, int] = (0, 0)
     verifier: bytes = b""
-    mtime_set_at: int = 0
-    """When somebody has last named its mtime."""
 
     @property
     def is_directory(self) -> bool:

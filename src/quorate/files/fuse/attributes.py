@@ -53,11 +53,6 @@ async def get_attributes(job: Job) -> bytes:
 
 async def set_attributes(job: Job) -> bytes:
     wanted = _wanted(job)
-    # Stores that came before must not replace this time later. While it truncates, the kernel writes nothing back.
-    if isinstance(wanted.mtime, int) and wanted.size is None and job.open_files.may_have_stores(job.inode):
-        await job.drop_pages()
-        if job.is_abandoned:  # later requests may have overtaken it
-            raise refusal(errno.EINTR)
     async with job.open_files.turn(job.inode):
         file = (await job.change(wanted)).after
         if wanted.uid is not None:

@@ -61,8 +61,6 @@ class Handle:
     number: int
     file: OpenFile
     may_write: bool
-    may_store: bool = False
-    """Whether a mapping of it can change the file."""
     failure: int = 0
     """The errno of a gathered write to the file that failed, until `fsync` has told it."""
     fails_next_write: bool = False
@@ -106,11 +104,11 @@ class OpenFiles:
         """For a handle of a file or a directory."""
         return next(self._numbers)
 
-    def add(self, inode: int, *, may_write: bool, may_store: bool = False) -> Handle:
+    def add(self, inode: int, *, may_write: bool) -> Handle:
         """A new handle."""
         if inode not in self._files:
             self._files[inode] = OpenFile(inode, Gathered(self._batch_bytes), Cache(self._extents))
-        handle = Handle(self.new_number(), self._files[inode], may_write, may_store)
+        handle = Handle(self.new_number(), self._files[inode], may_write)
         self._handles[handle.number] = handle
         handle.file.handles.add(handle)
         return handle
@@ -140,10 +138,6 @@ class OpenFiles:
 
         self._removing.add(task := asyncio.create_task(remove()))
         task.add_done_callback(self._removing.discard)
-
-    def may_have_stores(self, inode: int) -> bool:
-        """Whether the kernel may have pages of a file that a mapping has changed."""
-        return inode in self._files and any(handle.may_store for handle in self._files[inode].handles)
 
     def note_owner(self, now: Attributes) -> None:
         """A file has a new owner."""

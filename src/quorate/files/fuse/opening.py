@@ -22,8 +22,7 @@ TRIES: Final = 64
 
 def new_handle(job: Job, inode: int, flags: int) -> Handle:
     """One for the flags of `open`."""
-    mode = flags & os.O_ACCMODE
-    return job.open_files.add(inode, may_write=mode != os.O_RDONLY, may_store=mode == os.O_RDWR)
+    return job.open_files.add(inode, may_write=flags & os.O_ACCMODE != os.O_RDONLY)
 
 
 async def open_inode(job: Job, inode: int, flags: int) -> tuple[Handle, Attributes]:
