@@ -9,6 +9,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from quorate.auth.keys import KeyPair
+from quorate.errors import ConfigurationError
+from quorate.net import tls
 from quorate.net.tls import Credentials
 
 DAYS = {"member": 300, "intermediate": 400, "root": 500, "stranger": 1, "former root": -1}
@@ -43,6 +45,20 @@ def test_a_renewal_counts_before_the_next_connection(tmp_path):
     write_files(tmp_path / "new", DAYS)
     for file in (tmp_path / "new").iterdir():
         file.rename(tmp_path / file.name)
+    assert days_left(credentials) == 300
+
+
+def test_a_renewal_that_was_not_valid_yet_is_tried_again(tmp_path, monkeypatch):
+    def refuse(*_):
+        raise ConfigurationError("the certificate is not valid yet")
+
+    monkeypatch.setattr(tls, "RETRY_SECONDS", 0)
+    write_files(tmp_path, DAYS | {"member": 5})
+    credentials = Credentials(tmp_path, KeyPair(bytes(32)))
+    write_files(tmp_path, DAYS)
+    with monkeypatch.context() as meanwhile:
+        meanwhile.setattr(Credentials, "_try_out", refuse)
+        assert days_left(credentials) == 5
     assert days_left(credentials) == 300
 
 

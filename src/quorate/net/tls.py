@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import ssl
+import time
 from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
@@ -29,6 +30,7 @@ CHANNEL: Final = "quorate_channel"
 """The extra information of a transport that names the connection. It is equal at both ends."""
 RECORDS: Final = "quorate_records"
 """The extra information of a transport that is its `Records`."""
+RETRY_SECONDS: Final = 2.0
 _ALERT: Final = b"\x15"
 _RECORD_BYTES: Final = 16 << 10
 """The most that one TLS record holds, and that one read returns."""
@@ -64,6 +66,7 @@ class Credentials:
         self._seen = self._look()
         self._loaded = self._load()
         self._complaint = ""
+        self._retry_at = 0.0
 
     def __repr__(self) -> str:
         return f"Credentials({str(self._certificate)!r})"
@@ -81,11 +84,11 @@ class Credentials:
 
     def _look_again(self) -> None:
         """Read the files again if they were replaced. If the new ones cannot be used, that is reported once, and the
-        old ones stay."""
+        old ones stay. They are tried again, as a certificate may not be valid yet."""
         try:
             seen = self._look()
-            if seen != self._seen:
-                self._seen = seen
+            if seen != self._seen or (self._complaint and time.monotonic() >= self._retry_at):
+                self._seen, self._retry_at = seen, time.monotonic() + RETRY_SECONDS
                 self._loaded = self._load()
                 self._complaint = ""
         except ConfigurationError as error:
