@@ -484,38 +484,29 @@ class TestDigests:
         bench.begin(b"b")
         assert len(decode_envelope(bench.sent[-1].frame).authentication) != SIGNED_BYTES
 
-    @pytest.mark.parametrize("digests", [2, 3])
-    def test_link_6_large_results_on_a_narrow_link_are_not_asked_for_again(self, bench: Bench, digests: int) -> None:
-        large = bytes(2_000_000)
+    @pytest.mark.parametrize("digests", [0, 2, 3])
+    @pytest.mark.parametrize(("arriving", "asks_after"), [(500_000, range(7, 10)), (100, range(1, 3))])
+    def test_link_8_nothing_is_asked_again_while_large_results_may_arrive(
+        self, bench: Bench, digests: int, arriving: int, asks_after: range
+    ) -> None:
+        """The last results took 0.8 seconds, so bytes count for twice that. Without bytes nobody is waited for."""
+        large, steps = bytes(2_000_000), 0
         bench.session._pacing = Pacing(configuration_of(4))
+        bench.session._pacing.received = lambda: steps * arriving
         bench.open(b"a")
         bench.now += 800_000
         assert bench.certificate(Outcome.EXECUTED, large) == [Completed((large,))]
         assert bench.session.lend(bench.now) is None
         bench.begin(b"a")
         count = len(bench.sent)
-        for replica in bench.others[: digests - 1]:
-            bench.digest(replica, large)
-        bench.digest(bench.others[digests - 1], large if digests == 3 else b"a lie" * 100)
-        bench.now += 800_000
-        assert (bench.settle(), len(bench.sent)) == ([], count)
-        bench.now += 1_200_000
-        assert (bench.settle(), bench.sent[count].receivers) == ([], EVERYONE)
-
-    def test_link_6_nothing_is_repeated_behind_the_copies_of_large_results(self, bench: Bench) -> None:
-        large = bytes(2_000_000)
-        bench.session._pacing = Pacing(configuration_of(4))
-        bench.open(b"a")
-        for replica in bench.others:
-            bench.digest(replica, large)
-        bench.now += 800_000
-        assert bench.reply(bench.others[0], Outcome.EXECUTED, large) == [Completed((large,))]
-        bench.begin(b"b")
-        count = len(bench.sent)
-        bench.now += 1_000_000
-        assert (bench.settle(), len(bench.sent)) == ([], count)
-        bench.session.link_changed(0, bench.now)
-        assert (bench.settle(), bench.sent[count].receivers) == ([], EVERYONE)
+        bench.now += 1000
+        for replica, results in zip(bench.others[:digests], (large, b"a lie" * 100, large), strict=False):
+            bench.digest(replica, results)
+        while len(bench.sent) == count:
+            steps, bench.now = steps + 1, bench.now + FIRST_INTERVAL
+            bench.settle()
+        assert steps in asks_after
+        assert bench.sent[count].receivers == EVERYONE
 
     def test_dig_4_after_that_it_is_sent_again_as_ever(self, bench: Bench) -> None:
         bench.open(b"a")

@@ -99,6 +99,7 @@ class AsyncClient:
         self._backups = BackupQuestions(self._authenticator, self._replicas)
         self.access: Final = Administration(self._make_session, self._replicas.send)
         """The access table, for administrators. `quorate client` changes it through this."""
+        self._pacing.received = self._replicas.received
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)

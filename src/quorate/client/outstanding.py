@@ -23,7 +23,7 @@ class Outstanding:
 
     __slots__ = (
         *("began", "deadline", "designated", "frame", "interval", "is_signed", "request", "step", "votes", "whole_due"),
-        *("results_time", "was_asked_whole"),
+        *("received", "was_asked_whole"),
     )
 
     def __init__(
@@ -53,23 +53,16 @@ class Outstanding:
         """Until when to wait for these, once enough replicas agree on their digest."""
         self.was_asked_whole = False
         """Whether all replicas were asked for the results (DIG-4)."""
-        self.results_time = 0
-        """What is added to each wait, as results may be on their way."""
-
-    def allow_for_results(self, time: int) -> None:
-        """LINK-6: the request is executed, and its results may take so long to travel. Only the first time counts."""
-        if not self.results_time:
-            self.results_time = time
-            self.deadline += time
-            self.interval += time
+        self.received: int | None = None
+        """The bytes that the client's links had brought at the last look (LINK-8). None: it does not look."""
 
     def lacks_results(self, now: int) -> bool:
         """Whether enough replicas agree on a digest, and nobody has sent the results. The replica that has to send
-        them gets as much time again as the others took, and that for their bytes."""
+        them gets as much time again as the others took."""
         if self.was_asked_whole or self.votes.agreed() is None:
             return False
         if self.whole_due is None:
-            self.whole_due = 2 * now - self.began + self.results_time
+            self.whole_due = 2 * now - self.began
         return True
 
     def next_deadline(self) -> int:

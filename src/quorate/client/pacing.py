@@ -1,8 +1,9 @@
 """When a client sends a request again, and which requests it sends to all replicas. Pure.
 
 LINK-6  A client measures how long its answers take (`core.estimates`). It sends a request again after a quarter of a
-        timeout, plus the time for two such round trips and for the request's bytes. Once a correct replica has
-        answered, it adds the time for its largest results, until none has been large for a minute.
+        timeout, plus the time for two such round trips and for the request's bytes.
+LINK-8  It asks for nothing again while bytes keep arriving, which may be large results. A liar can send bytes too. So
+        that ends after the time for the largest results that the client has had, until none was large for a minute.
 
 A *sample* is a request that goes to all replicas at once. By these the backups see how fast the primary proposes
 (TIMER-5). A sample costs more than another request. If there were one in each 100 ms, then clients that wait longer
@@ -11,6 +12,7 @@ would send a larger share of samples, and wait longer still. So samples are freq
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from quorate.config import ClusterConfiguration
@@ -28,6 +30,8 @@ USUAL_LASTS: Final = 512
 turn, which would be news all the time."""
 FAR: Final = 30_000
 """If even the quickest of the last answers took so many microseconds, a client saves round trips rather than work."""
+ARRIVING_BYTES: Final = 8 << 10
+"""With fewer bytes from one look to the next, no large result is on its way."""
 _NARROWEST_A_MEGABYTE: Final = 1_000_000
 """Results are given up to so many microseconds for a megabyte: two sessions may share a link of 20 Mbit/s."""
 _MILLISECOND: Final = 1000
@@ -48,8 +52,8 @@ class FixedPacing:
         self._first_interval = first_interval_of(configuration)
         self._has_samples = configuration.settings.slow_primary_factor > 0
         self._next_sample = 0
-        self.crowded_until = 0
-        """Until then copies of large results may fill all links, and hold up every other answer."""
+        self.received: Callable[[], int] = int
+        """Counts the bytes that the client's links have brought."""
 
     @property
     def is_far(self) -> bool:
@@ -59,12 +63,8 @@ class FixedPacing:
     def answered(self, began: int, size: int, now: int, results: int = 0) -> None:
         """A request of so many bytes has its answer, with so many bytes of *results*."""
 
-    def results_time(self, now: int) -> int:
-        """How much longer than their digest the results of a request may travel."""
-        return 0
-
-    def unknown_results_time(self) -> int:
-        """The same for results that may have any size."""
+    def results_time(self, now: int, *, of_any_size: bool = False) -> int:
+        """For how long a request may wait because bytes arrive."""
         return 0
 
     def interval(self, size: int = 0) -> int:
@@ -108,17 +108,12 @@ class Pacing(FixedPacing):
             self._largest = max(results, self._largest if now <= self._largest_until else 0)
             self._largest_until = now + BANDWIDTH_LASTS
 
-    def results_time(self, now: int) -> int:
-        """How much longer than their digest the results of a request may travel."""
-        if now > self._largest_until:
-            return 0
+    def results_time(self, now: int, *, of_any_size: bool = False) -> int:
+        """For how long a request may wait because bytes arrive (LINK-8)."""
+        size = self._reply_bytes_max if of_any_size else self._largest if now <= self._largest_until else 0
         estimate = self._estimator.estimate
-        longest = max(estimate.carrying_max, self._largest * _NARROWEST_A_MEGABYTE // 1_000_000)
-        return estimate._replace(carrying_max=longest).carrying(self._largest)
-
-    def unknown_results_time(self) -> int:
-        """The same for results that may have any size."""
-        return self._estimator.estimate.carrying(self._reply_bytes_max)
+        longest = max(estimate.carrying_max, size * _NARROWEST_A_MEGABYTE // 1_000_000)
+        return estimate._replace(carrying_max=longest).carrying(size) if size else 0
 
     def interval(self, size: int = 0) -> int:
         """How long to wait for the answer to so many bytes (LINK-6)."""

@@ -104,6 +104,10 @@ class Replicas:
         """The replicas to which a link is open."""
         return [replica_id for replica_id, dialer in enumerate(self._dialers) if dialer.link is not None]
 
+    def received(self) -> int:
+        """How many bytes the open links have brought."""
+        return sum(dialer.link.counters.bytes_in for dialer in self._dialers if dialer.link is not None)
+
     def send(self, replica_id: int, frame: bytes) -> bool:
         """Send a frame to one replica. Returns False if it was dropped."""
         return self._dialers[replica_id].send(frame, at_once=True)  # a client seldom sends more in one turn

@@ -30,7 +30,7 @@ from typing import Final, NamedTuple
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.openings import NUMBER_MAX, Openings, Views, number_of
 from quorate.client.outstanding import Outstanding, Step
-from quorate.client.pacing import FixedPacing
+from quorate.client.pacing import ARRIVING_BYTES, FixedPacing
 from quorate.client.pacing import first_interval_of as first_interval_of
 from quorate.client.request_sizes import request_bytes
 from quorate.client.rest import SESSIONS_MIN, Rest
@@ -239,7 +239,7 @@ class Session:
         Replicas that have it already get it again, as they pass on a large request when it comes again (decisions;
         SEP-4)."""
         if self._outstanding is not None:
-            self._outstanding.deadline, self._pacing.crowded_until = now, 0
+            self._outstanding.deadline, self._outstanding.received = now, None
 
     def abandon(self) -> None:
         """Give up the present request. It may still be executed; it is never sent again."""
@@ -252,8 +252,6 @@ class Session:
         while self._outstanding is not None:
             ballot = self._outstanding.votes.certified()
             if ballot is None:
-                if len(self._outstanding.votes) >= self._quorums.weak:
-                    self._outstanding.allow_for_results(self._pacing.results_time(now))
                 self._ask_for_results(self._outstanding, now)
                 self._retransmit_when_due(self._outstanding, now)
                 break
@@ -331,8 +329,6 @@ class Session:
             self._unreliable.discard(outstanding.designated)
         self._outstanding = None
         self._pacing.answered(outstanding.began, len(outstanding.frame), now, results_bytes(ballot.results))
-        if outstanding.was_asked_whole:
-            self._expect_copies(now)
         _RULES.get((outstanding.step, ballot.outcome), Session._on_unexpected)(self, ballot, now)
 
     # --------------------------------------------------------------------------------------------- sending
@@ -380,6 +376,8 @@ class Session:
     def _wait_for(self, step: Step, request: Request, frame: bytes, is_signed: bool, began: int) -> None:
         has_path, interval = self._configuration.settings.read_only_path, self._pacing.interval(len(frame))
         self._outstanding = Outstanding(step, request, frame, is_signed, self._quorums, has_path, began, interval)
+        if self._pacing.results_time(began):
+            self._outstanding.received = self._pacing.received()
 
     def _first_copy(self, step: Step, frame: bytes, now: int) -> SendRequest:
         """Send the first copy to the probable primary. A large request goes to all (SEP-1), and so does another one
@@ -406,21 +404,29 @@ class Session:
         may_come = designated not in self._unreliable and not outstanding.votes.has_heard(designated)
         if may_come and outstanding.whole_due is not None and now < outstanding.whole_due:
             return
+        if may_come and self._is_receiving(outstanding, now):
+            outstanding.whole_due = outstanding.deadline = now + self._pacing.interval()
+            return
         self._unreliable.add(designated)
         outstanding.was_asked_whole = True
-        outstanding.allow_for_results(self._pacing.unknown_results_time())
-        self._expect_copies(now)
+        outstanding.received = self._pacing.received()
         outstanding.deadline = now + outstanding.interval
         self._effects.append(SendRequest(self._everyone, outstanding.frame))
 
-    def _expect_copies(self, now: int) -> None:
-        """LINK-6: all replicas send results. Whatever asked again behind these would only draw more copies."""
-        self._pacing.crowded_until = now + self._pacing.results_time(now)
+    def _is_receiving(self, outstanding: Outstanding, now: int) -> bool:
+        """LINK-8: whether large results may be arriving. To ask again would only draw more copies. Once all replicas
+        were asked, a liar gains nothing by that, and the results may have any size."""
+        patience = self._pacing.results_time(now, of_any_size=outstanding.was_asked_whole)
+        if outstanding.received is None or now >= outstanding.began + patience:
+            return False
+        before, outstanding.received = outstanding.received, self._pacing.received()
+        return outstanding.received - before >= ARRIVING_BYTES
 
     def _retransmit_when_due(self, outstanding: Outstanding, now: int) -> None:
         """Send the request to all replicas, with growing pauses (OSDI'99 4.1). It is signed, and so are the next
         ones: perhaps some replicas believe nothing else of this client (REQ-3)."""
-        outstanding.deadline = max(outstanding.deadline, self._pacing.crowded_until)
+        if now >= outstanding.deadline and self._is_receiving(outstanding, now):
+            outstanding.deadline = now + self._pacing.interval()
         if now >= outstanding.deadline:
             if not outstanding.is_signed:
                 outstanding.frame = self._authenticator.seal(outstanding.request, True)
