@@ -27,7 +27,10 @@ def look_into(path: Path, configuration: ClusterConfiguration, passphrase_of: Pa
         if (pid := _holder(path)) is not None:
             return [Finding("now", f"{path} runs, pid {pid}: it reads its state, or is stuck; look at its log")]
         if not has_started(path, configuration.incarnation):
-            text = f"was never started here: unless its copy runs on another machine, run `quorate replica {path}`"
+            text = (
+                "was never started here: if a copy of it has ever run, start that copy, as this one has no data. Only "
+                f"otherwise run `quorate replica {path}`"
+            )
             return [Finding("now", f"{path} {text}")]
         return [Finding("now", f"{path} does not run; {_next_start(folder)}"), *_space(folder)]
     except ConfigurationError as error:
