@@ -60,10 +60,19 @@ def test_each_operator_in_both_orders(ours, other):
         if (ours, other, name, order) == ("Log", "UserList", "iadd", 1):
             assert outcomes[0][0] == outcomes[1][0], "a list is replaced by the sum, and a Log is extended"
         elif (ours, name, order) == ("Log", "add", -1) and other in ("list", "pairs"):
-            assert outcomes[1] is TypeError, "a Log cannot tell it from `+=`"
+            assert outcomes[1] is TypeError, "a Log cannot tell `operator.add` from `operator.iadd`"
         elif outcomes[0] != outcomes[1]:
             differences.add((name, order, str(outcomes)))
     assert not differences, sorted(differences)[:4]
+
+
+def test_a_list_plus_a_log_is_a_new_list_and_plus_equals_extends_it():
+    for _ in range(100):  # Python specialises the instructions meanwhile
+        log, items = quorate.Log([2]), [1]
+        same, total = items, items + log
+        assert (total, items) == ([1, 2], [1])
+        items += log
+        assert (items is same, same) == (True, [1, 2])
 
 
 @quorate.replicated

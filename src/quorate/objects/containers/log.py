@@ -6,7 +6,9 @@ PREFIX + number    the item
 
 from __future__ import annotations
 
+import dis
 import operator
+import sys
 from collections import UserList
 from collections.abc import (
     Callable,
@@ -15,6 +17,7 @@ from collections.abc import (
     MutableSequence,
 )
 from reprlib import recursive_repr
+from types import FrameType
 from typing import Any, Final, Generic, Self, SupportsIndex, TypeVar, overload
 
 import msgspec
@@ -157,7 +160,9 @@ class Log(Container, MutableSequence[_Item], Generic[_Item]):
     def __add__(self, other: list[Any] | Log[Any]) -> list[Any]:
         return self.copy() + _as_list(other)  # type: ignore[no-any-return]
 
-    # It has no `__radd__`. Python would call that for `items += log` too, and leave the list `items` as it was.
+    def __radd__(self, other: list[Any]) -> list[Any]:
+        """Python calls this for `items += log` too, and only extends `items` if this declines."""
+        return other + self.copy() if isinstance(other, list) and _is_at_plus(sys._getframe(1)) else NotImplemented
 
     def __mul__(self, times: SupportsIndex) -> list[_Item]:
         return self.copy() * times
@@ -246,3 +251,8 @@ def _as_list(other: Any) -> Any:
 
 
 add_form(Log, Form(29, list, lambda *items: Log(items), is_mutable=True))
+
+
+def _is_at_plus(frame: FrameType) -> bool:
+    """Whether a frame is executing `+`, and neither `+=` nor a call."""
+    return frame.f_code.co_code[frame.f_lasti : frame.f_lasti + 2] == bytes((dis.opmap["BINARY_OP"], 0))
