@@ -267,7 +267,7 @@ def test_scenario_6_the_old_primary_learns_the_new_view_without_traffic(requests
 
 def test_scenario_6_would_be_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     """A replica that lacks nothing says nothing: then nobody learns that it lags."""
-    weaken(monkeypatch, retransmission.settle, "if is_stuck or core.now >= core.timers.status_forced:", "if is_stuck:")
+    weaken(monkeypatch, retransmission.settle, " or core.now >= core.timers.status_forced:", ":")
     with pytest.raises(AssertionError):
         test_scenario_6_the_old_primary_learns_the_new_view_without_traffic(2)
 

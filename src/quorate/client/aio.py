@@ -83,7 +83,6 @@ class AsyncClient:
         self._asks_directly = configuration.settings.read_only_path
         self._made_of = (key_pair, configuration, limits, link_limits, credentials)
         self._authenticator = ClientAuthenticator(key_pair, configuration)
-        self._pacing = Pacing(configuration)
         self._replicas = Replicas(
             key_pair,
             configuration,
@@ -94,12 +93,12 @@ class AsyncClient:
             credentials,
             self._refused,
         )
+        self._pacing = Pacing(configuration, self._replicas.received)
         self._inspections = Inspections(self._authenticator, self._replicas)
         self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self._inspections.ask)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
         self.access: Final = Administration(self._make_session, self._replicas.send)
         """The access table, for administrators. `quorate client` changes it through this."""
-        self._pacing.received = self._replicas.received
         self._mailbox = self._make_mailbox()
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)

@@ -82,8 +82,9 @@ class FixedPacing:
 class Pacing(FixedPacing):
     """Times that follow the answers. All sessions of a client share one."""
 
-    def __init__(self, configuration: ClusterConfiguration) -> None:
+    def __init__(self, configuration: ClusterConfiguration, received: Callable[[], int] = int) -> None:
         super().__init__(configuration)
+        self.received = received
         self._estimator = Estimator(configuration.settings.view_change_timeout_ms * _MILLISECOND)
         self._reply_bytes_max = configuration.settings.reply_bytes_max
         self._view = 0

@@ -8,7 +8,7 @@ LINK-5  What a STATUS lacks may be on its way. Over a long link, or if it is lar
 LINK-7  Every peer could pass on what is signed. In a group with f > 1 that waits for a PONG on any link, and for a
         pause that grows with f. During a view change such a group also says STATUS less often.
 
-Clients measure their answers instead (LINK-6, `client.pacing`).
+Clients measure their answers instead (LINK-6 and LINK-8, `client.pacing`).
 
 PING and PONG travel as FETCH-BATCHES for a digest that no batch has. An older version reads that and says nothing, so
 its link stays unmeasured and has the fixed times alone.
