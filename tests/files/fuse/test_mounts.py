@@ -40,6 +40,15 @@ signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)
 os.mkdir(sys.argv[1])
 signal.setitimer(signal.ITIMER_REAL, 0)
 """
+LOCK_A_CHANGED_MAPPING = """
+import fcntl, mmap, os, sys
+file = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+os.ftruncate(file, 4 << 20)
+memory = mmap.mmap(file, 0)
+while True:
+    memory[:] = os.urandom(len(memory))
+    fcntl.flock(file, fcntl.LOCK_EX)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -550,6 +559,42 @@ def test_synced_files_survive_the_death_of_everything(rig, a, b):
     assert rig.mount("a") == a  # over the dead mount
     for number in synced:
         assert (a / "day" / str(number)).read_bytes() == contents_of(number)
+
+
+def children_of(process):
+    return [int(pid) for pid in Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()]
+
+
+def waits_in_the_kernel(pids):
+    """Whether a thread of these processes is in a wait that no signal ends."""
+    return any("\tD (" in status.read_text() for pid in pids for status in Path(f"/proc/{pid}/task").glob("*/status"))
+
+
+@pytest.mark.parametrize("ending", [signal.SIGTERM, signal.SIGKILL], ids=lambda ending: ending.name)
+def test_a_mount_can_end_while_the_kernel_drops_pages_for_a_lock(rig, a, ending):
+    mount = rig.mounts[a]
+    with program(sys.executable, "-ISc", LOCK_A_CHANGED_MAPPING, a / ending.name) as locker:
+        try:
+            eventually(lambda: waits_in_the_kernel([mount.pid, *children_of(mount)]), "a write-back", SECONDS)
+            mount.send_signal(ending)
+            mount.wait(SECONDS)
+            assert locker.wait(SECONDS) != 0
+        except subprocess.TimeoutExpired:
+            subprocess.run(["umount", "-f", a], check=False)
+            raise
+    assert (rig.mount("a") / ending.name).exists()
+
+
+def test_a_lock_shows_changes_after_the_mounts_children_were_killed(rig, a, b):
+    (a / "orphaned").write_bytes(b"a")
+    with (b / "orphaned").open("rb") as reader, mmap.mmap(reader.fileno(), 0, prot=mmap.PROT_READ) as memory:
+        for data in (b"b", b"c", b"d"):
+            (a / "orphaned").write_bytes(data)
+            fcntl.flock(reader, fcntl.LOCK_SH)
+            assert memory[:] == data
+            assert children_of(rig.mounts[b])
+            for pid in children_of(rig.mounts[b]):
+                os.kill(pid, signal.SIGKILL)
 
 
 def test_without_a_quorum_a_writer_can_be_killed_and_folders_unmounted(rig, a, b):

@@ -327,6 +327,7 @@ class Kernel:
         self.handle = volume.open_files.add(self.inode, may_write=True).number
         self.server = server.Server(-1, volume)
         self.server._send = self._take_reply
+        self.server.pages.drop = lambda _node: asyncio.sleep(0)
         self.replies, self.result = {}, b""
 
     def _take_reply(self, message):

@@ -24,7 +24,6 @@ _OPEN: Final = Struct("=I")
 _CREATE: Final = Struct("=II8x")
 _READ: Final = Struct("=QQII")
 _WRITE: Final = Struct("=QQ4xI8xI4x")
-_HANDLE: Final = Struct("=Q")
 _FLUSH: Final = Struct("=Q8xQ")
 _FALLOCATE: Final = Struct("=8xQQI")
 _AT_ONCE: Final = os.O_APPEND | os.O_DSYNC | os.O_DIRECT
@@ -175,7 +174,7 @@ async def allocate(job: Job) -> bytes:
 
 async def sync(job: Job) -> bytes:
     """As in Linux, `fsync` tells of a failure once at each handle that was open then, or else at a later one."""
-    handle = job.open_files[_HANDLE.unpack_from(job.request.body)[0]]
+    handle = job.open_files[wire.HANDLE.unpack_from(job.request.body)[0]]
     await job.open_files.flush(job.inode)
     if job.is_abandoned:
         return b""
@@ -199,7 +198,7 @@ async def close(job: Job) -> bytes:
 
 async def release(job: Job) -> bytes:
     """The last descriptor and the last mapping are gone. No program waits for this."""
-    await job.open_files.remove(job.open_files[_HANDLE.unpack_from(job.request.body)[0]])
+    await job.open_files.remove(job.open_files[wire.HANDLE.unpack_from(job.request.body)[0]])
     return b""
 
 

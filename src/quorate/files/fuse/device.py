@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import errno
+import io
 import os
 import re
 import shutil
@@ -23,6 +24,7 @@ _MS_RDONLY: Final = 1
 _MS_NOSUID_AND_NODEV: Final = 2 | 4
 """Any client of the volume may claim to be root, so its files must give no rights on this machine."""
 _MNT_DETACH_AND_NOFOLLOW: Final = 2 | 8
+_FUSE_DEV_IOC_CLONE: Final = 0x8004E500
 
 
 class Options(NamedTuple):
@@ -90,6 +92,16 @@ def mount_through_helper(folder: Path, options: Options) -> int:
         _, [device], _, _ = socket.recv_fds(ours, 1, 1)
     os.set_inheritable(device, False)
     return device
+
+
+def clone(mounted: int) -> io.FileIO:
+    """Another open device of the same mount. Closing one of several fails only the requests that were read from it."""
+    other = io.FileIO(DEVICE, "r+")
+    request = ctypes.c_ulong(_FUSE_DEV_IOC_CLONE)
+    if reason := _call("ioctl", other.fileno(), request, ctypes.byref(ctypes.c_uint32(mounted))):
+        other.close()
+        raise OSError(errno.ENOLCK, f"{DEVICE} cannot be cloned: {reason}")
+    return other
 
 
 def is_mounted(folder: Path) -> bool:

@@ -14,6 +14,7 @@ from quorate.files.fuse.cluster import Cluster
 from quorate.files.fuse.gathering import Author
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.open_files import OpenFiles
+from quorate.files.fuse.pages import Pages
 from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.protocol.calls import Caller
@@ -35,7 +36,7 @@ class Volume(NamedTuple):
 class Job:
     """What every handler is given. A handler returns the result as bytes, or raises OSError."""
 
-    def __init__(self, request: wire.Request, volume: Volume, notify: Callable[[bytes], None]) -> None:
+    def __init__(self, request: wire.Request, volume: Volume, notify: Callable[[bytes], None], pages: Pages) -> None:
         self.request: Final = request
         self.root: Final = volume.root
         self.lease: Final = volume.lease
@@ -44,6 +45,7 @@ class Job:
         self.second_tries: Final = volume.open_files.second_tries
         self._cluster = volume.cluster
         self._notify = notify
+        self._pages = pages
         self._epoch = volume.lease.epoch
         self._asking: asyncio.Task[object] | None = None
         self.is_interrupted = False
@@ -98,7 +100,7 @@ class Job:
     async def drop_pages(self) -> None:
         """Let the kernel drop the file's pages. Meanwhile it may wait for reads and writes, so the loop has to go on,
         and the caller must not have the file's turn."""
-        await asyncio.to_thread(self._notify, wire.encode_expiry(self.request.node, with_pages=True))
+        await self._pages.drop(self.request.node)
 
     def abandon(self) -> None:
         """End a query. A change goes on: it may be executed anyway, and later ones must not overtake it."""

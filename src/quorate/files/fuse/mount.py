@@ -74,12 +74,13 @@ async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Optio
     server = None
     try:
         opened = device.mount(wanted.folder, options)
+        server = Server(opened, volume)
         try:
-            server = Server(opened, volume)
             announce(options)
             await server.serve()
         finally:
             os.close(opened)
+            server.pages.close()
             device.unmount_if_dead(wanted.folder)
     finally:
         try:

@@ -17,7 +17,6 @@ from quorate.files.protocol import operations as op
 _MKNOD: Final = Struct("=II8x")
 _MKDIR: Final = Struct("=I4x")
 _NODE: Final = Struct("=Q")
-_HANDLE: Final = Struct("=Q")
 _RENAME2: Final = Struct("=QI4x")
 _READDIR: Final = Struct("=QQI")
 
@@ -42,7 +41,7 @@ async def open_directory(job: Job) -> bytes:
 
 
 async def release_directory(job: Job) -> bytes:
-    job.open_files.listing_ends.pop(_HANDLE.unpack_from(job.request.body)[0], None)
+    job.open_files.listing_ends.pop(wire.HANDLE.unpack_from(job.request.body)[0], None)
     return b""
 
 

@@ -18,6 +18,7 @@ from typing import Final
 from quorate.files.fuse import attributes, contents, locks, names, programs, wire
 from quorate.files.fuse.cluster import log
 from quorate.files.fuse.job import Job, Volume
+from quorate.files.fuse.pages import Pages
 from quorate.files.fuse.wire import Opcode
 
 HANDLERS: Final[dict[int, Callable[[Job], Awaitable[bytes]]]] = {
@@ -69,6 +70,7 @@ class Server:
     """Serves *volume* on *device*, the open `/dev/fuse` of a mount."""
 
     def __init__(self, device: int, volume: Volume) -> None:
+        self.pages: Final = Pages(device)
         self._device = device
         self._volume = volume
         self._jobs: dict[int, Job] = {}
@@ -126,7 +128,7 @@ class Server:
             case opcode if not self._has_room(opcode):
                 self._reply(request, errno.ENOMEM)
             case _:
-                self._start(Job(request, self._volume, self._send))
+                self._start(Job(request, self._volume, self._send, self.pages))
 
     def _has_room(self, opcode: int) -> bool:
         jobs = len(self._jobs) - self._volume.open_files.waiters

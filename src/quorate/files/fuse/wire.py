@@ -21,6 +21,8 @@ CACHE_SECONDS: Final = 1
 """How long the kernel keeps attributes. It keeps no names: with an old one, a program would overwrite a file that
 another mount has moved aside."""
 SECOND: Final = 10**9
+HANDLE: Final = Struct("=Q")
+"""What a request about an open file or directory begins with."""
 
 
 class Opcode(IntEnum):
