@@ -29,7 +29,9 @@ class _Notifier:
         self._channel.setblocking(False)
         with theirs, device.clone(mounted) as clone:
             command = [sys.executable, "-I", "-S", notifier.__file__]
-            self._process = subprocess.Popen(command, stdin=theirs, stdout=clone, cwd="/", start_new_session=True)
+            self._process = subprocess.Popen(
+                command, stdin=theirs.fileno(), stdout=clone, cwd="/", start_new_session=True
+            )
 
     async def send(self, notice: bytes) -> bool:
         """Wait until the kernel has acted on a notice. False if the process has ended."""
