@@ -101,4 +101,17 @@ groups:
       - alert: QuorateCertificateEnds
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         labels: {severity: warning}
-        annotations: {summary: "The certificate of replica {{ $labels.replica }} ends within two weeks"}
+        annotations:
+          summary: >-
+            The {{ if $labels.replica }}certificate of replica {{ $labels.replica }}
+            {{- else }}{{ $labels.certificate }} certificate of the gateway at {{ $labels.instance }}{{ end }}
+            ends within two weeks
+
+      - alert: QuorateCertificateRefused
+        expr: quorate_certificate_refused == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ if $labels.replica }}Replica {{ $labels.replica }}{{ else }}The gateway at {{ $labels.instance }}{{ end }}
+            refuses its new certificate, and would not start again

@@ -180,6 +180,11 @@ tests:
       - {series: 'quorate_state_differs{cluster_id="a",replica="0"}', values: 1x30}
       - {series: 'quorate_certificate_expiry_timestamp_seconds{cluster_id="a",replica="0"}', values: 1000000x30}
       - {series: 'quorate_certificate_expiry_timestamp_seconds{cluster_id="a",replica="1"}', values: 2000000x30}
+      - {series: 'quorate_certificate_expiry_timestamp_seconds{cluster_id="a",protocol="redis",certificate="cluster",instance="g:1"}', values: 1000000x30}
+      - {series: 'quorate_certificate_expiry_timestamp_seconds{cluster_id="a",protocol="redis",certificate="listener",instance="g:1"}', values: 2000000x30}
+      - {series: 'quorate_certificate_refused{cluster_id="a",replica="0"}', values: 0x30}
+      - {series: 'quorate_certificate_refused{cluster_id="a",replica="1"}', values: 1x30}
+      - {series: 'quorate_certificate_refused{cluster_id="a",protocol="nfs",certificate="cluster",instance="g:2"}', values: 1x30}
     alert_rule_test:
       - eval_time: 6m
         alertname: QuorateStateDiffers
@@ -191,6 +196,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "warning", replica: "0", cluster_id: "a"}
             exp_annotations: {summary: "The certificate of replica 0 ends within two weeks"}
+          - exp_labels: {severity: "warning", protocol: "redis", certificate: "cluster", instance: "g:1", cluster_id: "a"}
+            exp_annotations: {summary: "The cluster certificate of the gateway at g:1 ends within two weeks"}
+      - eval_time: 1m
+        alertname: QuorateCertificateRefused
+      - eval_time: 6m
+        alertname: QuorateCertificateRefused
+        exp_alerts:
+          - exp_labels: {severity: "warning", replica: "1", cluster_id: "a"}
+            exp_annotations: {summary: "Replica 1 refuses its new certificate, and would not start again"}
+          - exp_labels: {severity: "warning", protocol: "nfs", certificate: "cluster", instance: "g:2", cluster_id: "a"}
+            exp_annotations: {summary: "The gateway at g:2 refuses its new certificate, and would not start again"}
 
   - name: a clock is a minute ahead
     interval: 1m

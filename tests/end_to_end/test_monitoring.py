@@ -96,6 +96,27 @@ def test_a_scrape_and_the_doctor_show_work_and_failures(start_cluster: Any, help
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("service", ["redis", "files"])
+def test_certificates_that_end_or_are_refused_show(start_cluster: Any, helpers: Any, service: str) -> None:
+    cluster = start_cluster("--tls", "--service", service, "--replicas", "1", with_metrics=True).wait_until_up()
+    replica, gateway = ports_of(cluster)
+    ends = "quorate_certificate_expiry_timestamp_seconds"
+    assert value(gateway, ends, certificate="cluster") == pytest.approx(value(replica, ends), abs=3600)
+
+    for port, path in ((gateway, "client"), (replica, "replica-0")):
+        file = cluster.directory / path / "tls.pem"
+        whole = file.read_bytes()
+        assert value(port, "quorate_certificate_refused") == 0
+        file.write_text("damaged")
+        helpers.eventually(lambda port=port: value(port, "quorate_certificate_refused") == 1, "it is refused")
+        if port == replica:
+            [finding] = doctor(cluster.directory, "--timeout", "20")["certificates"]["findings"]
+            assert "replica 0 would not start again" in finding["text"]
+        file.write_bytes(whole)
+        helpers.eventually(lambda port=port: value(port, "quorate_certificate_refused") == 0, "it is taken")
+
+
+@pytest.mark.long
 def test_the_nfs_gateway_has_metrics(start_cluster: Any, helpers: Any) -> None:
     cluster = start_cluster("--service", "files", "--replicas", "1", with_metrics=True).wait_until_up()
     _, gateway = ports_of(cluster)

@@ -44,7 +44,7 @@ def test_a_replica_that_is_stuck_on_its_disk_still_says_so(cluster_folder: Clust
             assert get(port, "/livez")[0] == 200
             now[0] += BEAT_SECONDS + LIVE_SECONDS
             assert get(port, "/livez") == (503, "it has stood still for 10 seconds\n")
-            assert get(port, "/readyz") == (503, "it does not answer in time\n")
+            assert get(port, "/readyz") == (503, "its disk hangs\n")
             assert (value(port, "quorate_working"), value(port, "quorate_disk_sync_seconds")) == (0, 11)
 
     run(scenario())

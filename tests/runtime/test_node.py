@@ -372,3 +372,27 @@ def test_while_nothing_can_be_kept_it_answers_questions_and_takes_no_turn(links:
         bench.node.stop()
 
     asyncio.run(play())
+
+
+def test_while_its_disk_hangs_it_answers_questions(links: Any) -> None:
+    """Behind a disk that is only slow, frames wait. Behind one that hangs, nobody would learn why it is silent."""
+
+    class Behind(Driver):
+        is_behind = True
+
+    async def play() -> None:
+        bench = Bench()
+        bench.node._driver = Behind(MemoryJournal(), bench.roster, lambda trace: None)
+        client = links.client()
+        bench.node.start()
+        bench.node.frames_received(client, [b"inspect"])
+        await asyncio.sleep(0.01)
+        assert bench.inspected == []
+
+        bench.node.disk_hangs = lambda: True
+        bench.node.frames_received(links.replica(1), [b"\x01"])
+        await asyncio.sleep(0.01)
+        assert (bench.inspected, bench.core.turns) == ([client], [])
+        bench.node.stop()
+
+    asyncio.run(play())

@@ -276,7 +276,8 @@ async def _serve(listener: _Listener, client_dir: Path, others: dict[bytes, Path
         if listener.certificate is not None:
             following.append(asyncio.create_task(_follow_certificate(listener.certificate)))
         try:
-            stack.enter_context(gateway_metrics(metrics, client, REDIS, server.traffic))
+            served = gateway_metrics(metrics, client, REDIS, server.traffic, folders.values(), listener.certificate)
+            stack.enter_context(served)
             if await connects(client, listener.patience, is_over):
                 is_known = asyncio.Event()
                 longest = follow_longest_string(client, listener.limits.scan, is_known, server.settings.was_set)

@@ -158,7 +158,7 @@ async def _serve(listener: _Listener, client_dir: Path, handles: Handles, volume
             await stack.enter_async_context(listening(serve, host, port, listener.source_ports))
         except OSError as error:
             raise ConfigurationError(f"--listen {host}:{port}: {error.strerror}; name another address") from error
-        stack.enter_context(gateway_metrics(listener.metrics, client, "nfs", partial(deepcopy, traffic)))
+        stack.enter_context(gateway_metrics(listener.metrics, client, "nfs", partial(deepcopy, traffic), [client_dir]))
         if await connects(client, patience, is_over):
             await _check_volume(client, volume, patience)
             advice = "The export's name works once. To mount it, or to list it with libnfs:"

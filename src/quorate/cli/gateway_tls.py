@@ -23,6 +23,10 @@ class GatewayCertificate:
         self._seen = self._look()
         self.context: Final = self._make_context()
         """How connections are made. It stays the same object when the files are replaced."""
+        self.expires = self._end()
+        """When the first certificate of the chain in use ends, in seconds since 1970. None: that cannot be read."""
+        self.refused: str | None = None
+        """Why the files as they are now are not in use."""
         if authority is not None:
             try:
                 self.context.load_verify_locations(authority)
@@ -40,13 +44,24 @@ class GatewayCertificate:
             self._seen = seen
             self._make_context()  # a mistake must not spoil the context in use
             self._load(self.context)
+            self.expires, self.refused = self._end(), None
         except ConfigurationError as error:
+            self.refused = str(error)
             logging.getLogger("quorate").warning("certificate-not-taken", extra={"fields": {"reason": str(error)}})
 
+    def _end(self) -> int | None:
+        from cryptography import x509
+
+        try:
+            chain = x509.load_pem_x509_certificates(self._certificate.read_bytes())
+        except (ValueError, OSError, x509.InvalidVersion):  # OpenSSL takes more than this parser does
+            return None
+        return min(int(certificate.not_valid_after_utc.timestamp()) for certificate in chain)
+
     def _look(self) -> list[tuple[int, int]]:
-        """What shows that a file is another one. A file that is gone is left out."""
+        """What shows that a file is another one, or has another mode. A file that is gone is left out."""
         found = [path.stat() for path in (self._certificate, self._key) if path.exists()]
-        return [(status.st_mtime_ns, status.st_ino) for status in found]
+        return [(status.st_ctime_ns, status.st_ino) for status in found]
 
     def _make_context(self) -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

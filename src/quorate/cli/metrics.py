@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
@@ -11,6 +12,7 @@ import click
 from quorate.local.addresses import parse_address
 
 if TYPE_CHECKING:
+    from quorate.cli.gateway_tls import GatewayCertificate
     from quorate.client.aio import AsyncClient
     from quorate.folder import ReplicaFolder
     from quorate.gateways.traffic import Traffic
@@ -44,18 +46,26 @@ def replica_metrics(
 
 @contextmanager
 def gateway_metrics(
-    address: Address | None, client: AsyncClient, protocol: str, traffic: Callable[[], Traffic]
+    address: Address | None,
+    client: AsyncClient,
+    protocol: str,
+    traffic: Callable[[], Traffic],
+    folders: Iterable[Path],
+    listening: GatewayCertificate | None = None,
 ) -> Iterator[None]:
-    """Serve the metrics of a gateway, if there is an address. Enter this on its event loop."""
+    """Serve the metrics of a gateway, if there is an address. Enter this on its event loop. *folders* are those of all
+    clients that it is towards the cluster, and *listening* is the certificate that its own clients see."""
     if address is None:
         yield
         return
+    from quorate.cli.gateway_certificates import watch_certificates
     from quorate.monitor.answering import answering
     from quorate.monitor.endpoint import serving
     from quorate.monitor.gateway_metrics import GatewayFacts, GatewayMetrics
 
     metrics = GatewayMetrics(client.configuration, protocol)
+    certificates = watch_certificates(folders, listening)
     with answering(client) as replicas:
-        metrics.pulse.start(lambda: GatewayFacts(traffic(), replicas(), client.waiting_operations))
+        metrics.pulse.start(lambda: GatewayFacts(traffic(), replicas(), client.waiting_operations, certificates()))
         with serving(metrics, *address):
             yield

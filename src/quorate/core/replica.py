@@ -158,6 +158,13 @@ class Replica:
         session_keys.greet(self._core, replica)
         pings.opened(self._core, replica)
 
+    def introduce(self, replica: int) -> None:
+        """After `greet`, tell that replica if nothing was executed here yet. The next regular STATUS may come after the
+        first requests, and then a new cluster would look used to the very replicas that have executed them."""
+        core = self._core
+        if core.last_executed == 0 and core.mode is Mode.NORMAL:
+            core.send(replica, retransmission.own_status(core))
+
     def step_down(self, now: int, wall: int) -> None:
         """This replica is about to stop (VC-9). Call `settle` afterwards."""
         core = self._core

@@ -9,6 +9,7 @@ from quorate.monitor.diagnosis import Replica
 from quorate.runtime.disk_probe import HANGS_SECONDS
 
 SLOW_SECONDS: Final = 0.25
+REMEDY: Final = "look at the disk of its `storage`, and at the kernel's log"
 _FULL_BYTES: Final = 1 << 20
 _FREE_BYTES_MIN: Final = 100 << 20
 _FREE_BYTES_PLENTY: Final = 10 << 30
@@ -24,10 +25,7 @@ def hanging_disks(replicas: Sequence[Replica]) -> Iterator[str]:
     """A problem for each disk that hangs."""
     for replica in filter(hangs, replicas):
         seconds = replica["disk"]["waiting_seconds"]
-        yield (
-            f"the disk of replica {replica['id']} has not finished a write for {seconds:.0f} seconds: look at the disk "
-            "of its `storage`, and at the kernel's log"
-        )
+        yield f"the disk of replica {replica['id']} has not finished a write for {seconds:.0f} seconds: {REMEDY}"
 
 
 def is_nearly_full(free: int, size: int) -> bool:

@@ -10,6 +10,7 @@ from typing import Any, Final, Literal, NamedTuple, cast
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
 from quorate.monitor import diagnosis, disks
+from quorate.monitor.certificates import bad_certificates, refused_client
 from quorate.monitor.diagnosis import Replica, Terms
 from quorate.monitor.health import (
     CHANGING_VIEW,
@@ -22,7 +23,7 @@ from quorate.monitor.health import (
     describe_report,
     may_vote,
 )
-from quorate.monitor.links import describe_links, seen_by_others
+from quorate.monitor.links import describe_links, says_nothing, seen_by_others
 from quorate.runtime.agreement import name_replicas
 
 Urgency = Literal["now", "soon", "note"]
@@ -38,6 +39,12 @@ class Finding(NamedTuple):
 
     urgency: Urgency
     text: str
+
+
+class HangingDisk(Finding):
+    """What is found at a replica's folder, and answers the question about disks too."""
+
+    __slots__ = ()
 
 
 class Check(NamedTuple):
@@ -191,9 +198,25 @@ def _disks(case: _Case) -> Trial:
     )
     findings = _all("now", [*refusing, *disks.hanging_disks(case.replicas), *disks.full_disks(case.replicas)])
     findings += _all("soon", [*disks.nearly_full_disks(case.replicas), *disks.slow_disks(case.replicas), *damaged])
+    findings += _disks_of_the_silent(case)
     if case.evidence.configuration.settings.durability == "memory":
         return Trial(False, [*findings, Finding("note", "nothing is on disk: the data ends when all replicas stop")])
     return Trial(all(replica["disk"] for replica in case.replicas), findings)
+
+
+def _disks_of_the_silent(case: _Case) -> Iterator[Finding]:
+    """A replica that is stuck on its disk cannot say so. Only on its own machine can that be told from other causes."""
+    interval = case.evidence.configuration.settings.status_interval_ms
+    for replica in case.replicas:
+        number = replica["id"]
+        if any(isinstance(finding, HangingDisk) for finding in case.evidence.folders.get(number, ())):
+            yield Finding("now", f"the disk of replica {number} hangs: {disks.REMEDY}")
+        elif number not in case.evidence.folders and says_nothing(replica, case.replicas, case.quorums.weak, interval):
+            yield Finding(
+                "note",
+                f"the disk of replica {number} may hang: its /readyz tells, and so does `quorate doctor DIR` on its "
+                f"machine, where DIR holds `client` and `replica-{number}`",
+            )
 
 
 def _clocks(case: _Case) -> Trial:
@@ -224,7 +247,8 @@ def _certificates(case: _Case) -> Trial:
     if case.evidence.configuration.settings.transport != "tls":
         return Trial(True, [Finding("note", "there are none: links are authenticated, and not encrypted")])
     ending = [*diagnosis.certificates(case.replicas), *case.evidence.own_certificate]
-    return Trial(case.is_complete, _all("soon", ending))
+    refused = [*bad_certificates(case.replicas), *refused_client(case.replicas)]
+    return Trial(case.is_complete, _all("now", refused) + _all("soon", ending))
 
 
 def _refusals(case: _Case) -> Trial:
@@ -276,7 +300,7 @@ QUESTIONS: Final[dict[str, tuple[str, Callable[[_Case], Trial]]]] = {
     "disks": ("Are the disks quick, and is there room?", _disks),
     "clocks": ("Do the clocks agree?", _clocks),
     "versions": ("Are settings and versions the same everywhere?", _sameness),
-    "certificates": ("Do certificates last another month?", _certificates),
+    "certificates": ("Are certificates accepted, and do they last another month?", _certificates),
     "refusals": ("Do the replicas accept each other's messages?", _refusals),
     "restore": ("Could it be restored after a loss?", _restore),
 }

@@ -35,6 +35,11 @@ class Families:
         self._add(name, "histogram", "_count", text, count, {})
         self._add(name, "histogram", "_sum", text, total, {})
 
+    def certificate(self, expires: int, is_refused: bool, **labels: str) -> None:
+        """Add the metrics of a certificate. Replicas and gateways share their names, so one alert covers both."""
+        self.gauge("certificate_expiry_timestamp_seconds", "When its TLS certificate ends.", expires, **labels)
+        self.gauge("certificate_refused", "1 while it refuses its changed certificate files.", is_refused, **labels)
+
     def all(self) -> list[Metric]:
         """What was added."""
         return list(self._metrics.values())

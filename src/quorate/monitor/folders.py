@@ -11,7 +11,8 @@ from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, StorageDamaged
 from quorate.folder import CLUSTER_FILE, ReplicaFolder, load_replica
 from quorate.monitor.disks import is_nearly_full
-from quorate.monitor.doctor import Finding
+from quorate.monitor.doctor import Finding, HangingDisk
+from quorate.monitor.processes import why_stuck
 from quorate.runtime.durability import check_settings, owner_of, storage_of
 from quorate.runtime.lifetime import LOCK_FILE, has_started
 from quorate.storage.votes import FileJournal
@@ -25,7 +26,7 @@ def look_into(path: Path, configuration: ClusterConfiguration, passphrase_of: Pa
             text = "is of another cluster than the client's, or of another start of it: make the files equal"
             return [Finding("now", f"{path / CLUSTER_FILE} {text}")]
         if (pid := _holder(path)) is not None:
-            return [Finding("now", f"{path} runs, pid {pid}: it reads its state, or is stuck; look at its log")]
+            return [_why_silent(path, pid)]
         if not has_started(path, configuration.incarnation):
             text = (
                 "was never started here: if a copy of it has ever run, start that copy, as this one has no data. Only "
@@ -37,6 +38,15 @@ def look_into(path: Path, configuration: ClusterConfiguration, passphrase_of: Pa
         return [Finding("now", f"{path} would not start: {error}")]
     except OSError as error:
         return [Finding("note", f"{path} cannot be read: {error.strerror}; run this as the replica's user")]
+
+
+def _why_silent(path: Path, pid: int) -> Finding:
+    runs, why = f"{path} runs, pid {pid}", why_stuck(pid)
+    if why == "disk":
+        return HangingDisk("now", f"{runs}: it waits for its disk; see below")
+    if why == "suspended":
+        return Finding("now", f"{runs}: it is suspended; `kill -CONT {pid}` lets it go on")
+    return Finding("now", f"{runs}: it reads its state, or is stuck; look at its log")
 
 
 def _holder(path: Path) -> int | None:

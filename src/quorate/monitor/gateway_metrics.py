@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from prometheus_client.metrics_core import Metric
@@ -17,12 +18,23 @@ _DIGITS: Final = range(4, 26)
 """The buckets of latency end at 2 to the power of these, in microseconds: from 16 microseconds to 34 seconds."""
 
 
+class CertificateFacts(NamedTuple):
+    """The certificates that a gateway has for one purpose."""
+
+    purpose: str
+    """`cluster`: towards the replicas. `listener`: towards its own clients."""
+    expires: int
+    """When the first one ends, in seconds since 1970."""
+    is_refused: bool
+
+
 class GatewayFacts(NamedTuple):
     """How a gateway is at one moment."""
 
     traffic: Traffic
     connected_replicas: int
     waiting_operations: int
+    certificates: Sequence[CertificateFacts] = ()
 
 
 class GatewayMetrics:
@@ -53,6 +65,8 @@ class GatewayMetrics:
             families.gauge("gateway_connected_replicas", "Replicas that it is connected to.", facts.connected_replicas)
             families.gauge("gateway_waiting_operations", "Operations that wait to be sent.", facts.waiting_operations)
             _add_traffic(families, facts.traffic)
+            for purpose, expires, is_refused in facts.certificates:
+                families.certificate(expires, is_refused, certificate=purpose)
         return families.all()
 
 

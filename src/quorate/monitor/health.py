@@ -7,9 +7,11 @@ from typing import Any, Final, NamedTuple, cast
 
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
+from quorate.monitor.certificates import bad_certificates, fault_of, refused_client
 from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format_in_use, stalled_seconds
 from quorate.monitor.disks import full_disks, hanging_disks, hangs, is_full, nearly_full_disks
 from quorate.monitor.links import Pair, can_form_quorums, dead_links, describe_links, fully_linked, seen_by_others
+from quorate.runtime.agreement import name_replicas
 from quorate.runtime.readiness import LAG_MAX
 
 Answer = Mapping[str, object]
@@ -65,6 +67,7 @@ _FROM_ANSWER: Final = (
     "stalled_seconds",
     "recent_view_changes",
     "certificate_days",
+    "certificate_refused",
     "peers",
     "disk",
     "lag",
@@ -91,9 +94,9 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     found = diagnose(replicas, told, terms)
     found.problems.extend(text for _, text in differing)
     dead = dead_links(replicas, _status_intervals(replicas, told, settings.status_interval_ms))
-    found.problems.extend(
-        [*describe_links(dead), *describe_lag(replicas), *hanging_disks(replicas), *full_disks(replicas)]
-    )
+    found.problems.extend(describe_links(dead))
+    for describe in (describe_lag, hanging_disks, full_disks, bad_certificates, refused_client):
+        found.problems.extend(describe(replicas))
     found.notes.extend(seen_by_others(replicas, quorums.weak, settings.status_interval_ms))
     found.notes.extend(nearly_full_disks(replicas))
     silent = sum(1 for replica in replicas if replica["status"] in (LOST_VOTES, RECOVERING))
@@ -160,7 +163,10 @@ def _replica(configuration: ClusterConfiguration, replica_id: int, answer: Answe
     if isinstance(answer, NoAnswer):
         return row | dict.fromkeys(_FROM_ANSWER) | {"role": None, "status": UNREACHABLE, "reason": answer.reason}
     role = "primary" if answer.get("is_primary") else "backup"
-    return row | {name: answer.get(name) for name in _FROM_ANSWER} | {"role": role, "reason": None}
+    row |= {name: answer.get(name) for name in _FROM_ANSWER} | {"role": role, "reason": None}
+    if not isinstance(row["certificate_refused"], str):  # a replica may lie
+        row["certificate_refused"] = None
+    return row
 
 
 def is_healthy(replica: Mapping[str, object]) -> bool:
@@ -207,6 +213,10 @@ def describe_report(report: Mapping[str, Any]) -> str:
     able = sum(map(may_vote, report["replicas"]))
     if report["is_refused"]:
         return f"n={n} f={f}; the replicas refuse this client, so whether they work cannot be seen: see below"
+    untrusted = [replica["id"] for replica in report["replicas"] if fault_of(replica)]
+    if faults_left < 0 <= faults_left + len(untrusted):
+        which = "certificate of {} is" if len(untrusted) == 1 else "certificates of {} are"
+        return f"n={n} f={f}; this client finds no quorum, as the {which.format(name_replicas(untrusted))} not accepted"
     if report["stalled_seconds"] is not None:
         return f"n={n} f={f}; it has stopped, and answers no client"
     if faults_left < 0 <= len(report["voting"]) - quorums_of(n).quorum:

@@ -11,7 +11,9 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import permutations
 from typing import Final
 
+from quorate.monitor.certificates import fault_of
 from quorate.monitor.diagnosis import Replica
+from quorate.net.handshake import Refusal
 from quorate.runtime.agreement import name_replicas
 from quorate.runtime.hearing import is_silent
 from quorate.runtime.inspection import CONNECTED
@@ -77,7 +79,24 @@ def describe_links(dead: Mapping[Pair, str]) -> Iterator[str]:
             if len(pairs) == 1
             else f"the links between replica {replica} and {name_replicas(others)} are down"
         )
-        yield f"{what} ({dead[pairs[0]]}): check the firewalls and routes between their machines, and their logs"
+        why = dead[pairs[0]]
+        suspects = (
+            "their tls.pem, authority.pem and clocks"
+            if Refusal.CERTIFICATE.text in why
+            else "the firewalls and routes between their machines"
+        )
+        yield f"{what} ({why}): check {suspects}, and their logs"
+
+
+def _silences(replica: Replica, replicas: Sequence[Replica], interval: int) -> list[bool]:
+    """For each replica that is connected to this one, whether it has heard nothing of it lately."""
+    told = (heard for other in replicas if (heard := (other["peers"] or {}).get(str(replica["id"]))))
+    return [is_silent(heard["silent_seconds"], interval) for heard in told]
+
+
+def says_nothing(replica: Replica, replicas: Sequence[Replica], weak: int, interval: int) -> bool:
+    """Whether a replica that does not answer here is connected to f + 1 others, and silent to them too."""
+    return not replica["reachable"] and sum(_silences(replica, replicas, interval)) >= weak
 
 
 def seen_by_others(replicas: Sequence[Replica], weak: int, interval: int) -> Iterator[str]:
@@ -85,12 +104,15 @@ def seen_by_others(replicas: Sequence[Replica], weak: int, interval: int) -> Ite
     for replica in replicas:
         if replica["reachable"]:
             continue
-        told = [heard for other in replicas if (heard := (other["peers"] or {}).get(str(replica["id"])))]
-        silent = sum(is_silent(heard["silent_seconds"], interval) for heard in told)
-        if silent >= weak:
+        if says_nothing(replica, replicas, weak, interval):
             yield (
                 f"replica {replica['id']} is connected to the others and says nothing: its disk hangs, its process is "
                 "suspended or very busy, or its network has just failed"
             )
-        elif len(told) - silent >= weak:
-            yield f"the others have heard replica {replica['id']} lately: check the way from this client to it too"
+        elif _silences(replica, replicas, interval).count(False) >= weak:
+            advice = (
+                "links that are open outlast a certificate, so mend that before any restart"
+                if fault_of(replica)
+                else "check the way from this client to it too"
+            )
+            yield f"the others have heard replica {replica['id']} lately: {advice}"

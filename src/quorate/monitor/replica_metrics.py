@@ -14,7 +14,7 @@ from quorate.core.quorum import quorums_of
 from quorate.monitor.families import Families
 from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, NORMAL, RECOVERING
 from quorate.monitor.pulse import Pulse
-from quorate.runtime.disk_probe import Disk
+from quorate.runtime.disk_probe import HANGS_SECONDS, Disk
 from quorate.runtime.hearing import is_silent
 from quorate.runtime.inspection import STRANGERS
 
@@ -30,7 +30,6 @@ _GAUGES: Final = {
     "needs_state": ("needs_state", "1 while it has to fetch a checkpoint from the others."),
     "state_format": ("state_format", "The format of the replicated state."),
     "client_links": ("client_links", "Open connections of clients."),
-    "certificate_expiry_timestamp_seconds": ("certificate_expires", "When its TLS certificate ends."),
 }
 _COUNTERS: Final = {
     "view_changes": ("view_changes", "Views that it has left."),
@@ -62,6 +61,8 @@ class ReplicaMetrics:
     def why_not_ready(self) -> str | None:
         """None: it votes with a quorum, and has caught up."""
         report = self.pulse.ask()
+        if report is None and self._disk().waiting_seconds >= HANGS_SECONDS:
+            return "its disk hangs"
         if report is None:
             return "it does not answer in time" if self.pulse.has_started else "it is starting"
         reason: str | None = report["not_ready"]
@@ -81,6 +82,8 @@ class ReplicaMetrics:
         if report is not None:
             _add_standing(families, report)
             _add_trouble(families, report)
+            if report["certificate_expires"] is not None:
+                families.certificate(report["certificate_expires"], report["certificate_refused"] is not None)
             self._add_links(families, report)
         return families.all()
 

@@ -9,6 +9,7 @@ from typing import Final, cast
 from quorate.client.aio import AsyncClient
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
+from quorate.monitor.certificates import BY_THE_OTHER_SIDE
 from quorate.monitor.diagnosis import DAY
 from quorate.monitor.health import NORMAL, Answer, NoAnswer
 from quorate.net.handshake import Refusal
@@ -16,8 +17,11 @@ from quorate.runtime.readiness import LAG_MAX
 
 CATCH_UP_SECONDS: Final = 0.5
 _AGAIN_SECONDS: Final = 0.05
-_NOT_LET_IN: Final = (Refusal.CLUSTER, Refusal.UNKNOWN_KEY, Refusal.CERTIFICATE, Refusal.WITHOUT_TLS, Refusal.WITH_TLS)
-"""Why a working replica refuses a client."""
+_NOT_LET_IN: Final = (
+    *(refusal.text for refusal in (Refusal.CLUSTER, Refusal.UNKNOWN_KEY, Refusal.WITHOUT_TLS, Refusal.WITH_TLS)),
+    BY_THE_OTHER_SIDE,
+)
+"""Why a working replica refuses a client. If the client refuses the replica's certificate, the replica is at fault."""
 
 
 async def ask_all(client: AsyncClient, replica_count: int, timeout: float) -> list[Answer | NoAnswer]:
@@ -58,7 +62,7 @@ async def _ask_one(client: AsyncClient, replica_id: int, timeout: float) -> Answ
     try:
         answer = await client.inspect(replica_id, timeout)
     except RequestFailed as error:
-        return NoAnswer(str(error), any(refusal.text in str(error) for refusal in _NOT_LET_IN))
+        return NoAnswer(str(error), any(words in str(error) for words in _NOT_LET_IN))
     clock, expires = answer.get("clock_us"), answer.get("certificate_expires")
     return {
         **answer,

@@ -25,12 +25,12 @@ from quorate.folder import ReplicaFolder
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import Dialer, Identity, LinkHandler, LinkLimits, Listener, Rate, listen
 from quorate.net.switchboard import switchboard_if_compiled
-from quorate.net.tls import Credentials, credentials_of
 from quorate.runtime.attempts import Executing
+from quorate.runtime.certificate_watch import WatchedCredentials, watched_credentials
 from quorate.runtime.collector import Freezer
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.compiled_writer import CompiledKeeper
-from quorate.runtime.disk_probe import DiskProbe
+from quorate.runtime.disk_probe import HANGS_SECONDS, DiskProbe
 from quorate.runtime.driver import Outlet
 from quorate.runtime.durability import find, let_recover, storage_of
 from quorate.runtime.first_start import warn_if_late
@@ -134,7 +134,7 @@ class Assembly:
         refusals = Refusals(self.telemetry.refused)
         self.switchboard: Final = switchboard_if_compiled()
         driver = self.driver = self._driver(fittings)
-        self.credentials: Credentials | None = None
+        self.credentials: WatchedCredentials | None = None
         """Its TLS certificate, as soon as it listens."""
         self.disk_probe: Final = DiskProbe(storage_of(folder))
         self.lookout: Final = self._lookout(clock)
@@ -161,6 +161,7 @@ class Assembly:
             self._certificate_expires,
             replica.check_invariants,
             lambda: self.disk_probe.disk,
+            lambda: None if self.credentials is None else self.credentials.refused,
         )
         return Lookout(sources, quorums_of(configuration.replica_count), clock, self.telemetry, configuration.service)
 
@@ -336,7 +337,7 @@ async def _connect(assembly: Assembly) -> tuple[Listener, list[Dialer]]:
     own = members[folder.replica_id]
     settings = folder.configuration.settings
     limits = LinkLimits(client_rate=Rate(settings.client_bytes_per_second, settings.client_requests_per_second))
-    credentials = assembly.credentials = credentials_of(folder.path, folder.key_pair, folder.configuration)
+    credentials = assembly.credentials = watched_credentials(folder.path, folder.key_pair, folder.configuration)
     refused = assembly.telemetry.handshake_refused
     listener = await listen(
         folder.settings.listen_host or own.host,
@@ -382,6 +383,7 @@ def _note_start(assembly: Assembly, end: asyncio.Future[bool]) -> None:
     path, configuration = assembly.folder.path, assembly.folder.configuration
     is_new = not (has_started(path, configuration.incarnation) or configuration.restored)
     mark_started(path, configuration.incarnation)
+    assembly.node.when_greeted = assembly.replica.introduce
     if is_new:
         quorums = quorums_of(configuration.replica_count)
         check = asyncio.ensure_future(warn_if_late(assembly.node.first_heard, quorums, assembly.telemetry))
@@ -393,6 +395,7 @@ def _watch_storage(assembly: Assembly) -> None:
     keeper, interval = assembly.found.keeper, assembly.folder.configuration.settings.scrub_interval_ms
     if keeper is not None:
         assembly.disk_probe.start()
+        assembly.node.disk_hangs = lambda: assembly.disk_probe.disk.waiting_seconds >= HANGS_SECONDS
     if keeper is not None and interval > 0:
         say = assembly.telemetry.say
         keeper.when_damaged = lambda what: say(logging.WARNING, "storage-damaged", {"damage": what})

@@ -129,6 +129,7 @@ class Inspector:
             "stalled_seconds": lookout.stalled / 1_000_000,
             "recent_view_changes": lookout.recent_view_changes,
             "certificate_expires": lookout.certificate_expires,
+            "certificate_refused": lookout.certificate_refused,
             "class_versions": _versions_of(folder.configuration.service),
             "class_version": _version_in_force(found.service, replica),
             "disk": lookout.disk._asdict(),

@@ -72,6 +72,8 @@ class Sources(NamedTuple):
     check_invariants: Callable[[], None]
     """Raises InvariantViolation."""
     disk: Callable[[], Disk] = Disk
+    certificate_refused: Callable[[], str | None] = lambda: None
+    """Why its changed certificate files are not in use."""
 
 
 class Condition(NamedTuple):
@@ -107,6 +109,11 @@ class Lookout:
     def certificate_expires(self) -> int | None:
         """When the replica's certificate ends, in seconds since 1970; None without TLS."""
         return self._sources.certificate_expires()
+
+    @property
+    def certificate_refused(self) -> str | None:
+        """Why the replica's changed certificate files are not in use; None: they are, or there are none."""
+        return self._sources.certificate_refused()
 
     @property
     def disk(self) -> Disk:

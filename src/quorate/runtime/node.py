@@ -92,6 +92,10 @@ class Node:
         self._has_to_step_down = False
         self._began: int | None = None
         """When the next turn has begun already."""
+        self.disk_hangs: Callable[[], bool] = lambda: False
+        """Whether a write to the disk does not end."""
+        self.when_greeted: Callable[[int], None] = lambda replica_id: None
+        """Called in the turn after a link to another replica has opened, before the conclusions are drawn."""
         driver.when_free = self._schedule
 
     def start(self) -> None:
@@ -190,6 +194,8 @@ class Node:
                 self._answer_questions()
             elif not self._driver.is_behind:
                 self._take_turn(began)
+            elif self.disk_hangs():
+                self._answer_questions()
         except BaseException:
             self.stop()  # nothing may be concluded from a state in which a rule is broken
             raise
@@ -217,7 +223,8 @@ class Node:
                 self._hearing.hear(opened.message, now)
             self._core.receive(opened, now, wall)
         while self._newcomers:
-            self._core.greet(self._newcomers.pop())
+            self._core.greet(newcomer := self._newcomers.pop())
+            self.when_greeted(newcomer)
         if self._has_to_step_down:
             self._has_to_step_down = False
             self._core.step_down(now, wall)

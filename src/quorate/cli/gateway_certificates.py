@@ -1,0 +1,32 @@
+"""The certificates of a gateway, for its metrics."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from pathlib import Path
+
+from quorate.cli.gateway_tls import GatewayCertificate
+from quorate.cli.passphrase import ask_passphrase
+from quorate.folder import client_folder_of, load_client
+from quorate.monitor.gateway_metrics import CertificateFacts
+from quorate.runtime.certificate_watch import watched_credentials
+
+
+def watch_certificates(
+    folders: Iterable[Path], listening: GatewayCertificate | None
+) -> Callable[[], list[CertificateFacts]]:
+    """A function that tells how the certificates are. Those of the clients' *folders* count as one, since metrics name
+    no clients."""
+    found = (watched_credentials(client_folder_of(each), *load_client(each, ask_passphrase)) for each in folders)
+    own = [credentials for credentials in found if credentials is not None]
+
+    def facts() -> list[CertificateFacts]:
+        told = []
+        if own:
+            ends = min(each.expires for each in own)
+            told.append(CertificateFacts("cluster", ends, any(each.refused for each in own)))
+        if listening is not None and listening.expires is not None:
+            told.append(CertificateFacts("listener", listening.expires, listening.refused is not None))
+        return told
+
+    return facts

@@ -1,0 +1,41 @@
+"""Why a process on this machine does not answer, by what Linux tells of its threads.
+
+A replica cannot always say itself that its disk hangs: under load its event loop writes to mapped files, and is stuck
+with them.
+"""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, Literal
+
+_WATCH_SECONDS: Final = 1.0
+_UNINTERRUPTIBLE: Final = "D"
+_STOPPED: Final = ("T", "t")
+
+
+def why_stuck(pid: int) -> Literal["disk", "suspended"] | None:
+    """None: neither is seen. A thread of a healthy replica often waits for the disk too, so only one counts that has
+    not run at all for a second."""
+    before = _threads(pid)
+    if not any(state in (_UNINTERRUPTIBLE, *_STOPPED) for state, _ in before.values()):
+        return None
+    time.sleep(_WATCH_SECONDS)
+    unmoved = {seen[0] for thread, seen in _threads(pid).items() if before.get(thread) == seen}
+    if _UNINTERRUPTIBLE in unmoved:
+        return "disk"
+    return "suspended" if unmoved.intersection(_STOPPED) else None
+
+
+def _threads(pid: int) -> dict[str, tuple[str, int]]:
+    """By thread its state, and how often it has gone to sleep."""
+    threads = {}
+    with suppress(OSError):  # the process has ended
+        for task in Path(f"/proc/{pid}/task").iterdir():
+            with suppress(OSError, KeyError):  # the thread has ended, or a sandbox tells less
+                lines = (task / "status").read_text(errors="replace").splitlines()
+                fields = {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
+                threads[task.name] = (fields["State"][:1], int(fields["voluntary_ctxt_switches"]))
+    return threads
