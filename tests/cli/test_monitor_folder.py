@@ -13,7 +13,8 @@ from quorate.cli.main import cli
             ("redis", command)
             for command in ("gateway redis eye", "invoke eye PING", "client list eye", "backup eye b")
         ),
-        *(("files", command) for command in ("gateway nfs eye", "mount eye shared")),
+        *(("redis", command) for command in ("bench eye", "upgrade eye", "redis scripts eye", "redis export r eye")),
+        *(("files", command) for command in ("gateway nfs eye", "mount eye shared", "files ls eye")),
     ],
 )
 def test_it_is_refused_at_once(tmp_path, monkeypatch, service, command):

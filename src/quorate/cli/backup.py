@@ -27,7 +27,7 @@ from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
 from quorate.cli.init import addresses_of, describe_group
-from quorate.cli.monitors import refuse_monitor
+from quorate.cli.monitors import load_requester
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
@@ -35,7 +35,7 @@ from quorate.cli.signals import signals_as_ctrl_c
 from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.folder import AUTHORITY_FOLDER, client_folder_of, load_client
+from quorate.folder import AUTHORITY_FOLDER, client_folder_of
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.wording import counted
 
@@ -104,7 +104,7 @@ def backup(
             directory = result.folder or directory
             configuration = configuration_at(directory)
         else:
-            configuration = load_client(directory, ask_passphrase)[1]
+            configuration = load_requester(directory)[1]
             result = asyncio.run(_back_up(directory, out, tell, timeout, stable))
         out.seek(0)
         anchor = Anchor(configuration, f"the public keys in {directory}")
@@ -128,8 +128,7 @@ def _nothing(path: object, data: bytes) -> None:
 
 
 async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable: bool) -> Result:
-    key_pair, configuration = load_client(directory, ask_passphrase)
-    refuse_monitor(directory, "a backup")
+    key_pair, configuration = load_requester(directory)
     supplement = Supplement(
         sources=sources_of(configuration.service),
         authorities=authorities_in(client_folder_of(directory), configuration),

@@ -277,8 +277,7 @@ def _as_object(row: AccessRow) -> dict[str, object]:
 
 def _administer(directory: Path, timeout: float, ask: Callable[[Administration], Awaitable[_Answer]]) -> _Answer:
     """Send a change as the client of *directory*."""
-    load_client(directory, ask_passphrase)
-    monitors.refuse_monitor(directory, "this command")
+    monitors.load_requester(directory)
 
     async def connected() -> _Answer:
         async with connect(directory) as client:

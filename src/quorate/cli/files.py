@@ -22,9 +22,10 @@ from rich.live import Live
 from rich.text import Text
 
 from quorate.cli.main import Failure
+from quorate.cli.monitors import load_requester
 from quorate.cli.options import Seconds, wait_option
 from quorate.cli.output import print_json, print_table, printable, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.passphrase import passphrase_option
 from quorate.cli.signals import signals_as_ctrl_c
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal
@@ -34,7 +35,6 @@ from quorate.files.paths.local import Local, names_descriptor
 from quorate.files.paths.places import Place
 from quorate.files.paths.remote import Remote, Volume
 from quorate.files.protocol.operations import DEFAULT_VOLUME
-from quorate.folder import load_client
 from quorate.wording import counted
 
 _TYPES: Final = {S_IFREG: "file", S_IFDIR: "directory", S_IFLNK: "link"}
@@ -86,7 +86,7 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
     @passphrase_option
     @wraps(command)
     def connected(client_dir: Path, volume: str, timeout: float, patience: float, **arguments: Any) -> None:
-        load_client(client_dir, ask_passphrase)
+        load_requester(client_dir)
         try:
             with signals_as_ctrl_c(), Connection(client_dir, patience, timeout) as connection:
                 command(Volume(connection, os.fsencode(volume)), **arguments)

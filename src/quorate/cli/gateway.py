@@ -17,17 +17,17 @@ import uvloop
 import quorate
 from quorate.cli.gateway_tls import GatewayCertificate, certificate_of
 from quorate.cli.metrics import Address, gateway_metrics, metrics_option
-from quorate.cli.monitors import refuse_monitor
+from quorate.cli.monitors import load_requester
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import Seconds, log_level_option, wait_option
 from quorate.cli.output import print_json, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.passphrase import passphrase_option
 from quorate.client.aio import AsyncClient
 from quorate.client.request_sizes import largest_operation
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
-from quorate.folder import CLIENT_FOLDER, CLUSTER_FILE, load_client
+from quorate.folder import CLIENT_FOLDER, CLUSTER_FILE
 from quorate.local.addresses import LOOPBACK, parse_address
 from quorate.monitor.service_manager import notify
 from quorate.redis.engine.limits import LONGEST_STRING_BY_DEFAULT, limits_for
@@ -148,11 +148,9 @@ def redis(
     log_if_native_is_missing()
     host, port = parse_address(listen, "--listen")
     certificate = certificate_of(tls_cert, tls_key, tls_ca)
-    _, configuration = load_client(client_dir, ask_passphrase)
+    _, configuration = load_requester(client_dir)
     others = other_users(clients, configuration)
     need_service(client_dir, configuration.service, REDIS, "a Redis gateway")
-    for folder in (client_dir, *others.values()):
-        refuse_monitor(folder, "a Redis gateway")
     if others and read_password(client_dir) is None:
         warn_of_open_default(client_dir, listen)
     listener = _Listener(
@@ -182,7 +180,7 @@ def other_users(clients: tuple[str, ...], configuration: ClusterConfiguration) -
             raise ConfigurationError(
                 f"--client {client}: write NAME=FOLDER, each name once, and none of them `default`"
             )
-        _, theirs = load_client(folder, ask_passphrase)
+        _, theirs = load_requester(Path(folder))
         if theirs.domain() != configuration.domain():
             raise ConfigurationError(f"--client {client}: {folder} is of another cluster, or of another start of it")
         if read_password(Path(folder)) is None:
@@ -238,7 +236,7 @@ def _limits(configuration: ClusterConfiguration, timeout: float) -> GatewayLimit
 
 def _user(name: bytes, folder: Path, invoker: AsyncClient) -> User:
     """A Redis user, and what its client may do. That stands in the client's folder and never changes."""
-    key_pair, configuration = load_client(folder, ask_passphrase)
+    key_pair, configuration = load_requester(folder)
     public_key = key_pair.public_key.hex()
     entries = [entry.grant() for entry in configuration.clients if entry.public_key == public_key]
     may_only_read, prefixes = (entries[0].is_read_only, entries[0].prefixes) if entries else (False, ())

@@ -20,11 +20,11 @@ import uvloop
 import quorate
 from quorate.cli.gateway import connects
 from quorate.cli.metrics import Address, gateway_metrics, metrics_option
-from quorate.cli.monitors import refuse_monitor
+from quorate.cli.monitors import load_requester
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option, wait_option
 from quorate.cli.output import print_json, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.passphrase import passphrase_option
 from quorate.client.aio import CONNECT_SECONDS, AsyncClient
 from quorate.client.request_sizes import largest_operation
 from quorate.config import ClusterConfiguration
@@ -37,7 +37,6 @@ from quorate.files.nfs.request import Export
 from quorate.files.nfs.server import listening
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX, UNIT_BYTES
 from quorate.files.protocol.operations import DEFAULT_VOLUME, GetRoot
-from quorate.folder import load_client
 from quorate.gateways.traffic import Traffic
 from quorate.local.addresses import LOOPBACK, parse_address
 from quorate.monitor.service_manager import notify
@@ -117,7 +116,7 @@ def nfs(
     listener = _Listener(
         *parse_address(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics
     )
-    key_pair, configuration = load_client(client_dir, ask_passphrase)
+    key_pair, configuration = load_requester(client_dir)
     _check_cluster(client_dir, configuration)
     configure_logging("text", log_level)
     log_if_native_is_missing()
@@ -128,7 +127,6 @@ def nfs(
 
 def _check_cluster(client_dir: Path, configuration: ClusterConfiguration) -> None:
     need_service(client_dir, configuration.service, FILES, "an NFS gateway")
-    refuse_monitor(client_dir, "an NFS gateway")
     if largest_operation(configuration) < _OPERATION_BYTES_MIN:
         raise ConfigurationError(
             f"{client_dir} is of a cluster whose request_bytes_max is too small for NFS; "

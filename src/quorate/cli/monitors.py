@@ -5,22 +5,26 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
+from quorate.auth.keys import KeyPair
 from quorate.cli.output import say
-from quorate.config import ClientEntry
+from quorate.cli.passphrase import ask_passphrase
+from quorate.config import ClientEntry, ClusterConfiguration
 from quorate.errors import ConfigurationError
-from quorate.folder import ClusterFolder
+from quorate.folder import ClusterFolder, client_folder_of, load_client
 from quorate.runtime.monitors import MONITORS_FILE, line_for
 
 LINE_FILE: Final = "monitor"
 """In a monitor's own folder: its line for the replicas' files."""
 
 
-def refuse_monitor(folder: Path, user: str) -> None:
-    """Replicas ignore the requests of a monitor, so a *user* of its folder would wait for ever."""
-    if (folder / LINE_FILE).is_file():
+def load_requester(folder: Path) -> tuple[KeyPair, ClusterConfiguration]:
+    """The key and the configuration of a client, for a command that sends requests. Replicas ignore those of a monitor,
+    so the command would wait in vain."""
+    if (client_folder_of(folder) / LINE_FILE).is_file():
         raise ConfigurationError(
-            f"{folder} is a monitor's folder, and {user} needs a client's: `quorate client add` makes one"
+            f"{folder} is a monitor's folder, and this command needs a client's: `quorate client add` makes one"
         )
+    return load_client(folder, ask_passphrase)
 
 
 def admit(cluster: ClusterFolder, entry: ClientEntry, own_folder: Path) -> None:

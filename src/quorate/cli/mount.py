@@ -15,17 +15,16 @@ import click
 import uvloop
 
 import quorate
-from quorate.cli.monitors import refuse_monitor
+from quorate.cli.monitors import load_requester
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option, wait_option
 from quorate.cli.output import print_json, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.passphrase import passphrase_option
 from quorate.errors import RequestTimeout
 from quorate.files.fuse import device
 from quorate.files.fuse.mount import Wanted, open_volume, serve
 from quorate.files.protocol.limits import LEASE_SECONDS_MAX
 from quorate.files.protocol.operations import DEFAULT_VOLUME
-from quorate.folder import load_client
 from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import FILES, need_service
 
@@ -80,9 +79,8 @@ def mount(
     """
     configure_logging("text", log_level)
     log_if_native_is_missing()
-    _, configuration = load_client(client_dir, ask_passphrase)
+    _, configuration = load_requester(client_dir)
     need_service(client_dir, configuration.service, FILES, "a mount")
-    refuse_monitor(client_dir, "a mount")
     wanted = Wanted(device.prepare(folder), volume, allow_other, lease)
     uvloop.run(_until_signal(_mount(client_dir, wanted, patience, as_json)))
 

@@ -15,13 +15,13 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from quorate.backup.place import put_in_place, refuse_existing
+from quorate.cli.monitors import load_requester
 from quorate.cli.output import print_json, printable, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.passphrase import passphrase_option
 from quorate.cli.redis_scripts import scripts
 from quorate.client.aio import connect
 from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, QuorateError
-from quorate.folder import load_client
 from quorate.redis.migration.comparing import Comparison, compare_all
 from quorate.redis.migration.fetching import CannotKeep, ignore, libraries_of
 from quorate.redis.migration.file import write_file
@@ -172,7 +172,7 @@ Copy = Callable[[AsyncExitStack, Place, Tell], Awaitable[Comparison]]
 
 
 def _check(directory: Path) -> None:
-    service = load_client(directory, ask_passphrase)[1].service
+    service = load_requester(directory)[1].service
     if service != _REDIS:
         raise ConfigurationError(f"{directory} is of a cluster that replicates {service}, not {_REDIS}")
 

@@ -9,12 +9,12 @@ import click
 import msgspec
 
 from quorate.cli.client import KEY_DIGITS, find_client
+from quorate.cli.monitors import load_requester
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, print_table
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.passphrase import passphrase_option
 from quorate.client.aio import connect
 from quorate.errors import ConfigurationError, MalformedMessage, QuorateError, RequestTimeout
-from quorate.folder import load_client
 from quorate.messages.access import Grant
 from quorate.redis.engine.script_access import ScriptAccess, decode_denied
 
@@ -36,7 +36,7 @@ def scripts(directory: Path, deny: tuple[str, ...], allow: tuple[str, ...], as_j
 
     Exit codes: 0 done; 1 it was refused, or no answer came in time; 2 an option or DIRECTORY is wrong.
     """
-    _, configuration = load_client(directory, ask_passphrase)
+    _, configuration = load_requester(directory)
     if configuration.service != "redis":
         raise ConfigurationError(f"{directory} is a cluster of the service {configuration.service}, not of redis")
     if set(deny) & set(allow):

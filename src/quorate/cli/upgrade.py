@@ -8,13 +8,13 @@ from typing import cast
 
 import click
 
+from quorate.cli.monitors import load_requester
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.passphrase import passphrase_option
 from quorate.cli.versions import Switched, switch
 from quorate.client.aio import connect
 from quorate.errors import RequestFailed, RequestTimeout
-from quorate.folder import load_client
 from quorate.messages.access import STATE_FORMAT
 from quorate.monitor.diagnosis import Replica, who_lacks_format
 from quorate.monitor.health import assess
@@ -49,7 +49,7 @@ def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) 
     Exit codes: 0 the cluster uses the newest one; 1 a replica does not have it or cannot be asked, the client is no
     administrator, or no answer came in time; 2 DIRECTORY is no client's folder, or there is no such MODULE.
     """
-    load_client(directory, ask_passphrase)
+    load_requester(directory)
     if module is not None:
         _switch(directory, module, timeout, as_json)
         return
