@@ -9,7 +9,7 @@ from quorate.cli.gateway_tls import GatewayCertificate
 from quorate.cli.passphrase import ask_passphrase
 from quorate.folder import client_folder_of, load_client
 from quorate.monitor.gateway_metrics import CertificateFacts
-from quorate.runtime.certificate_watch import watched_credentials
+from quorate.net.tls import credentials_of
 
 
 def watch_certificates(
@@ -17,7 +17,7 @@ def watch_certificates(
 ) -> Callable[[], list[CertificateFacts]]:
     """A function that tells how the certificates are. Those of the clients' *folders* count as one, since metrics name
     no clients."""
-    found = (watched_credentials(client_folder_of(each), *load_client(each, ask_passphrase)) for each in folders)
+    found = (credentials_of(client_folder_of(each), *load_client(each, ask_passphrase)) for each in folders)
     own = [credentials for credentials in found if credentials is not None]
 
     def facts() -> list[CertificateFacts]:

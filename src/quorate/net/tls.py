@@ -82,6 +82,12 @@ class Credentials:
         self._look_again()
         return _SecureTransport(protocol, role, self._loaded.contexts[role], self._loaded.digest)
 
+    @property
+    def refused(self) -> str | None:
+        """Why the files as they are now cannot be used, so that the next start would fail. None: they are in use."""
+        self._look_again()
+        return self._complaint or None
+
     def _look_again(self) -> None:
         """Read the files again if they were replaced. If the new ones cannot be used, that is reported once, and the
         old ones stay. They are tried again, as a certificate may not be valid yet."""

@@ -25,8 +25,8 @@ from quorate.folder import ReplicaFolder
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import Dialer, Identity, LinkHandler, LinkLimits, Listener, Rate, listen
 from quorate.net.switchboard import switchboard_if_compiled
+from quorate.net.tls import Credentials, credentials_of
 from quorate.runtime.attempts import Executing
-from quorate.runtime.certificate_watch import WatchedCredentials, watched_credentials
 from quorate.runtime.collector import Freezer
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.compiled_writer import CompiledKeeper
@@ -134,7 +134,7 @@ class Assembly:
         refusals = Refusals(self.telemetry.refused)
         self.switchboard: Final = switchboard_if_compiled()
         driver = self.driver = self._driver(fittings)
-        self.credentials: WatchedCredentials | None = None
+        self.credentials: Credentials | None = None
         """Its TLS certificate, as soon as it listens."""
         self.disk_probe: Final = DiskProbe(storage_of(folder))
         self.lookout: Final = self._lookout(clock)
@@ -337,7 +337,7 @@ async def _connect(assembly: Assembly) -> tuple[Listener, list[Dialer]]:
     own = members[folder.replica_id]
     settings = folder.configuration.settings
     limits = LinkLimits(client_rate=Rate(settings.client_bytes_per_second, settings.client_requests_per_second))
-    credentials = assembly.credentials = watched_credentials(folder.path, folder.key_pair, folder.configuration)
+    credentials = assembly.credentials = credentials_of(folder.path, folder.key_pair, folder.configuration)
     refused = assembly.telemetry.handshake_refused
     listener = await listen(
         folder.settings.listen_host or own.host,
