@@ -76,7 +76,7 @@ def test_a_gateway_has_a_histogram_and_needs_a_quorum(cluster_folder: ClusterFol
             bucket = partial(value, port, "quorate_gateway_command_seconds_bucket", protocol="nfs")
             assert [bucket(le=le) for le in ("0.000512", "0.001024", "33.554432", "+Inf")] == [0, 2, 3, 4]
             assert value(port, "quorate_gateway_connections") is None
-            assert get(port, "/readyz") == (503, "it is connected to 2 replicas, and needs 3\n")
+            assert get(port, "/readyz") == (503, "it hears from 2 replicas, and needs 3\n")
 
     async def scenario() -> None:
         metrics.pulse.start(lambda: GatewayFacts(traffic, 2, 0))

@@ -53,7 +53,7 @@ class GatewayMetrics:
         if facts is None:
             return "it does not answer in time" if self.pulse.has_started else "it is starting"
         connected, needed = facts.connected_replicas, quorums_of(self._configuration.replica_count).quorum
-        return f"it is connected to {connected} replicas, and needs {needed}" if connected < needed else None
+        return f"it hears from {connected} replicas, and needs {needed}" if connected < needed else None
 
     def collect(self) -> list[Metric]:
         """All metrics; only those that need no event loop, if that does not answer."""
