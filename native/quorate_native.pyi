@@ -232,6 +232,9 @@ class Switchboard:
     def note(self, link: int, takes_part: bool) -> None:
         """A client has asked by this link how the replica is, or for something else."""
 
+    def pending_bytes(self, link: int) -> int:
+        """How many bytes have come of a frame that is not complete yet."""
+
     def counters(self, link: int) -> tuple[int, int, int, int, int, int]:
         """The fields of `net.connection.LinkCounters`."""
 

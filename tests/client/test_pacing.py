@@ -29,9 +29,9 @@ class Caller:
 def test_link_8_results_get_their_time_and_a_liar_stretches_it_only_so_far() -> None:
     for took, size, allowed in ((6, 15, 11.9), (600, 15, 15), (600, 1, 4)):
         caller = Caller(Pacing(CONFIGURATION))
-        assert caller.pacing.results_time(0, of_any_size=True) == 0
+        assert caller.pacing.results_time(0, of_any_size=True) == CONFIGURATION.settings.reply_bytes_max
         caller.samples(4, 40)
-        assert caller.pacing.results_time(0, of_any_size=True) == 256 * 60_000
+        assert caller.pacing.results_time(0) == 0
         caller.pacing.answered(0, 100, took * 1_000_000, size * 1_000_000)
         assert round(caller.pacing.results_time(took * 1_000_000) / 1e6, 1) == allowed
         assert caller.pacing.results_time((took + 61) * 1_000_000) == 0

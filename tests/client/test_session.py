@@ -492,7 +492,7 @@ class TestDigests:
         """The last results took 0.8 seconds, so bytes count for twice that. Without bytes nobody is waited for."""
         large, steps = bytes(2_000_000), 0
         bench.session._pacing = Pacing(configuration_of(4))
-        bench.session._pacing.received = lambda: steps * arriving
+        bench.session._pacing.pending_bytes = lambda: [steps * arriving] * 4
         bench.open(b"a")
         bench.now += 800_000
         assert bench.certificate(Outcome.EXECUTED, large) == [Completed((large,))]
@@ -507,6 +507,22 @@ class TestDigests:
             bench.settle()
         assert steps in asks_after
         assert bench.sent[count].receivers == EVERYONE
+
+    @pytest.mark.parametrize("digests", [0, 3])
+    @pytest.mark.parametrize(("grows", "copies"), [(True, range(1, 2)), (False, range(4, 9))])
+    def test_link_8_a_first_large_result_is_asked_for_once_while_it_arrives(
+        self, bench: Bench, digests: int, grows: bool, copies: range
+    ) -> None:
+        """The link is short, so nothing has told the client that it is narrow."""
+        bench.session._pacing = Pacing(configuration_of(4))
+        bench.session._pacing.pending_bytes = lambda: [0, 0, 0, bench.now if grows else 100_000]
+        bench.open(b"a")
+        count = len(bench.sent)
+        self.agree(bench, *bench.others[:digests])
+        for _ in range(40):
+            bench.now += FIRST_INTERVAL
+            bench.settle()
+        assert len(bench.sent) - count in copies
 
     def test_dig_4_after_that_it_is_sent_again_as_ever(self, bench: Bench) -> None:
         bench.open(b"a")

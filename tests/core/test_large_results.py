@@ -8,6 +8,7 @@ from core.group import Group
 from quorate.config import Settings
 from quorate.core import large_results
 from quorate.core.ports import Context
+from quorate.core.quorum import designated_of
 from quorate.core.tables import encode_snapshot
 from quorate.messages.digests import reply_digest
 from quorate.messages.protocol import Outcome
@@ -15,9 +16,9 @@ from quorate.messages.protocol import Outcome
 BIG = bytes(1 << 20)
 
 
-def big_group(state_format: int = 2) -> Group:
+def big_group(state_format: int = 2, replica_count: int = 4) -> Group:
     """`big` is answered with a mebibyte."""
-    group = Group(4, Settings(checkpoint_interval=4, read_only_path=False))
+    group = Group(replica_count, Settings(checkpoint_interval=4, read_only_path=False))
     for number, service in enumerate(group.services):
         inner = service.execute
         group.core(number).tables.state_format = state_format
@@ -40,15 +41,30 @@ def test_req_5_one_client_does_not_fill_the_replicated_tables(state_format: int)
     assert len(tables) < 8_000 if state_format == 2 else len(tables) > 8 * len(BIG)
 
 
-def test_req_5_who_asks_again_gets_the_whole_result() -> None:
-    group = big_group()
+@pytest.mark.parametrize(
+    ("replica_count", "turns"), [(4, [{1}, {2}, {3}, {0, 1, 2, 3}]), (7, [{1, 2}, {3, 4}, {5, 6}, set(range(7))])]
+)
+def test_dig_5_who_asks_again_gets_very_large_results_from_f_replicas_in_turn(
+    replica_count: int, turns: list[set[int]]
+) -> None:
+    """*turns* count from the replica that has sent them first."""
+    group = big_group(replica_count=replica_count)
     session = group.open_session()
-    frame = group.request((b"big",), session, 1)
-    group.submit(frame)
-    group.replies.clear()
-    group.receive(1, frame)
-    ((_, reply),) = group.replies
-    assert reply.results == (BIG,)
+    for timestamp in (1, 2):
+        frame = group.request((b"big",), session, timestamp)
+        group.submit(frame, 0)
+        first = designated_of(group.clients[0].client_id, session, timestamp, replica_count)
+        for turn in [*turns, turns[-1]]:
+            group.replies.clear()
+            group.now += 250_000
+            group.submit(frame)
+            said = {(sender - first) % replica_count: reply.results for sender, reply in group.replies}
+            digest = reply_digest(Outcome.EXECUTED, (BIG,))
+            assert said == {place: (BIG,) if place in turn else digest for place in range(replica_count)}
+            group.replies.clear()
+            group.now += 100_000
+            group.submit(frame)
+            assert {reply.results for _, reply in group.replies} == {digest}, "so close a copy is no repetition"
 
 
 @pytest.mark.parametrize("reason", ["it started again", "others' results took its room"])

@@ -125,7 +125,7 @@ OF_TENTATIVE_EXECUTION = [
     ),
     mutant(
         "a tentative reply does not say so",
-        REPLY + "send_reply",
+        REPLY + "_say",
         "core.replica_id, tentative is not None",
         "core.replica_id, False",
         "churn",
@@ -143,7 +143,7 @@ OF_TENTATIVE_EXECUTION = [
     ),
     mutant(
         "a reply that is repeated names the present view",
-        REPLY + "send_reply",
+        REPLY + "_say",
         "view = core.view if tentative is None else tentative.view",
         "view = core.view",
         "churn",
@@ -172,9 +172,9 @@ OF_TENTATIVE_EXECUTION = [
 OF_DIGEST_REPLIES = [
     mutant(
         "what is asked again is answered by a digest too",
-        REPLY + "send_reply",
-        "if is_first and",
-        "if",
+        REPLY + "repeat_reply",
+        "_say(core, request, outcome, said)",
+        "send_reply(core, request, outcome, said, is_first=True)",
         "traitors",
         "withhold-replies",
         budget=200,

@@ -110,6 +110,10 @@ impl Link {
         self.is_open() && (self.is_readable && !self.is_paused || self.input.has_next())
     }
 
+    pub fn pending_bytes(&self) -> usize {
+        self.input.pending_bytes()
+    }
+
     /// Takes bytes that were read from the socket, and decrypted if there is TLS.
     pub fn add(&mut self, data: &[u8]) {
         self.counters.bytes_in += data.len() as u64;

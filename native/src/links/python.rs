@@ -145,6 +145,11 @@ impl Switchboard {
         (frames_in, frames_out, bytes_in, bytes_out, dropped, refused)
     }
 
+    /// How many bytes have come of a frame that is not complete yet.
+    fn pending_bytes(&self, link: u64) -> usize {
+        self.links.get(&link).map_or(0, |link| link.pending_bytes())
+    }
+
     /// Forgets a link, after ending it if that is still to be done.
     fn dismiss(&mut self, link: u64) {
         self.abort(link);

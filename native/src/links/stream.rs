@@ -26,6 +26,11 @@ impl Input {
         self.data.extend_from_slice(data);
     }
 
+    /// How many bytes are held that `next` has not given out.
+    pub fn pending_bytes(&self) -> usize {
+        self.data.len() - self.start
+    }
+
     /// Whether `next` has something to say.
     pub fn has_next(&self) -> bool {
         let rest = &self.data[self.start..];

@@ -93,7 +93,7 @@ class AsyncClient:
             credentials,
             self._refused,
         )
-        self._pacing = Pacing(configuration, self._replicas.received)
+        self._pacing = Pacing(configuration, self._replicas.pending_bytes)
         self._inspections = Inspections(self._authenticator, self._replicas)
         self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self._inspections.ask)
         self._backups = BackupQuestions(self._authenticator, self._replicas)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import Enum, auto
 
 from quorate.client.votes import Votes
@@ -23,7 +24,7 @@ class Outstanding:
 
     __slots__ = (
         *("began", "deadline", "designated", "frame", "interval", "is_signed", "request", "step", "votes", "whole_due"),
-        *("received", "was_asked_whole"),
+        *("pending", "repeated_at", "was_asked_whole"),
     )
 
     def __init__(
@@ -53,8 +54,10 @@ class Outstanding:
         """Until when to wait for these, once enough replicas agree on their digest."""
         self.was_asked_whole = False
         """Whether all replicas were asked for the results (DIG-4)."""
-        self.received: int | None = None
-        """The bytes that the client's links had brought at the last look (LINK-8). None: it does not look."""
+        self.repeated_at: int | None = None
+        """When it was last sent to all again, for that or any other reason."""
+        self.pending: Sequence[int] = ()
+        """By replica, the bytes of an incomplete frame at the last look (LINK-8). Empty: the client does not look."""
 
     def lacks_results(self, now: int) -> bool:
         """Whether enough replicas agree on a digest, and nobody has sent the results. The replica that has to send

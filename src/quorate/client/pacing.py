@@ -2,8 +2,9 @@
 
 LINK-6  A client measures how long its answers take (`core.estimates`). It sends a request again after a quarter of a
         timeout, plus the time for two such round trips and for the request's bytes.
-LINK-8  It asks for nothing again while bytes keep arriving, which may be large results. A liar can send bytes too. So
-        that ends after the time for the largest results that the client has had, until none was large for a minute.
+LINK-8  While a large frame is arriving, it may be the results, so the client does not ask again. A liar can send such a
+        frame too. So the first repetition waits only if the client has had large results within a minute, and no
+        longer than those would take. Later ones wait no longer than the largest possible results would take.
 
 A *sample* is a request that goes to all replicas at once. By these the backups see how fast the primary proposes
 (TIMER-5). A sample costs more than another request. If there were one in each 100 ms, then clients that wait longer
@@ -12,7 +13,7 @@ would send a larger share of samples, and wait longer still. So samples are freq
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from quorate.config import ClusterConfiguration
@@ -31,9 +32,11 @@ turn, which would be news all the time."""
 FAR: Final = 30_000
 """If even the quickest of the last answers took so many microseconds, a client saves round trips rather than work."""
 ARRIVING_BYTES: Final = 8 << 10
-"""With fewer bytes from one look to the next, no large result is on its way."""
-_NARROWEST_A_MEGABYTE: Final = 1_000_000
-"""Results are given up to so many microseconds for a megabyte: two sessions may share a link of 20 Mbit/s."""
+"""A frame is large if so many of its bytes have come, and it is not complete."""
+MAKING_SHARE: Final = 16
+"""Replicas need time to make large results, before any byte comes. They get this part of the time for the bytes."""
+_MICROSECONDS_A_BYTE: Final = 1
+"""The most time that results are given. That is 8 Mbit/s, so two sessions can share a link of 20 Mbit/s."""
 _MILLISECOND: Final = 1000
 _RETRANSMISSIONS_PER_VIEW_CHANGE: Final = 4
 """A request is sent again so many times sooner than a backup suspects the primary."""
@@ -52,8 +55,8 @@ class FixedPacing:
         self._first_interval = first_interval_of(configuration)
         self._has_samples = configuration.settings.slow_primary_factor > 0
         self._next_sample = 0
-        self.received: Callable[[], int] = int
-        """Counts the bytes that the client's links have brought."""
+        self.pending_bytes: Callable[[], Sequence[int]] = tuple
+        """Says, by replica, how many bytes have come of an incomplete frame. By default there are no links."""
 
     @property
     def is_far(self) -> bool:
@@ -64,7 +67,7 @@ class FixedPacing:
         """A request of so many bytes has its answer, with so many bytes of *results*."""
 
     def results_time(self, now: int, *, of_any_size: bool = False) -> int:
-        """For how long a request may wait because bytes arrive."""
+        """For how long a request may wait because a large frame is arriving."""
         return 0
 
     def interval(self, size: int = 0) -> int:
@@ -82,9 +85,9 @@ class FixedPacing:
 class Pacing(FixedPacing):
     """Times that follow the answers. All sessions of a client share one."""
 
-    def __init__(self, configuration: ClusterConfiguration, received: Callable[[], int] = int) -> None:
+    def __init__(self, configuration: ClusterConfiguration, pending_bytes: Callable[[], Sequence[int]] = tuple) -> None:
         super().__init__(configuration)
-        self.received = received
+        self.pending_bytes = pending_bytes
         self._estimator = Estimator(configuration.settings.view_change_timeout_ms * _MILLISECOND)
         self._reply_bytes_max = configuration.settings.reply_bytes_max
         self._view = 0
@@ -110,10 +113,12 @@ class Pacing(FixedPacing):
             self._largest_until = now + BANDWIDTH_LASTS
 
     def results_time(self, now: int, *, of_any_size: bool = False) -> int:
-        """For how long a request may wait because bytes arrive (LINK-8)."""
-        size = self._reply_bytes_max if of_any_size else self._largest if now <= self._largest_until else 0
+        """For how long a request may wait because a large frame is arriving (LINK-8)."""
+        if of_any_size:  # a narrow link that is short looks like any other until it has carried something large
+            return self._reply_bytes_max * _MICROSECONDS_A_BYTE
+        size = self._largest if now <= self._largest_until else 0
         estimate = self._estimator.estimate
-        longest = max(estimate.carrying_max, size * _NARROWEST_A_MEGABYTE // 1_000_000)
+        longest = max(estimate.carrying_max, size * _MICROSECONDS_A_BYTE)
         return estimate._replace(carrying_max=longest).carrying(size) if size else 0
 
     def interval(self, size: int = 0) -> int:

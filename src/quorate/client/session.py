@@ -30,13 +30,14 @@ from typing import Final, NamedTuple
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.openings import NUMBER_MAX, Openings, Views, number_of
 from quorate.client.outstanding import Outstanding, Step
-from quorate.client.pacing import ARRIVING_BYTES, FixedPacing
+from quorate.client.pacing import ARRIVING_BYTES, MAKING_SHARE, FixedPacing
 from quorate.client.pacing import first_interval_of as first_interval_of
 from quorate.client.request_sizes import request_bytes
 from quorate.client.rest import SESSIONS_MIN, Rest
 from quorate.client.silence import Reach, explain
 from quorate.client.votes import Ballot, Results
 from quorate.config import ClusterConfiguration
+from quorate.core.estimates import SAMPLE_BYTES
 from quorate.core.quorum import designated_of, primary_of, quorums_of
 from quorate.errors import PermissionDenied, RequestFailed, RequestRefused
 from quorate.messages.digests import results_bytes
@@ -239,7 +240,7 @@ class Session:
         Replicas that have it already get it again, as they pass on a large request when it comes again (decisions;
         SEP-4)."""
         if self._outstanding is not None:
-            self._outstanding.deadline, self._outstanding.received = now, None
+            self._outstanding.deadline, self._outstanding.pending = now, ()
 
     def abandon(self) -> None:
         """Give up the present request. It may still be executed; it is never sent again."""
@@ -324,11 +325,12 @@ class Session:
 
     def _conclude(self, outstanding: Outstanding, ballot: Ballot, has_designated: bool, now: int) -> None:
         """The present request has this answer. If the replica that had to send the results did so in time, it is waited
-        for the next time too."""
-        if has_designated and (outstanding.whole_due is None or now <= outstanding.whole_due):
+        for the next time too. So it is after very large results, which no narrow link brings in time."""
+        size = results_bytes(ballot.results)
+        if size >= SAMPLE_BYTES or (has_designated and (outstanding.whole_due is None or now <= outstanding.whole_due)):
             self._unreliable.discard(outstanding.designated)
         self._outstanding = None
-        self._pacing.answered(outstanding.began, len(outstanding.frame), now, results_bytes(ballot.results))
+        self._pacing.answered(outstanding.began, len(outstanding.frame), now, size)
         _RULES.get((outstanding.step, ballot.outcome), Session._on_unexpected)(self, ballot, now)
 
     # --------------------------------------------------------------------------------------------- sending
@@ -374,10 +376,11 @@ class Session:
         self._effects.append(self._first_copy(step, frame, now))
 
     def _wait_for(self, step: Step, request: Request, frame: bytes, is_signed: bool, began: int) -> None:
-        has_path, interval = self._configuration.settings.read_only_path, self._pacing.interval(len(frame))
+        has_path, results_time = self._configuration.settings.read_only_path, self._pacing.results_time(began)
+        interval = self._pacing.interval(len(frame)) + results_time // MAKING_SHARE
         self._outstanding = Outstanding(step, request, frame, is_signed, self._quorums, has_path, began, interval)
-        if self._pacing.results_time(began):
-            self._outstanding.received = self._pacing.received()
+        if results_time:
+            self._outstanding.pending = self._pacing.pending_bytes()
 
     def _first_copy(self, step: Step, frame: bytes, now: int) -> SendRequest:
         """Send the first copy to the probable primary. A large request goes to all (SEP-1), and so does another one
@@ -395,8 +398,7 @@ class Session:
 
     def _ask_for_results(self, outstanding: Outstanding, now: int) -> None:
         """DIG-4: enough replicas agree on a digest, and the replica that has to send the results has not, or has
-        sent others. Ask all replicas for them, once. A replica that is asked again sends them whole. The copy is not
-        signed for that.
+        sent others. Ask all replicas for them, once. The copy is not signed for that.
         """
         if not outstanding.lacks_results(now):
             return
@@ -404,23 +406,28 @@ class Session:
         may_come = designated not in self._unreliable and not outstanding.votes.has_heard(designated)
         if may_come and outstanding.whole_due is not None and now < outstanding.whole_due:
             return
-        if may_come and self._is_receiving(outstanding, now):
+        if may_come and self._is_receiving(outstanding, now, designated if outstanding.repeated_at is None else None):
             outstanding.whole_due = outstanding.deadline = now + self._pacing.interval()
             return
         self._unreliable.add(designated)
         outstanding.was_asked_whole = True
-        outstanding.received = self._pacing.received()
+        self._send_again(outstanding, now)
+
+    def _send_again(self, outstanding: Outstanding, now: int) -> None:
+        outstanding.repeated_at = now
+        outstanding.pending = self._pacing.pending_bytes()
         outstanding.deadline = now + outstanding.interval
         self._effects.append(SendRequest(self._everyone, outstanding.frame))
 
-    def _is_receiving(self, outstanding: Outstanding, now: int) -> bool:
-        """LINK-8: whether large results may be arriving. To ask again would only draw more copies. Once all replicas
-        were asked, a liar gains nothing by that, and the results may have any size."""
-        patience = self._pacing.results_time(now, of_any_size=outstanding.was_asked_whole)
-        if outstanding.received is None or now >= outstanding.began + patience:
+    def _is_receiving(self, outstanding: Outstanding, now: int, sender: int | None = None) -> bool:
+        """LINK-8: whether large results may be arriving, from *sender* or from anybody. To ask again would only draw
+        more copies. Once all replicas have the request, a liar gains nothing by that."""
+        patience = self._pacing.results_time(now, of_any_size=outstanding.repeated_at is not None)
+        if not outstanding.pending or now >= (outstanding.repeated_at or outstanding.began) + patience:
             return False
-        before, outstanding.received = outstanding.received, self._pacing.received()
-        return outstanding.received - before >= ARRIVING_BYTES
+        before, outstanding.pending = outstanding.pending, self._pacing.pending_bytes()
+        senders = self._everyone if sender is None else (sender,)
+        return any(ARRIVING_BYTES <= outstanding.pending[one] != before[one] for one in senders)
 
     def _retransmit_when_due(self, outstanding: Outstanding, now: int) -> None:
         """Send the request to all replicas, with growing pauses (OSDI'99 4.1). It is signed, and so are the next
@@ -432,9 +439,8 @@ class Session:
                 outstanding.frame = self._authenticator.seal(outstanding.request, True)
                 outstanding.is_signed = True
             self._to_sign = SIGNED_AFTERWARDS
-            outstanding.deadline = now + outstanding.interval
+            self._send_again(outstanding, now)
             outstanding.interval = max(outstanding.interval, min(2 * outstanding.interval, self._longest_interval))
-            self._effects.append(SendRequest(self._everyone, outstanding.frame))
 
     # ------------------------------------------------------------------------------------------ conclusions
 

@@ -24,6 +24,8 @@ class LargeResults:
         self._kept: dict[tuple[bytes, int], tuple[bytes, Results]] = {}
         """By client and session: the digest, and the results."""
         self._bytes = 0
+        self._repeats: dict[tuple[bytes, int], tuple[int, int]] = {}
+        """How often these were asked for again, and from when on that counts anew."""
 
     def put(self, request: Request, digest: bytes, results: Results) -> None:
         """Keep the last results of a session. The oldest ones make room."""
@@ -39,6 +41,19 @@ class LargeResults:
         digest, kept = self._kept.get((request.client, request.session), (b"", ()))
         return kept if results == digest else results
 
+    def count_repeat(self, request: Request, now: int, pause: int) -> int | None:
+        """The request has come again. Returns how often it has; 0 if its results are not kept here. None: it does not
+        count, as the last one that did came less than *pause* ago."""
+        key = (request.client, request.session)
+        if key not in self._kept:
+            return 0
+        repeats, due = self._repeats.get(key, (0, now))
+        if now < due:
+            return None
+        self._repeats[key] = (repeats + 1, now + pause)
+        return repeats + 1
+
     def _drop(self, key: tuple[bytes, int]) -> None:
+        self._repeats.pop(key, None)
         _, dropped = self._kept.pop(key, (b"", ()))
         self._bytes -= results_bytes(dropped)

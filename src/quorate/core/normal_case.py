@@ -8,19 +8,18 @@ from __future__ import annotations
 
 from typing import Final
 
-from quorate.core import admission, allowance, large_requests
+from quorate.core import admission, large_requests
 from quorate.core.agreed_time import is_doubtful
 from quorate.core.context import MILLISECOND, Core
 from quorate.core.log import OpenBatch, Parked, Phase, Slim, Slot, Vote, open_proposal
 from quorate.core.ports import Opened
-from quorate.core.replies import send_reply
+from quorate.core.replies import repeat_reply, send_reply
 from quorate.core.state import Interval, Mode
 from quorate.core.suspicion import watch
-from quorate.core.tables import Results
 from quorate.core.waiting import Waiting
 from quorate.errors import MalformedMessage, require
 from quorate.messages.codec import batch_bytes, without_attachments
-from quorate.messages.digests import batch_digest, results_bytes
+from quorate.messages.digests import batch_digest
 from quorate.messages.protocol import (
     Batch,
     Commit,
@@ -74,13 +73,6 @@ def answer_executed(core: Core, request: Request) -> bool:
     if request.timestamp == row.timestamp:
         repeat_reply(core, request, row.outcome, row.results)
     return True
-
-
-def repeat_reply(core: Core, request: Request, outcome: int, results: Results | bytes) -> None:
-    """Repeat a reply, at a bounded rate (REQ-4)."""
-    said = core.large_results.whole(request, results)
-    if allowance.may_repeat(core, request.client, 0 if isinstance(said, bytes) else results_bytes(said)):
-        send_reply(core, request, outcome, said)
 
 
 def propose(core: Core) -> None:

@@ -4,28 +4,66 @@ DIG-1  One replica sends large results whole. Which one follows from the client,
        others send the digest of the results.
 DIG-2  If a client asks again, every replica sends the results whole: the replica that was to send them may have sent
        wrong ones, or none.
+DIG-5  Copies of very large results would fill a narrow link. So the replicas behind that one take turns, f for each
+       repetition, and the others send the digest. Once every replica has had its turn, DIG-2 holds.
 
 What a client makes of the replies (DIG-3, DIG-4) is in `client.votes` and `client.session`.
 """
 
 from __future__ import annotations
 
-from quorate.core.context import Core
-from quorate.core.quorum import designated_of
+from typing import Final
+
+from quorate.core import allowance
+from quorate.core.context import MILLISECOND, Core
+from quorate.core.estimates import SAMPLE_BYTES
+from quorate.core.quorum import designated_of, quorums_of
 from quorate.core.tables import Results
-from quorate.messages.digests import are_large, reply_digest
+from quorate.messages.digests import are_large, reply_digest, results_bytes
 from quorate.messages.protocol import Reply, Request
+
+_TURNS_A_TIMEOUT: Final = 8
+"""Twice as many as a client's repetitions. Copies that follow one another more closely count as one: they were passed
+on by backups, or have queued up while the results were made."""
 
 
 def send_reply(core: Core, request: Request, outcome: int, results: Results | bytes, is_first: bool = False) -> None:
-    """REPLY to the client. While the request is only executed tentatively, the reply says so, and in which view it
-    was prepared (TENT-4). *is_first*: the request is executed right now, so the digest of its results may be enough."""
-    tentative = core.tentative if core.tentative is not None and core.tentative.has(request) else None
-    view = core.view if tentative is None else tentative.view
-    client, session, timestamp = request.client, request.session, request.timestamp
+    """REPLY to the client. *is_first*: the request is executed right now, so the digest of its results may be
+    enough."""
     said = core.large_results.whole(request, results)
     if is_first and not isinstance(said, bytes):
         said = digest_or_whole(core, request, outcome, said)
+    _say(core, request, outcome, said)
+
+
+def repeat_reply(core: Core, request: Request, outcome: int, results: Results | bytes) -> None:
+    """Repeat a reply, at a bounded rate (REQ-4). *results* are what the tables have: of large ones the digest."""
+    said = core.large_results.whole(request, results)
+    size = 0 if isinstance(said, bytes) else results_bytes(said)
+    if size >= SAMPLE_BYTES and not _has_turn(core, request):
+        _say(core, request, outcome, results)
+    elif allowance.may_repeat(core, request.client, size):
+        _say(core, request, outcome, said)
+
+
+def _has_turn(core: Core, request: Request) -> bool:
+    """DIG-5: whether this replica sends very large results for this repetition of their request."""
+    pause = core.settings.view_change_timeout_ms * MILLISECOND // _TURNS_A_TIMEOUT
+    repeats, count = core.large_results.count_repeat(request, core.now, pause), core.replica_count
+    if repeats == 0 or not core.settings.digest_replies:
+        return True
+    if repeats is None:
+        return False
+    at_once = max(1, quorums_of(count).faults)
+    place = (core.replica_id - designated_of(request.client, request.session, request.timestamp, count) - 1) % count
+    return repeats == 1 + place // at_once or repeats * at_once >= count
+
+
+def _say(core: Core, request: Request, outcome: int, said: Results | bytes) -> None:
+    """While the request is only executed tentatively, the reply says so, and in which view it was prepared (TENT-4)."""
+    tentative = core.tentative if core.tentative is not None and core.tentative.has(request) else None
+    view = core.view if tentative is None else tentative.view
+    client, session, timestamp = request.client, request.session, request.timestamp
     core.reply(Reply(view, client, session, timestamp, outcome, said, core.replica_id, tentative is not None))
 
 

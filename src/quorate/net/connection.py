@@ -137,6 +137,11 @@ class Link:
         raise NotImplementedError
 
     @property
+    def pending_bytes(self) -> int:
+        """How many bytes have come of a frame that is not complete yet."""
+        return 0
+
+    @property
     def round_trip(self) -> float | None:
         """The shortest recent round trip of its TCP connection, in seconds; None: it is not known."""
         return None
@@ -232,6 +237,11 @@ class StreamLink(Link, asyncio.Protocol):
     def counters(self) -> LinkCounters:
         """What went over the link so far."""
         return self._counters
+
+    @property
+    def pending_bytes(self) -> int:
+        """How many bytes have come of a frame that is not complete yet."""
+        return self._buffer.pending_bytes
 
     @property
     def round_trip(self) -> float | None:

@@ -174,6 +174,11 @@ class CompiledLink(Link):
         return self._final_counters or LinkCounters(*self._sockets.counters(self._number))
 
     @property
+    def pending_bytes(self) -> int:
+        """How many bytes have come of a frame that is not complete yet."""
+        return self._sockets.pending_bytes(self._number)
+
+    @property
     def round_trip(self) -> float | None:
         """The shortest recent round trip of its TCP connection, in seconds; None: it is not known."""
         return None if self.is_closing else round_trip_of(self._descriptor)
