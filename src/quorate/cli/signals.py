@@ -4,20 +4,32 @@ from __future__ import annotations
 
 import signal
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Final
+
+_ECHO_SECONDS: Final = 1.0
 
 
 @contextmanager
 def signals_as_ctrl_c() -> Iterator[None]:
     """SIGTERM and SIGHUP raise KeyboardInterrupt, so that unfinished files are removed. Under `nohup`, SIGHUP stays
-    ignored."""
+    ignored. One that follows at once does not end that removal: `timeout` signals a command and then its group."""
+    last = -_ECHO_SECONDS
+
+    def interrupt(*_: object) -> None:
+        nonlocal last
+        if time.monotonic() >= last + _ECHO_SECONDS:
+            last = time.monotonic()
+            raise KeyboardInterrupt
+
     if threading.current_thread() is not threading.main_thread():  # only that one may set handlers
         yield
         return
     is_under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
     numbers = [signal.SIGTERM] if is_under_nohup else [signal.SIGTERM, signal.SIGHUP]
-    before = {number: signal.signal(number, signal.default_int_handler) for number in numbers}
+    before = {number: signal.signal(number, interrupt) for number in numbers}
     try:
         yield
     finally:
