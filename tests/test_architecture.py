@@ -108,9 +108,11 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.paths": {"client", "errors", "files.calling", "files.client", "files.protocol", "services"},
     "files.fsspec": {
         *("client", "errors", "files.client", "files.fsspec_files", "files.fsspec_mapper", "files.paths"),
+        "files.fsspec_names",
         "files.protocol",
     },
     "files.fsspec_mapper": set(),
+    "files.fsspec_names": set(),
     "files.fsspec_files": {"files.client", "files.paths"},
     "files.text": {"errors", "files.protocol"},
     "files.tools": {"files.protocol"},

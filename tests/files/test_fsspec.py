@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from hashlib import sha256
 from itertools import count, repeat
+from pathlib import Path
 from random import Random
 from zipfile import ZipFile
 
@@ -373,6 +374,34 @@ def test_a_name_that_exists_is_no_pattern(fs, tmp_path):
     assert fs.find("/") == ["/copy", "/k/a", "/k/d/f", "/moved"]
     fs.rm("/k/[a]")
     assert names(fs, "/k") == ["d"]
+
+
+@pytest.mark.parametrize(
+    ("source", "target", "recursive"),
+    [
+        *((name, target, False) for name in ("X", ["X", "other"], Path("X")) for target in ("/new", "/old", "/new/")),
+        *((name, target, True) for name in ("X.d", "X.d/", ["X.d"]) for target in ("/new", "/old")),
+        (["X", "other"], ["/1", "/2"], False),
+    ],
+    ids=str,
+)
+@pytest.mark.parametrize("folder", ["plain", "[p]"])
+def test_a_local_name_that_exists_is_no_pattern(fs, tmp_path, monkeypatch, source, target, recursive, folder):
+    """The judge is what fsspec does with a name without brackets."""
+
+    def put(name, folder):
+        for one in (name, f"{name}.d/{name}", "other", "a", "a.d/a"):
+            (tmp_path / folder / one).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / folder / one).write_text(one.replace(name, "X"))
+        monkeypatch.chdir(tmp_path / folder)
+        fs.mkdir("/old")
+        named = [type(one)(str(one).replace("X", name)) for one in (source if isinstance(source, list) else [source])]
+        fs.put(named if isinstance(source, list) else named[0], target, recursive=recursive)
+        found = {path.replace(name, "X"): fs.cat_file(path) for path in fs.find("/")}
+        fs.rm(fs.ls("/", detail=False), recursive=True)
+        return found
+
+    assert put("[a]", folder) == put("z", "judge") != {}
 
 
 @pytest.mark.parametrize("source", ["/link", "/li*"])

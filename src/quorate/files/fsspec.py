@@ -7,7 +7,7 @@ import os
 import posixpath
 import shutil
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
 from glob import has_magic
@@ -29,11 +29,11 @@ try:
     from fsspec.callbacks import DEFAULT_CALLBACK
     from fsspec.compression import compr
     from fsspec.core import get_compression
-    from fsspec.spec import AbstractBufferedFile, AbstractFileSystem, make_instance
-    from fsspec.utils import other_paths
+    from fsspec.spec import AbstractBufferedFile, make_instance
 
     from quorate.files.fsspec_files import Compressed, Reader, Writer
     from quorate.files.fsspec_mapper import Mapper
+    from quorate.files.fsspec_names import LiteralNames, LocalNames
 except ModuleNotFoundError as error:
     raise ModuleNotFoundError('quorate:// needs fsspec: pip install "quorate[fsspec]"', name=error.name) from error
 
@@ -48,7 +48,7 @@ _volumes: Final[dict[tuple[str, str, float | None], Volume]] = {}
 """fsspec makes an instance for each thread. They share a connection, as replicas keep few sessions for one key."""
 
 
-class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
+class QuorateFileSystem(LiteralNames):
     """A volume of the file service. *client* is a client's folder.
 
     It connects with the first call, and waits up to *wait_seconds* for the replicas. *timeout* is the seconds that each
@@ -169,48 +169,11 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def modified(self, path: Path) -> datetime:
         return datetime.fromtimestamp(self.info(path)["mtime"], UTC)
 
-    # Patterns
-
-    def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> list[str]:
-        """A name that exists stands for itself. fsspec's own would take `[a]` for `a`, and `rm` the wrong file."""
-        if maxdepth is not None and maxdepth < 1:
-            raise ValueError("maxdepth must be at least 1")
-        found: set[str] = set()
-        for one in map(self._strip_protocol, [path] if isinstance(path, str | os.PathLike) else path):
-            if self._is_pattern(one):
-                tops, depth = self.glob(one, maxdepth=maxdepth), maxdepth and maxdepth - 1
-            else:
-                tops, depth = [one] if not recursive or self.lexists(one) else [], maxdepth
-            found.update(tops)
-            if recursive and depth != 0:
-                found.update(inner for top in tops for inner in self.find(top, depth, withdirs=True))
-        if not found:
-            raise FileNotFoundError(path)
-        return sorted(found)
-
     def get_mapper(
         self, root: str = "", check: bool = False, create: bool = False, missing_exceptions: Any = None
     ) -> Mapper:
         """Its keys are never patterns."""
         return Mapper(root, self, check, create, missing_exceptions)
-
-    def _is_pattern(self, path: str) -> bool:
-        return has_magic(path) and not self.lexists(path)
-
-    def _spelled_out(
-        self, source: Any, target: Any, recursive: bool, maxdepth: int | None, is_directory: Callable[[str], bool]
-    ) -> tuple[Any, Any]:
-        """The sources and targets of a copy. A name such as `a[1]` becomes lists of both, or fsspec would take it for a
-        pattern when it chooses the targets."""
-        if not (isinstance(source, str) and isinstance(target, str | os.PathLike)):
-            return source, target
-        if not has_magic(source) or self._is_pattern(source):
-            return source, target
-        sources, target = self.expand_path(source, recursive, maxdepth), os.fspath(target)
-        goes_inside = (target.endswith("/") or is_directory(target)) and not source.endswith("/")
-        pairs = zip(sources, other_paths(sources, target, exists=goes_inside), strict=True)
-        wanted = {one: to for one, to in pairs if (recursive and maxdepth is None) or not self.isdir(one)}
-        return list(wanted), list(wanted.values())
 
     # Names
 
@@ -347,6 +310,18 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
         with self.open(path, "xb" if mode == "create" else "wb", **kwargs) as file:
             file.write(value)
 
+    def put(
+        self,
+        lpath: Any,
+        rpath: Any,
+        recursive: bool = False,
+        callback: Any = DEFAULT_CALLBACK,
+        maxdepth: int | None = None,
+        **kwargs: Any,
+    ) -> None:
+        lpath, rpath = LocalNames().spelled_out(lpath, rpath, recursive, maxdepth, self.isdir)
+        super().put(lpath, rpath, recursive, callback, maxdepth, **kwargs)
+
     def put_file(
         self, lpath: Path, rpath: Path, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **kwargs: Any
     ) -> None:
@@ -368,7 +343,7 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
         **kwargs: Any,
     ) -> None:
         lpath = os.path.expanduser(lpath) if isinstance(lpath, str) else lpath
-        rpath, lpath = self._spelled_out(rpath, lpath, recursive, maxdepth, os.path.isdir)
+        rpath, lpath = self.spelled_out(rpath, lpath, recursive, maxdepth, os.path.isdir)
         super().get(rpath, lpath, recursive, callback, maxdepth, **kwargs)
 
     def get_file(self, rpath: Path, lpath: Any = None, callback: Any = DEFAULT_CALLBACK, **kwargs: Any) -> None:
@@ -396,7 +371,7 @@ class QuorateFileSystem(AbstractFileSystem):  # type: ignore[misc]
         """A link to a directory is copied as a tree if it is named, or matched by the pattern, as with `get`."""
         is_expanded = recursive and not (isinstance(path1, list) and isinstance(path2, list))
         entered = set(self.expand_path(path1, maxdepth=maxdepth)) if is_expanded else set()
-        path1, path2 = self._spelled_out(path1, path2, recursive, maxdepth, self.isdir)
+        path1, path2 = self.spelled_out(path1, path2, recursive, maxdepth, self.isdir)
         super().copy(path1, path2, recursive, maxdepth, on_error, entered=entered, **kwargs)
 
     def cp_file(self, path1: Path, path2: Path, entered: Collection[str] = (), **kwargs: Any) -> None:
