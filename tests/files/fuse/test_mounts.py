@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from itertools import count
 from pathlib import Path
 from random import Random
@@ -261,7 +261,6 @@ def test_whoever_gets_a_lock_sees_the_changes_by_any_way_of_reading(a, b, lock, 
             os.utime(a / "handed", ns=(before.st_atime_ns, before.st_mtime_ns))
             lock(reader, fcntl.LOCK_SH)
             assert (memory[:], sent(reader.fileno())[:10_000]) == (data[:100], data[:10_000])
-            os.fstat(reader.fileno())  # only so does the kernel learn that the file has grown
             assert sent(reader.fileno()) == read_again(reader.fileno()) == data
             lock(reader, fcntl.LOCK_UN)
 
@@ -330,6 +329,43 @@ def test_a_lock_hands_an_open_file_over(a, b, lock):
     with ThreadPoolExecutor() as pool:
         list(pool.map(count_up, (a, b)))
     assert (a / "counter").read_text() == "   6"
+
+
+def lock_a_range(descriptor, _):
+    fcntl.lockf(descriptor, fcntl.LOCK_SH, 1, 1)
+    fcntl.lockf(descriptor, fcntl.LOCK_UN, 1, 1)
+
+
+BESIDE = {
+    "opens": lambda _, path: os.close(os.open(path, os.O_RDWR)),
+    "locks": lock_a_range,
+    "writes": lambda descriptor, _: os.pwrite(descriptor, b"x", 0),
+}
+
+
+@pytest.mark.parametrize("beside", BESIDE)
+@pytest.mark.parametrize("begins_with", ["open", "lock"])
+def test_the_end_of_a_file_is_found_whatever_others_do_with_it_on_that_mount(a, b, begins_with, beside):
+    """Each of these makes the kernel ignore the size that it has just asked for."""
+    name, is_over = f"end after {begins_with} beside {beside}", threading.Event()
+
+    def disturb():
+        with (b / name).open("r+b") as file:
+            while not is_over.wait(0.0005):
+                BESIDE[beside](file.fileno(), b / name)
+
+    with ThreadPoolExecutor() as pool, (b / name).open("w+b", buffering=0) as kept:
+        others = [pool.submit(disturb) for _ in range(3)]
+        try:
+            for size in (1010, 1020, 500, 5000, 5010, 5000, 9000, 9001):
+                os.truncate(a / name, size)
+                with (b / name).open("r+b", buffering=0) if begins_with == "open" else nullcontext(kept) as file:
+                    if begins_with == "lock":
+                        fcntl.flock(file, fcntl.LOCK_EX)
+                    assert (len(os.pread(file.fileno(), 10_000, 0)), file.seek(0, os.SEEK_END)) == (size, size)
+        finally:
+            is_over.set()
+        assert [other.result() for other in others] == [None] * 3
 
 
 def test_a_lock_shows_a_write_that_came_before_a_chmod(a, b):
@@ -570,19 +606,21 @@ def waits_in_the_kernel(pids):
     return any("\tD (" in status.read_text() for pid in pids for status in Path(f"/proc/{pid}/task").glob("*/status"))
 
 
-@pytest.mark.parametrize("ending", [signal.SIGTERM, signal.SIGKILL], ids=lambda ending: ending.name)
-def test_a_mount_can_end_while_the_kernel_drops_pages_for_a_lock(rig, a, ending):
+@pytest.mark.parametrize(("ending", "children"), [("SIGTERM", "live"), ("SIGKILL", "live"), ("SIGTERM", "killed")])
+def test_a_mount_can_end_while_the_kernel_drops_pages_for_a_lock(rig, a, ending, children):
     mount = rig.mounts[a]
-    with program(sys.executable, "-ISc", LOCK_A_CHANGED_MAPPING, a / ending.name) as locker:
+    with program(sys.executable, "-ISc", LOCK_A_CHANGED_MAPPING, a / ending) as locker:
         try:
             eventually(lambda: waits_in_the_kernel([mount.pid, *children_of(mount)]), "a write-back", SECONDS)
-            mount.send_signal(ending)
+            for pid in children_of(mount) if children == "killed" else ():
+                os.kill(pid, signal.SIGKILL)
+            mount.send_signal(signal.Signals[ending])
             mount.wait(SECONDS)
             assert locker.wait(SECONDS) != 0
         except subprocess.TimeoutExpired:
             subprocess.run(["umount", "-f", a], check=False)
             raise
-    assert (rig.mount("a") / ending.name).exists()
+    assert (rig.mount("a") / ending).exists()
 
 
 def test_a_lock_shows_changes_after_the_mounts_children_were_killed(rig, a, b):

@@ -7,6 +7,7 @@ import os
 import socket
 import struct
 from mmap import PAGESIZE
+from pathlib import Path
 from random import Random
 
 import pytest
@@ -20,6 +21,7 @@ from quorate.files.fuse import locks, open_files, server, wire
 from quorate.files.fuse.cluster import MOUNT, Cluster
 from quorate.files.fuse.gathering import Author, Gathered
 from quorate.files.fuse.job import Volume
+from quorate.files.fuse.kernel_cache import KernelCache
 from quorate.files.fuse.lease import Lease, Locker
 from quorate.files.fuse.open_files import OpenFiles
 from quorate.files.fuse.room import Room
@@ -303,7 +305,7 @@ def test_a_full_server_refuses_requests_and_still_hears_an_interrupt(run, monkey
 
         client, volume = await opened_volume()
         client.quorum.clear()
-        serving = asyncio.create_task(server.Server(device.fileno(), volume).serve())
+        serving = asyncio.create_task(server.Server(device.fileno(), volume, NoCache()).serve())
         for unique in (1, 2, 3):
             send(wire.Opcode.LOOKUP, unique, b"missing\0")
         assert await reply() == (-errno.ENOMEM, 3)
@@ -319,15 +321,24 @@ def test_a_full_server_refuses_requests_and_still_hears_an_interrupt(run, monkey
         run(scenario())
 
 
+class NoCache(KernelCache):
+    """Where no kernel is."""
+
+    def __init__(self):
+        super().__init__(-1, Path())
+
+    async def _order(self, *_):
+        pass
+
+
 class Kernel:
     """Sends a server the requests of many threads. It has one file open."""
 
     def __init__(self, client, volume):
         self.inode = client.machine.create()
         self.handle = volume.open_files.add(self.inode, may_write=True).number
-        self.server = server.Server(-1, volume)
+        self.server = server.Server(-1, volume, NoCache())
         self.server._send = self._take_reply
-        self.server.pages.drop = lambda _node: asyncio.sleep(0)
         self.replies, self.result = {}, b""
 
     def _take_reply(self, message):

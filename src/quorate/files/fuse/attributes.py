@@ -52,6 +52,9 @@ async def get_attributes(job: Job) -> bytes:
 
 
 async def set_attributes(job: Job) -> bytes:
+    if job.kernel.is_notifier(job.request.pid):  # it sets nothing, and wants only the answer
+        async with job.open_files.turn(job.inode):
+            return wire.misleading_attributes(await job.ask(op.GetAttributes(job.inode)))
     wanted = _wanted(job)
     async with job.open_files.turn(job.inode):
         file = (await job.change(wanted)).after

@@ -38,9 +38,20 @@ async def open_file(job: Job) -> bytes:
     [flags] = _OPEN.unpack_from(job.request.body)
     handle, file = await open_inode(job, job.inode, flags)
     handle.file.seen = handle.file.seen or file
-    handle.file.pages_since = file.ctime  # the kernel drops them when it has this answer
-    job.expire_cache()
+    await _show_changes(job, handle.file, file.ctime)
     return await _hand_over(job, handle, flags)
+
+
+async def _show_changes(job: Job, file: OpenFile, ctime: int) -> None:
+    """Whoever opens a file sees what other mounts have committed. The kernel drops the pages when it has the answer."""
+    if len(file.handles) == 1:
+        file.pages_since = ctime
+    elif file.attributes_since is not None:
+        if file.attributes_since >= ctime:
+            return
+        await job.renew_size(file, ctime)
+    file.attributes_since = ctime
+    job.expire_cache()
 
 
 async def create(job: Job) -> bytes:
@@ -48,6 +59,7 @@ async def create(job: Job) -> bytes:
     job.open_files.need_room()
     handle, file = await _create(job, name, S_IMODE(mode), flags)
     handle.file.seen = file
+    handle.file.attributes_since = handle.file.attributes_since or file.ctime
     return wire.entry(file) + await _hand_over(job, handle, flags)
 
 

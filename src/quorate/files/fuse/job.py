@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import cached_property
 from typing import Final, NamedTuple, TypeVar
 
@@ -12,9 +13,9 @@ from quorate.files.client import R, refusal
 from quorate.files.fuse import programs, wire
 from quorate.files.fuse.cluster import Cluster
 from quorate.files.fuse.gathering import Author
+from quorate.files.fuse.kernel_cache import KernelCache
 from quorate.files.fuse.lease import Lease
-from quorate.files.fuse.open_files import OpenFiles
-from quorate.files.fuse.pages import Pages
+from quorate.files.fuse.open_files import OpenFile, OpenFiles
 from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.protocol.calls import Caller
@@ -36,16 +37,18 @@ class Volume(NamedTuple):
 class Job:
     """What every handler is given. A handler returns the result as bytes, or raises OSError."""
 
-    def __init__(self, request: wire.Request, volume: Volume, notify: Callable[[bytes], None], pages: Pages) -> None:
+    def __init__(
+        self, request: wire.Request, volume: Volume, notify: Callable[[bytes], None], kernel: KernelCache
+    ) -> None:
         self.request: Final = request
         self.root: Final = volume.root
         self.lease: Final = volume.lease
         self.open_files: Final = volume.open_files
         self.room: Final = volume.room
+        self.kernel: Final = kernel
         self.second_tries: Final = volume.open_files.second_tries
         self._cluster = volume.cluster
         self._notify = notify
-        self._pages = pages
         self._epoch = volume.lease.epoch
         self._asking: asyncio.Task[object] | None = None
         self.is_interrupted = False
@@ -94,13 +97,23 @@ class Job:
         return await self.lease.change(operation, self.author)
 
     def expire_cache(self) -> None:
-        """Let the kernel ask for the file's attributes before it uses them, or the file's contents, again."""
+        """Let the kernel ask for the file's attributes before it uses them, or the file's contents, again. If
+        other programs use the file, call `renew_size` first: they may be asking right now, and would get nothing."""
         self._notify(wire.encode_expiry(self.request.node))
+
+    async def renew_size(self, file: OpenFile, ctime: int) -> None:
+        """Let the kernel learn the size that the file had at this ctime, or a later one. The caller must not have the
+        file's turn."""
+        async with file.renewing:
+            if file.size_since < ctime and not self.is_abandoned:
+                with suppress(OSError):  # no process can be started; `expire_cache` mostly does without
+                    await self.kernel.renew_size(self.request.node, lambda: self.is_abandoned)
+                    file.size_since = file.size_since if self.is_abandoned else ctime
 
     async def drop_pages(self) -> None:
         """Let the kernel drop the file's pages. Meanwhile it may wait for reads and writes, so the loop has to go on,
         and the caller must not have the file's turn."""
-        await self._pages.drop(self.request.node)
+        await self.kernel.drop_pages(self.request.node)
 
     def abandon(self) -> None:
         """End a query. A change goes on: it may be executed anyway, and later ones must not overtake it."""

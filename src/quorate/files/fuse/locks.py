@@ -109,6 +109,7 @@ async def _take(job: Job) -> None:
             if lock.is_flock:  # as in Linux; else two who share a lock, and both want it alone, would wait for ever
                 await job.lease.unlock(job.inode, Locker(lock.owner, is_flock=True))
             raise
+    await job.renew_size(opened, file.ctime)
     job.expire_cache()
     if opened.pages_since != file.ctime:
         await job.drop_pages()  # mappings and `sendfile` use them without asking for the attributes

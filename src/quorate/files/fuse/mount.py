@@ -16,6 +16,7 @@ from quorate.files.client import AsyncFiles
 from quorate.files.fuse import device, wire
 from quorate.files.fuse.cluster import Cluster
 from quorate.files.fuse.job import Volume
+from quorate.files.fuse.kernel_cache import KernelCache
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.open_files import OpenFiles
 from quorate.files.fuse.room import Room
@@ -74,13 +75,13 @@ async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Optio
     server = None
     try:
         opened = device.mount(wanted.folder, options)
-        server = Server(opened, volume)
+        kernel = KernelCache(opened, wanted.folder)
         try:
+            server = Server(opened, volume, kernel)
             announce(options)
             await server.serve()
         finally:
-            os.close(opened)
-            server.pages.close()
+            kernel.close_device()
             device.unmount_if_dead(wanted.folder)
     finally:
         try:

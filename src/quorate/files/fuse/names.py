@@ -24,7 +24,8 @@ _READDIR: Final = Struct("=QQI")
 async def lookup(job: Job) -> bytes:
     [name] = job.request.names()
     unwritten = set(job.open_files.unwritten)
-    file = (await job.ask(op.Lookup(job.inode, name))).file
+    inode = job.kernel.inode_named(job.request.pid, name)
+    file = await job.ask(op.GetAttributes(inode)) if inode else (await job.ask(op.Lookup(job.inode, name))).file
     if not S_ISDIR(file.mode) and job.second_tries.count(job.request.pid):
         handle, file = await open_name(job, name, os.O_RDONLY)
         job.open_files.remove_later(handle)

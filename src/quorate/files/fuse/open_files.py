@@ -49,6 +49,12 @@ class OpenFile:
     """Whether the kernel may have cached old contents, and cannot know."""
     pages_since: int | None = None
     """Its ctime when the kernel last dropped its pages."""
+    attributes_since: int | None = None
+    """Its ctime when `open` last made the kernel doubt its attributes."""
+    size_since: int = -(2**63)
+    """Its ctime when the kernel was last made to learn its size."""
+    renewing: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """That is done once for all who wait."""
     padding: Padding = field(default_factory=Padding)
     latest_write: asyncio.Event | None = None
     """It is set once the latest `write` of a program is answered."""

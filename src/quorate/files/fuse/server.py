@@ -18,7 +18,7 @@ from typing import Final
 from quorate.files.fuse import attributes, contents, locks, names, programs, wire
 from quorate.files.fuse.cluster import log
 from quorate.files.fuse.job import Job, Volume
-from quorate.files.fuse.pages import Pages
+from quorate.files.fuse.kernel_cache import KernelCache
 from quorate.files.fuse.wire import Opcode
 
 HANDLERS: Final[dict[int, Callable[[Job], Awaitable[bytes]]]] = {
@@ -69,10 +69,10 @@ _LET_GO_MAX: Final = 256
 class Server:
     """Serves *volume* on *device*, the open `/dev/fuse` of a mount."""
 
-    def __init__(self, device: int, volume: Volume) -> None:
-        self.pages: Final = Pages(device)
+    def __init__(self, device: int, volume: Volume, kernel: KernelCache) -> None:
         self._device = device
         self._volume = volume
+        self._kernel = kernel
         self._jobs: dict[int, Job] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._let_go: deque[int] = deque(maxlen=_LET_GO_MAX)
@@ -128,7 +128,7 @@ class Server:
             case opcode if not self._has_room(opcode):
                 self._reply(request, errno.ENOMEM)
             case _:
-                self._start(Job(request, self._volume, self._send, self.pages))
+                self._start(Job(request, self._volume, self._send, self._kernel))
 
     def _has_room(self, opcode: int) -> bool:
         jobs = len(self._jobs) - self._volume.open_files.waiters
@@ -169,7 +169,7 @@ class Server:
         pid = job.request.pid
         if job.request.opcode == Opcode.FLUSH and (pid in self._let_go or programs.was_killed(pid)):
             return True
-        return job.is_interrupted and programs.is_asked_to_end(pid)
+        return self._kernel.is_abandoned(pid) or (job.is_interrupted and programs.is_asked_to_end(pid))
 
     def _reply(self, request: wire.Request, outcome: bytes | int) -> None:
         self._send(wire.encode_reply(request.unique, outcome))

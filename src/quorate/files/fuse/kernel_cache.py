@@ -1,0 +1,137 @@
+"""Makes the kernel drop a file's cached pages, or take its present size. Child processes do both (`notifier`).
+
+The kernel lets whoever asks for that wait, unkillably, until the mount has answered reads and writes of the file. A
+mount that asked itself, and was ended meanwhile, would keep its device open and wait for itself for ever.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from quorate.files.client import refusal
+from quorate.files.fuse import device, notifier, wire
+
+_NOTIFIERS_MAX: Final = 4
+"""More than one, so that a large mapping that is written back does not hold up the locks of other files."""
+_PREFIX: Final = b".quorate-inode-"
+"""With its number behind this, a notifier finds any file in the mount's root. For others this name means nothing."""
+_ENDING_SECONDS: Final = 5
+
+
+class _Notifier:
+    """A process that runs `notifier`. It has a session of its own, so that it outlives the mount's process group."""
+
+    def __init__(self, mounted: int) -> None:
+        self.is_abandoned: Callable[[], bool] = bool
+        """Whether the program that it works for waits no more."""
+        self._channel, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        self._channel.setblocking(False)
+        with theirs, device.clone(mounted) as clone:
+            command = [sys.executable, "-I", "-S", notifier.__file__]
+            self.process: Final = subprocess.Popen(
+                command, stdin=theirs.fileno(), stdout=clone, cwd="/", start_new_session=True
+            )
+
+    async def send(self, order: bytes) -> bool:
+        """Wait until an order is carried out. False if the process has ended."""
+        with suppress(ConnectionError):
+            self._channel.send(order)
+            return bool(await asyncio.get_running_loop().sock_recv(self._channel, 1))
+        return False
+
+    def hang_up(self) -> None:
+        """The process ends after its present order."""
+        self._channel.shutdown(socket.SHUT_WR)
+
+    def close(self) -> None:
+        """For one that has no order."""
+        self._channel.close()
+        self.process.kill()
+        with suppress(subprocess.TimeoutExpired):
+            self.process.wait(_ENDING_SECONDS)
+
+
+class KernelCache:
+    """What the kernel keeps of the mount on *folder*, whose open device is *mounted*."""
+
+    def __init__(self, mounted: int, folder: Path) -> None:
+        self._mounted = mounted
+        self._folder = bytes(folder)
+        self._idle: list[_Notifier] = []
+        self._busy: dict[int, _Notifier] = {}
+        """By process id."""
+        self._room = asyncio.Semaphore(_NOTIFIERS_MAX)
+        self._is_closed = False
+
+    async def drop_pages(self, node: int) -> None:
+        """Changed pages are written back first."""
+        await self._order(notifier.NOTIFY + wire.encode_expiry(node, with_pages=True), bool)
+
+    async def renew_size(self, node: int, is_abandoned: Callable[[], bool]) -> None:
+        """The kernel ignores an answer to GETATTR if a notice or a write to the file has come while it waited, and then
+        reads and seeks by the old size. But it always takes the answer to SETATTR, so a notifier makes it send one."""
+        await self._order(notifier.TOUCH + b"%b/%b%d" % (self._folder, _PREFIX, node), is_abandoned)
+
+    def is_notifier(self, pid: int) -> bool:
+        """Whether a request comes from `renew_size`, and not from a program."""
+        return pid in self._busy
+
+    def is_abandoned(self, pid: int) -> bool:
+        """Whether it does, and is of no use any more. It would keep the folder from being unmounted."""
+        return pid in self._busy and self._busy[pid].is_abandoned()
+
+    def inode_named(self, pid: int, name: bytes) -> int | None:
+        """The file that a notifier looks up; None: this is an ordinary lookup."""
+        return int(name.removeprefix(_PREFIX)) if pid in self._busy and name.startswith(_PREFIX) else None
+
+    async def _order(self, order: bytes, is_abandoned: Callable[[], bool]) -> None:
+        async with self._room:
+            for _ in range(_NOTIFIERS_MAX + 1):  # somebody may have killed all that are idle
+                if await self._try(order, is_abandoned):
+                    return
+        raise refusal(errno.ENOLCK)
+
+    async def _try(self, order: bytes, is_abandoned: Callable[[], bool]) -> bool:
+        if self._is_closed:
+            raise refusal(errno.ENOTCONN)
+        child = self._idle.pop() if self._idle else _Notifier(self._mounted)
+        self._busy[child.process.pid], child.is_abandoned = child, is_abandoned
+        is_done = False
+        try:
+            is_done = await child.send(order)
+        finally:
+            del self._busy[child.process.pid]
+            if is_done and not self._is_closed:
+                self._idle.append(child)
+            else:
+                child.close()
+        return is_done
+
+    def close_device(self) -> None:
+        """Close the device, and end the processes. One that was killed cannot fail the requests that it waits for."""
+        self._is_closed = True
+        while self._idle:
+            self._idle.pop().close()
+        try:
+            clone = device.clone(self._mounted)
+        except OSError:  # the folder is unmounted
+            clone = None
+        os.close(self._mounted)
+        for child in self._busy.values():
+            child.hang_up()
+        if clone is not None:
+            with clone:
+                end, processes = time.monotonic() + _ENDING_SECONDS, [child.process for child in self._busy.values()]
+                notifier.fail_requests(
+                    clone.fileno(), lambda: time.monotonic() < end and any(one.poll() is None for one in processes)
+                )
