@@ -33,18 +33,24 @@ EVERYONE = (0, 1, 2, 3)
 LARGEST = 2**63 - 1
 
 
-def configuration_of(replica_count: int) -> ClusterConfiguration:
+def configuration_of(replica_count: int, request_bytes_max: int = 4096) -> ClusterConfiguration:
     keys = [KeyPair(bytes([index + 1]) * 32).public_key.hex() for index in range(replica_count + 1)]
     members = tuple(Member("127.0.0.1", 7000 + index, keys[index]) for index in range(replica_count))
-    settings = Settings(request_authentication="mac", request_bytes_max=4096, read_only_path=False)
+    settings = Settings(request_authentication="mac", request_bytes_max=request_bytes_max, read_only_path=False)
     return ClusterConfiguration("0" * 32, "1" * 32, "counter", members, (ClientEntry("c", keys[-1]),), settings)
 
 
 class Bench:
     """A session, and replies put into its hands."""
 
-    def __init__(self, replica_count: int = 4, first_open_timestamp: int = WALL, first_timestamp: int = 1) -> None:
-        configuration = configuration_of(replica_count)
+    def __init__(
+        self,
+        replica_count: int = 4,
+        first_open_timestamp: int = WALL,
+        first_timestamp: int = 1,
+        request_bytes_max: int = 4096,
+    ) -> None:
+        configuration = configuration_of(replica_count, request_bytes_max)
         authenticator = ClientAuthenticator(KeyPair(bytes([replica_count + 1]) * 32), configuration)
         self.session = Session(authenticator, configuration, first_open_timestamp, first_timestamp)
         self.now = 1_000_000
@@ -485,14 +491,14 @@ class TestDigests:
         assert len(decode_envelope(bench.sent[-1].frame).authentication) != SIGNED_BYTES
 
     @pytest.mark.parametrize("digests", [0, 2, 3])
-    @pytest.mark.parametrize(("arriving", "asks_after"), [(500_000, range(7, 10)), (100, range(1, 3))])
+    @pytest.mark.parametrize(("arriving", "asks_after"), [(500_000, range(7, 10)), (0, range(1, 4))])
     def test_link_8_nothing_is_asked_again_while_large_results_may_arrive(
         self, bench: Bench, digests: int, arriving: int, asks_after: range
     ) -> None:
         """The last results took 0.8 seconds, so bytes count for twice that. Without bytes nobody is waited for."""
         large, steps = bytes(2_000_000), 0
         bench.session._pacing = Pacing(configuration_of(4))
-        bench.session._pacing.pending_bytes = lambda: [steps * arriving] * 4
+        bench.session._pacing.progress = lambda: [steps * arriving] * 4
         bench.open(b"a")
         bench.now += 800_000
         assert bench.certificate(Outcome.EXECUTED, large) == [Completed((large,))]
@@ -515,7 +521,7 @@ class TestDigests:
     ) -> None:
         """The link is short, so nothing has told the client that it is narrow."""
         bench.session._pacing = Pacing(configuration_of(4))
-        bench.session._pacing.pending_bytes = lambda: [0, 0, 0, bench.now if grows else 100_000]
+        bench.session._pacing.progress = lambda: [0, 0, 0, bench.now if grows else 100_000]
         bench.open(b"a")
         count = len(bench.sent)
         self.agree(bench, *bench.others[:digests])
@@ -523,6 +529,19 @@ class TestDigests:
             bench.now += FIRST_INTERVAL
             bench.settle()
         assert len(bench.sent) - count in copies
+
+    @pytest.mark.parametrize(("moves", "first_copy"), [(True, range(67, 69)), (False, range(1, 3))])
+    def test_link_8_a_large_request_is_not_repeated_while_it_travels(self, moves: bool, first_copy: range) -> None:
+        """The wait ends after 17 seconds, as a liar may take the bytes slowly."""
+        bench, steps = Bench(request_bytes_max=1 << 20), 0
+        bench.session._pacing = Pacing(configuration_of(4))
+        bench.session._pacing.progress = lambda: [0, 0, 0, bench.now if moves else 100_000]
+        bench.open(bytes(100_000))
+        count = len(bench.sent)
+        while len(bench.sent) == count:
+            steps, bench.now = steps + 1, bench.now + FIRST_INTERVAL
+            bench.settle()
+        assert steps in first_copy
 
     def test_dig_4_after_that_it_is_sent_again_as_ever(self, bench: Bench) -> None:
         bench.open(b"a")

@@ -8,12 +8,14 @@ from quorate.monitor import answering
 
 
 def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch):
+    """The answers of replica 0 wait behind large frames, which move. That of replica 1 does not."""
     monkeypatch.setattr(answering, "ASK_SECONDS", 0.001)
-    frozen = set()
+    frozen, progress = set(), [0, 7, 0, 0]
 
     async def inspect(replica_id, timeout):
         await asyncio.sleep(timeout)
-        if replica_id in frozen:
+        progress[0] += 1
+        if replica_id in frozen | {0}:
             raise RequestTimeout("no answer")
 
     async def next_count(count):
@@ -26,6 +28,7 @@ def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch)
 
     async def scenario():
         client = SimpleNamespace(connected=[0, 1, 2], inspect=inspect, configuration=SimpleNamespace(replica_count=4))
+        client.link_progress = progress
         with answering.answering(client) as count:
             frozen.add(1)
             assert await next_count(count) == 2

@@ -36,6 +36,11 @@ def test_a_link_that_carries_nothing_one_way_is_down(cluster_folder: ClusterFold
     assert report["faults_left"] == 0
     assert "replica 1 has heard nothing of replica 2 for 9 seconds" in report["problems"][0]
 
+    answers[1]["peers"]["2"]["brings_bytes"] = True
+    report = found(cluster_folder, answers)
+    assert report["faults_left"] == 0
+    assert report["problems"][0].startswith("the link between replicas 1 and 2 is overloaded")
+
     answers[2]["settings"] = {"status_interval_ms": 1000}
     assert found(cluster_folder, answers)["healthy"]
 

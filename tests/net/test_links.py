@@ -243,6 +243,28 @@ def test_the_processes_of_one_client_have_links_of_their_own_up_to_a_limit(
     run(scenario())
 
 
+def test_both_ends_see_a_large_frame_move(members: Any, make_recorder: Any, run: Any) -> None:
+    async def scenario() -> None:
+        here, there = make_recorder(), make_recorder()
+        listener = await listen("127.0.0.1", 0, members.identity(0), there)
+        dialer = dial(members, 1, listener.port, here)
+        ends = [await here.opened(), await there.opened()]
+        assert [end.progress for end in ends] == [0, 0]
+
+        assert dialer.send(bytes(12 << 20))
+        seen: list[set[int]] = [set(), set()]
+        while not there.frames:
+            await asyncio.sleep(0)
+            for end, numbers in zip(ends, seen, strict=True):
+                numbers.add(end.progress)
+        assert all(len(numbers - {0}) > 1 for numbers in seen)
+        assert [end.progress for end in ends] == [0, 0]
+        assert there.link.brings_bytes
+        await stop(dialer, listener)
+
+    run(scenario())
+
+
 def test_closing_a_link_delivers_what_is_queued(members: Any, make_recorder: Any, run: Any) -> None:
     async def scenario() -> None:
         here, there = make_recorder(), make_recorder()

@@ -11,7 +11,7 @@ import pytest
 
 from quorate.core.quorum import quorums_of
 from quorate.messages.protocol import Status
-from quorate.net.round_trip import round_trip_of
+from quorate.net.tcp_info import round_trip_of
 from quorate.runtime.disk_probe import Disk, DiskProbe
 from quorate.runtime.hearing import Heard, Hearing, is_silent
 from quorate.runtime.readiness import LAG_MAX, why_not_ready

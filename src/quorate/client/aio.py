@@ -93,7 +93,7 @@ class AsyncClient:
             credentials,
             self._refused,
         )
-        self._pacing = Pacing(configuration, self._replicas.pending_bytes)
+        self._pacing = Pacing(configuration, self._replicas.progress)
         self._inspections = Inspections(self._authenticator, self._replicas)
         self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self._inspections.ask)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
@@ -258,6 +258,11 @@ class AsyncClient:
     def connected(self) -> list[int]:
         """The ids of the connected replicas."""
         return self._replicas.connected
+
+    @property
+    def link_progress(self) -> list[int]:
+        """By replica, a number that changes while its link carries a large frame, and is 0 otherwise."""
+        return self._replicas.progress()
 
     @property
     def waiting_operations(self) -> int:

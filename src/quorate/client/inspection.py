@@ -44,6 +44,7 @@ class _Peer(Struct):
     view: Natural | None
     last_executed: Natural | None
     round_trip_seconds: _Seconds | None
+    brings_bytes: bool = False
 
 
 class _Disk(Struct):

@@ -24,7 +24,7 @@ class Outstanding:
 
     __slots__ = (
         *("began", "deadline", "designated", "frame", "interval", "is_signed", "request", "step", "votes", "whole_due"),
-        *("pending", "repeated_at", "was_asked_whole"),
+        *("progress", "sent_to_all", "was_asked_whole"),
     )
 
     def __init__(
@@ -54,10 +54,10 @@ class Outstanding:
         """Until when to wait for these, once enough replicas agree on their digest."""
         self.was_asked_whole = False
         """Whether all replicas were asked for the results (DIG-4)."""
-        self.repeated_at: int | None = None
-        """When it was last sent to all again, for that or any other reason."""
-        self.pending: Sequence[int] = ()
-        """By replica, the bytes of an incomplete frame at the last look (LINK-8). Empty: the client does not look."""
+        self.sent_to_all: int | None = None
+        """When it was last sent to all, because it is large or was repeated."""
+        self.progress: Sequence[int] = ()
+        """By replica, the progress of its link at the last look (LINK-8). Empty: the client does not look."""
 
     def lacks_results(self, now: int) -> bool:
         """Whether enough replicas agree on a digest, and nobody has sent the results. The replica that has to send

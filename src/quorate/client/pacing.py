@@ -2,9 +2,10 @@
 
 LINK-6  A client measures how long its answers take (`core.estimates`). It sends a request again after a quarter of a
         timeout, plus the time for two such round trips and for the request's bytes.
-LINK-8  While a large frame is arriving, it may be the results, so the client does not ask again. A liar can send such a
-        frame too. So the first repetition waits only if the client has had large results within a minute, and no
-        longer than those would take. Later ones wait no longer than the largest possible results would take.
+LINK-8  While a link is carrying a large frame, that may be the request or its results, so the client does not ask
+        again. A liar can feign that. So a request that only the primary has waits only if the client has had large
+        results within a minute, and no longer than those would take. One that went to all, because it is large or was
+        repeated, waits no longer than the largest possible results would take.
 
 A *sample* is a request that goes to all replicas at once. By these the backups see how fast the primary proposes
 (TIMER-5). A sample costs more than another request. If there were one in each 100 ms, then clients that wait longer
@@ -31,8 +32,6 @@ USUAL_LASTS: Final = 512
 turn, which would be news all the time."""
 FAR: Final = 30_000
 """If even the quickest of the last answers took so many microseconds, a client saves round trips rather than work."""
-ARRIVING_BYTES: Final = 8 << 10
-"""A frame is large if so many of its bytes have come, and it is not complete."""
 MAKING_SHARE: Final = 16
 """Replicas need time to make large results, before any byte comes. They get this part of the time for the bytes."""
 _MICROSECONDS_A_BYTE: Final = 1
@@ -55,8 +54,8 @@ class FixedPacing:
         self._first_interval = first_interval_of(configuration)
         self._has_samples = configuration.settings.slow_primary_factor > 0
         self._next_sample = 0
-        self.pending_bytes: Callable[[], Sequence[int]] = tuple
-        """Says, by replica, how many bytes have come of an incomplete frame. By default there are no links."""
+        self.progress: Callable[[], Sequence[int]] = tuple
+        """By replica, a number that changes while its link carries a large frame, and is 0 otherwise."""
 
     @property
     def is_far(self) -> bool:
@@ -67,7 +66,7 @@ class FixedPacing:
         """A request of so many bytes has its answer, with so many bytes of *results*."""
 
     def results_time(self, now: int, *, of_any_size: bool = False) -> int:
-        """For how long a request may wait because a large frame is arriving."""
+        """For how long a request may wait because a large frame is on its way."""
         return 0
 
     def interval(self, size: int = 0) -> int:
@@ -85,9 +84,9 @@ class FixedPacing:
 class Pacing(FixedPacing):
     """Times that follow the answers. All sessions of a client share one."""
 
-    def __init__(self, configuration: ClusterConfiguration, pending_bytes: Callable[[], Sequence[int]] = tuple) -> None:
+    def __init__(self, configuration: ClusterConfiguration, progress: Callable[[], Sequence[int]] = tuple) -> None:
         super().__init__(configuration)
-        self.pending_bytes = pending_bytes
+        self.progress = progress
         self._estimator = Estimator(configuration.settings.view_change_timeout_ms * _MILLISECOND)
         self._reply_bytes_max = configuration.settings.reply_bytes_max
         self._view = 0
@@ -113,7 +112,7 @@ class Pacing(FixedPacing):
             self._largest_until = now + BANDWIDTH_LASTS
 
     def results_time(self, now: int, *, of_any_size: bool = False) -> int:
-        """For how long a request may wait because a large frame is arriving (LINK-8)."""
+        """For how long a request may wait because a large frame is on its way (LINK-8)."""
         if of_any_size:  # a narrow link that is short looks like any other until it has carried something large
             return self._reply_bytes_max * _MICROSECONDS_A_BYTE
         size = self._largest if now <= self._largest_until else 0

@@ -104,9 +104,9 @@ class Replicas:
         """The replicas to which a link is open."""
         return [replica_id for replica_id, dialer in enumerate(self._dialers) if dialer.link is not None]
 
-    def pending_bytes(self) -> list[int]:
-        """By replica, how many bytes have come of a frame that is not complete yet."""
-        return [0 if dialer.link is None else dialer.link.pending_bytes for dialer in self._dialers]
+    def progress(self) -> list[int]:
+        """`Link.progress`, by replica."""
+        return [0 if dialer.link is None else dialer.link.progress for dialer in self._dialers]
 
     def send(self, replica_id: int, frame: bytes) -> bool:
         """Send a frame to one replica. Returns False if it was dropped."""

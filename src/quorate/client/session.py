@@ -30,14 +30,14 @@ from typing import Final, NamedTuple
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.openings import NUMBER_MAX, Openings, Views, number_of
 from quorate.client.outstanding import Outstanding, Step
-from quorate.client.pacing import ARRIVING_BYTES, MAKING_SHARE, FixedPacing
+from quorate.client.pacing import MAKING_SHARE, FixedPacing
 from quorate.client.pacing import first_interval_of as first_interval_of
 from quorate.client.request_sizes import request_bytes
 from quorate.client.rest import SESSIONS_MIN, Rest
 from quorate.client.silence import Reach, explain
 from quorate.client.votes import Ballot, Results
 from quorate.config import ClusterConfiguration
-from quorate.core.estimates import SAMPLE_BYTES
+from quorate.core.estimates import BLOCK_BYTES, SAMPLE_BYTES
 from quorate.core.quorum import designated_of, primary_of, quorums_of
 from quorate.errors import PermissionDenied, RequestFailed, RequestRefused
 from quorate.messages.digests import results_bytes
@@ -240,7 +240,7 @@ class Session:
         Replicas that have it already get it again, as they pass on a large request when it comes again (decisions;
         SEP-4)."""
         if self._outstanding is not None:
-            self._outstanding.deadline, self._outstanding.pending = now, ()
+            self._outstanding.deadline, self._outstanding.progress = now, ()
 
     def abandon(self) -> None:
         """Give up the present request. It may still be executed; it is never sent again."""
@@ -379,8 +379,10 @@ class Session:
         has_path, results_time = self._configuration.settings.read_only_path, self._pacing.results_time(began)
         interval = self._pacing.interval(len(frame)) + results_time // MAKING_SHARE
         self._outstanding = Outstanding(step, request, frame, is_signed, self._quorums, has_path, began, interval)
-        if results_time:
-            self._outstanding.pending = self._pacing.pending_bytes()
+        if len(frame) >= BLOCK_BYTES and self._configuration.settings.separate_requests:
+            self._outstanding.sent_to_all = began
+        if results_time or self._outstanding.sent_to_all is not None:
+            self._outstanding.progress = (0,) * len(self._everyone)
 
     def _first_copy(self, step: Step, frame: bytes, now: int) -> SendRequest:
         """Send the first copy to the probable primary. A large request goes to all (SEP-1), and so does another one
@@ -406,7 +408,7 @@ class Session:
         may_come = designated not in self._unreliable and not outstanding.votes.has_heard(designated)
         if may_come and outstanding.whole_due is not None and now < outstanding.whole_due:
             return
-        if may_come and self._is_receiving(outstanding, now, designated if outstanding.repeated_at is None else None):
+        if may_come and self._is_on_its_way(outstanding, now, designated if outstanding.sent_to_all is None else None):
             outstanding.whole_due = outstanding.deadline = now + self._pacing.interval()
             return
         self._unreliable.add(designated)
@@ -414,25 +416,25 @@ class Session:
         self._send_again(outstanding, now)
 
     def _send_again(self, outstanding: Outstanding, now: int) -> None:
-        outstanding.repeated_at = now
-        outstanding.pending = self._pacing.pending_bytes()
+        outstanding.sent_to_all = now
+        outstanding.progress = self._pacing.progress()
         outstanding.deadline = now + outstanding.interval
         self._effects.append(SendRequest(self._everyone, outstanding.frame))
 
-    def _is_receiving(self, outstanding: Outstanding, now: int, sender: int | None = None) -> bool:
-        """LINK-8: whether large results may be arriving, from *sender* or from anybody. To ask again would only draw
-        more copies. Once all replicas have the request, a liar gains nothing by that."""
-        patience = self._pacing.results_time(now, of_any_size=outstanding.repeated_at is not None)
-        if not outstanding.pending or now >= (outstanding.repeated_at or outstanding.began) + patience:
+    def _is_on_its_way(self, outstanding: Outstanding, now: int, sender: int | None = None) -> bool:
+        """LINK-8: whether the request or its results may be on the link to *sender*, or on any. To ask again would only
+        add more copies. Once all replicas have the request, a liar gains nothing by that."""
+        patience = self._pacing.results_time(now, of_any_size=outstanding.sent_to_all is not None)
+        if not outstanding.progress or now >= (outstanding.sent_to_all or outstanding.began) + patience:
             return False
-        before, outstanding.pending = outstanding.pending, self._pacing.pending_bytes()
-        senders = self._everyone if sender is None else (sender,)
-        return any(ARRIVING_BYTES <= outstanding.pending[one] != before[one] for one in senders)
+        before, outstanding.progress = outstanding.progress, self._pacing.progress()
+        links = enumerate(zip(outstanding.progress, before, strict=False))
+        return any(done not in (0, was) for one, (done, was) in links if sender in (None, one))
 
     def _retransmit_when_due(self, outstanding: Outstanding, now: int) -> None:
         """Send the request to all replicas, with growing pauses (OSDI'99 4.1). It is signed, and so are the next
         ones: perhaps some replicas believe nothing else of this client (REQ-3)."""
-        if now >= outstanding.deadline and self._is_receiving(outstanding, now):
+        if now >= outstanding.deadline and self._is_on_its_way(outstanding, now):
             outstanding.deadline = now + self._pacing.interval()
         if now >= outstanding.deadline:
             if not outstanding.is_signed:

@@ -36,8 +36,10 @@ async def _ask(client: AsyncClient, replica_id: int, silent: set[int]) -> None:
 
 
 async def _answers(client: AsyncClient, replica_id: int) -> bool:
+    """On a narrow link the question or its answer may wait behind large frames. That is no silence."""
+    before = client.link_progress[replica_id]
     try:
         await client.inspect(replica_id, ASK_SECONDS)
     except RequestFailed as error:
-        return not isinstance(error, RequestTimeout)
+        return not isinstance(error, RequestTimeout) or client.link_progress[replica_id] != before
     return True

@@ -21,6 +21,7 @@ from quorate.runtime.inspection import CONNECTED
 Pair = tuple[int, int]
 """The two ends of a link, the lower id first."""
 _REASON_LETTERS_MAX: Final = 200
+_BACKLOG: Final = "gets bytes, but has had no STATUS, from"
 
 
 def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dict[Pair, str]:
@@ -35,7 +36,8 @@ def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dic
         if state != CONNECTED:
             why = f"replica {own} says: {state[:_REASON_LETTERS_MAX]}"
         elif heard and own in intervals and peer in intervals and is_silent(heard["silent_seconds"], intervals[peer]):
-            why = f"replica {own} has heard nothing of replica {peer} for {heard['silent_seconds']:.0f} seconds"
+            what = _BACKLOG if heard.get("brings_bytes") else "has heard nothing of"
+            why = f"replica {own} {what} replica {peer} for {heard['silent_seconds']:.0f} seconds"
         else:
             continue
         found.setdefault((min(own, peer), max(own, peer)), why)
@@ -74,18 +76,23 @@ def describe_links(dead: Mapping[Pair, str]) -> Iterator[str]:
     """A problem for each replica whose links are down."""
     for replica, pairs in culprits(dead):
         others = [end for pair in pairs for end in pair if end != replica]
-        what = (
-            f"the link between {name_replicas(pairs[0])} is down"
-            if len(pairs) == 1
-            else f"the links between replica {replica} and {name_replicas(others)} are down"
-        )
         why = dead[pairs[0]]
-        suspects = (
-            "their tls.pem, authority.pem and clocks"
-            if Refusal.CERTIFICATE.text in why
-            else "the firewalls and routes between their machines"
+        state, suspects = _explain(why)
+        what = (
+            f"the link between {name_replicas(pairs[0])} is {state}"
+            if len(pairs) == 1
+            else f"the links between replica {replica} and {name_replicas(others)} are {state}"
         )
         yield f"{what} ({why}): check {suspects}, and their logs"
+
+
+def _explain(why: str) -> tuple[str, str]:
+    """What a link is, and what to check."""
+    if Refusal.CERTIFICATE.text in why:
+        return "down", "their tls.pem, authority.pem and clocks"
+    if _BACKLOG in why:
+        return "overloaded", "whether their lines are too narrow for the load"
+    return "down", "the firewalls and routes between their machines"
 
 
 def _silences(replica: Replica, replicas: Sequence[Replica], interval: int) -> list[bool]:

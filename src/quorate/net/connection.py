@@ -16,13 +16,16 @@ from typing import Final, NamedTuple, Protocol
 from quorate.net.framing import PREFIX_BYTES, FrameBuffer, FrameTooLarge
 from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits, Meter
-from quorate.net.round_trip import round_trip_of
+from quorate.net.tcp_info import round_trip_of, tcp_info_of
 
 CLOSED_HERE: Final = "closed here"
 CLOSED_THERE: Final = "closed by the other side"
 FRAME_TOO_LARGE: Final = "frame too large"
 _CLOSE_SECONDS: Final = 1.0
 """When a link is closed, queued frames have so long to leave."""
+_LARGE_BYTES: Final = 8 << 10
+"""A frame counts as large while so many of its bytes have come, or wait to leave."""
+_LATELY_MILLISECONDS: Final = 3000
 _WRITE_BUFFER_BYTES: Final = 256 << 10
 """Above this many bytes, frames wait in the link's own queue, where they are counted, and not in the transport's."""
 
@@ -142,9 +145,26 @@ class Link:
         return 0
 
     @property
+    def progress(self) -> int:
+        """0 unless the link is in the middle of a large frame, in either direction. Then it changes as bytes move."""
+        tcp = tcp_info_of(self._open_descriptor)
+        arrived = self.counters.bytes_in if self.pending_bytes >= _LARGE_BYTES else 0
+        return arrived + (tcp.bytes_acked if tcp.notsent_bytes >= _LARGE_BYTES else 0)
+
+    @property
+    def brings_bytes(self) -> bool:
+        """Whether any have come in the last seconds; False if that is not known."""
+        return tcp_info_of(self._open_descriptor).last_data_recv < _LATELY_MILLISECONDS
+
+    @property
     def round_trip(self) -> float | None:
         """The shortest recent round trip of its TCP connection, in seconds; None: it is not known."""
-        return None
+        return round_trip_of(self._open_descriptor)
+
+    @property
+    def _open_descriptor(self) -> int:
+        """That of its socket, or -1."""
+        return -1
 
     @property
     def is_closing(self) -> bool:
@@ -244,10 +264,9 @@ class StreamLink(Link, asyncio.Protocol):
         return self._buffer.pending_bytes
 
     @property
-    def round_trip(self) -> float | None:
-        """The shortest recent round trip of its TCP connection, in seconds; None: it is not known."""
+    def _open_descriptor(self) -> int:
         end = None if self.is_closing else self._transport.get_extra_info("socket")
-        return None if end is None else round_trip_of(end.fileno())
+        return -1 if end is None else int(end.fileno())
 
     def send(self, frame: bytes, at_once: bool = False) -> bool:
         """Queue *frame*, or write it *at_once*."""

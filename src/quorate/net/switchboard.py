@@ -17,7 +17,6 @@ from quorate import native
 from quorate.net.connection import FrameBytesMax, Link, LinkCounters, LinkHandler
 from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits
-from quorate.net.round_trip import round_trip_of
 from quorate.net.tls import RECORDS
 
 if TYPE_CHECKING or native.is_used:
@@ -179,9 +178,8 @@ class CompiledLink(Link):
         return self._sockets.pending_bytes(self._number)
 
     @property
-    def round_trip(self) -> float | None:
-        """The shortest recent round trip of its TCP connection, in seconds; None: it is not known."""
-        return None if self.is_closing else round_trip_of(self._descriptor)
+    def _open_descriptor(self) -> int:
+        return -1 if self.is_closing else self._descriptor
 
     def send(self, frame: bytes, at_once: bool = False) -> bool:
         """Queue *frame*, or write it *at_once*."""

@@ -144,7 +144,8 @@ class Inspector:
         peers, lately = {}, []
         for other, heard in self._heard().items():
             if (link := self._parts.roster.replica(other)) is not None:
-                peers[str(other)] = heard._asdict() | {"round_trip_seconds": link.round_trip}
+                measured = {"round_trip_seconds": link.round_trip, "brings_bytes": link.brings_bytes}
+                peers[str(other)] = heard._asdict() | measured
                 if not is_silent(heard.silent_seconds, interval):
                     lately.append(heard)
         return {
