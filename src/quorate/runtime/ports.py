@@ -53,6 +53,10 @@ class Link(Protocol):
     def round_trip(self) -> float | None:
         """The shortest recent round trip, in seconds; None: it is not known."""
 
+    @property
+    def brings_bytes(self) -> bool:
+        """Whether any have come in the last seconds; False if that is not known."""
+
     def note(self, takes_part: bool) -> None:
         """Its client has asked how this replica is, or for something else."""
 
