@@ -31,10 +31,10 @@ def why_no_mount(folder: Path) -> str | None:
     return None
 
 
-def unmount(folder: Path) -> None:
+def unmount(folder: Path, *, is_lazy: bool = False) -> None:
     """As a user would."""
-    command = ["umount"] if os.geteuid() == 0 else ["fusermount3", "-u"]
-    subprocess.run([*command, folder], check=True, timeout=SECONDS)
+    command, lazily = (["umount"], "-l") if os.geteuid() == 0 else (["fusermount3", "-u"], "-z")
+    subprocess.run([*command, *[lazily] * is_lazy, folder], check=True, timeout=SECONDS)
 
 
 class Rig:

@@ -368,6 +368,28 @@ def test_the_end_of_a_file_is_found_whatever_others_do_with_it_on_that_mount(a, 
         assert [other.result() for other in others] == [None] * 3
 
 
+@pytest.mark.parametrize("how", ["its parent is renamed", "it is unmounted lazily"])
+def test_a_lock_shows_the_size_wherever_the_mount_is_now(rig, a, how):
+    """`sendfile` goes by the size that the kernel has, and never asks."""
+    (rig.home / how).mkdir()
+    folder = rig.mount(f"{how}/mount")
+    (a / how).write_bytes(b"a")
+    with (folder / how).open("r+b") as reader:
+        if "renamed" in how:
+            (rig.home / how).rename(rig.home / "renamed")
+        else:
+            unmount(folder, is_lazy=True)
+        try:
+            (a / how).write_bytes(b"b" * 5000)
+            fcntl.flock(reader, fcntl.LOCK_SH)
+            assert sent(reader.fileno()) == b"b" * 5000
+        finally:
+            if "renamed" in how:
+                (rig.home / "renamed").rename(rig.home / how)
+    rig.mounts[folder].terminate()
+    assert rig.mounts.pop(folder).wait(SECONDS) == 0
+
+
 def test_a_lock_shows_a_write_that_came_before_a_chmod(a, b):
     (a / "mode").write_text("old")
     with (b / "mode").open("rb", buffering=0) as file:

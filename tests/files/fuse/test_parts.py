@@ -328,7 +328,7 @@ class NoCache(KernelCache):
         super().__init__(-1, Path())
 
     async def _order(self, *_):
-        pass
+        return True
 
 
 class Kernel:

@@ -47,9 +47,10 @@ async def _show_changes(job: Job, file: OpenFile, ctime: int) -> None:
     if len(file.handles) == 1:
         file.pages_since = ctime
     elif file.attributes_since is not None:
-        if file.attributes_since >= ctime:
+        if file.attributes_since >= ctime and not any(handle.may_write for handle in file.handles):
             return
-        await job.renew_size(file, ctime)
+        with suppress(OSError):  # as on a read-only mount, where the lookup on the way has done it
+            await job.renew_size(file, ctime)
     file.attributes_since = ctime
     job.expire_cache()
 

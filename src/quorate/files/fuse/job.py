@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from functools import cached_property
 from typing import Final, NamedTuple, TypeVar
 
@@ -102,13 +101,13 @@ class Job:
         self._notify(wire.encode_expiry(self.request.node))
 
     async def renew_size(self, file: OpenFile, ctime: int) -> None:
-        """Let the kernel learn the size that the file had at this ctime, or a later one. The caller must not have the
-        file's turn."""
+        """Let the kernel learn the size that the file had at this ctime, or a later one. Raises ENOLCK if it cannot.
+        The caller must not have the file's turn."""
         async with file.renewing:
             if file.size_since < ctime and not self.is_abandoned:
-                with suppress(OSError):  # no process can be started; `expire_cache` mostly does without
-                    await self.kernel.renew_size(self.request.node, lambda: self.is_abandoned)
-                    file.size_since = file.size_since if self.is_abandoned else ctime
+                if not await self.kernel.renew_size(self.request.node, self.request.pid, lambda: self.is_abandoned):
+                    raise refusal(errno.ENOLCK)
+                file.size_since = ctime
 
     async def drop_pages(self) -> None:
         """Let the kernel drop the file's pages. Meanwhile it may wait for reads and writes, so the loop has to go on,

@@ -23,8 +23,6 @@ from quorate.files.fuse import device, notifier, wire
 
 _NOTIFIERS_MAX: Final = 4
 """More than one, so that a large mapping that is written back does not hold up the locks of other files."""
-_PREFIX: Final = b".quorate-inode-"
-"""With its number behind this, a notifier finds any file in the mount's root. For others this name means nothing."""
 _ENDING_SECONDS: Final = 5
 
 
@@ -42,12 +40,12 @@ class _Notifier:
                 command, stdin=theirs.fileno(), stdout=clone, cwd="/", start_new_session=True
             )
 
-    async def send(self, order: bytes) -> bool:
-        """Wait until an order is carried out. False if the process has ended."""
+    async def send(self, order: bytes) -> bytes:
+        """The answer to an order; empty if the process has ended."""
         with suppress(ConnectionError):
             self._channel.send(order)
-            return bool(await asyncio.get_running_loop().sock_recv(self._channel, 1))
-        return False
+            return await asyncio.get_running_loop().sock_recv(self._channel, 1)
+        return b""
 
     def hang_up(self) -> None:
         """The process ends after its present order."""
@@ -67,6 +65,8 @@ class KernelCache:
     def __init__(self, mounted: int, folder: Path) -> None:
         self._mounted = mounted
         self._folder = bytes(folder)
+        devices = [one for one, place in notifier.mounts_of("/proc/self/mountinfo") if place == self._folder]
+        self._device = devices[-1] if devices else 0
         self._idle: list[_Notifier] = []
         self._busy: dict[int, _Notifier] = {}
         """By process id."""
@@ -77,10 +77,13 @@ class KernelCache:
         """Changed pages are written back first."""
         await self._order(notifier.NOTIFY + wire.encode_expiry(node, with_pages=True), bool)
 
-    async def renew_size(self, node: int, is_abandoned: Callable[[], bool]) -> None:
-        """The kernel ignores an answer to GETATTR if a notice or a write to the file has come while it waited, and then
+    async def renew_size(self, node: int, pid: int, is_abandoned: Callable[[], bool]) -> bool:
+        """Make the kernel take the present size of a file that the program *pid* uses. False: no path leads to it.
+
+        The kernel ignores an answer to GETATTR if a notice or a write to the file has come while it waited, and then
         reads and seeks by the old size. But it always takes the answer to SETATTR, so a notifier makes it send one."""
-        await self._order(notifier.TOUCH + b"%b/%b%d" % (self._folder, _PREFIX, node), is_abandoned)
+        whereabouts = b"%d %d %d %b" % (node, self._device, pid, self._folder)
+        return await self._order(notifier.TOUCH + whereabouts, is_abandoned)
 
     def is_notifier(self, pid: int) -> bool:
         """Whether a request comes from `renew_size`, and not from a program."""
@@ -92,30 +95,31 @@ class KernelCache:
 
     def inode_named(self, pid: int, name: bytes) -> int | None:
         """The file that a notifier looks up; None: this is an ordinary lookup."""
-        return int(name.removeprefix(_PREFIX)) if pid in self._busy and name.startswith(_PREFIX) else None
+        is_special = pid in self._busy and name.startswith(notifier.PREFIX)
+        return int(name.removeprefix(notifier.PREFIX)) if is_special else None
 
-    async def _order(self, order: bytes, is_abandoned: Callable[[], bool]) -> None:
+    async def _order(self, order: bytes, is_abandoned: Callable[[], bool]) -> bool:
         async with self._room:
             for _ in range(_NOTIFIERS_MAX + 1):  # somebody may have killed all that are idle
-                if await self._try(order, is_abandoned):
-                    return
+                if answer := await self._try(order, is_abandoned):
+                    return answer == notifier.DONE
         raise refusal(errno.ENOLCK)
 
-    async def _try(self, order: bytes, is_abandoned: Callable[[], bool]) -> bool:
+    async def _try(self, order: bytes, is_abandoned: Callable[[], bool]) -> bytes:
         if self._is_closed:
             raise refusal(errno.ENOTCONN)
         child = self._idle.pop() if self._idle else _Notifier(self._mounted)
         self._busy[child.process.pid], child.is_abandoned = child, is_abandoned
-        is_done = False
+        answer = b""
         try:
-            is_done = await child.send(order)
+            answer = await child.send(order)
         finally:
             del self._busy[child.process.pid]
-            if is_done and not self._is_closed:
+            if answer and not self._is_closed:
                 self._idle.append(child)
             else:
                 child.close()
-        return is_done
+        return answer
 
     def close_device(self) -> None:
         """Close the device, and end the processes. One that was killed cannot fail the requests that it waits for."""

@@ -125,7 +125,7 @@ class Server:
                 self._reply(request, wire.welcome(request))
             case opcode if opcode not in HANDLERS:
                 self._reply(request, errno.ENOSYS)
-            case opcode if not self._has_room(opcode):
+            case opcode if not self._has_room(opcode) and not self._kernel.is_notifier(request.pid):
                 self._reply(request, errno.ENOMEM)
             case _:
                 self._start(Job(request, self._volume, self._send, self._kernel))
