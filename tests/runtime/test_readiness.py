@@ -61,9 +61,33 @@ def test_what_was_said_before_a_link_opened_is_forgotten() -> None:
     hearing = Hearing()
     hearing.hear(Status(3, False, 0, 7, b"", 0, (), 1), 1_000_000)
     hearing.hear(Status(4, True, 0, 8, b"", 0, (), 2), 2_000_000)
-    assert hearing.heard(3_000_000) == {1: Heard(2, 3, 7), 2: Heard(1, None, 8)}
+    assert hearing.heard(3_000_000) == {1: Heard(2, 3, 7, 7), 2: Heard(1, None, 8, 8)}
     hearing.link_opened(1, 3_000_000)
     assert hearing.heard(3_000_000)[1] == Heard(0, None, None)
+
+
+def reason_after(words: list[tuple[int, ...]], executed: int) -> str | None:
+    """Each second the three others say how much they have executed."""
+    hearing = Hearing()
+    for second, numbers in enumerate(words):
+        for peer, number in enumerate(numbers):
+            hearing.hear(Status(1, False, 0, number, b"", 0, (), peer), second * 1_000_000)
+    heard = hearing.heard((len(words) - 1) * 1_000_000).values()
+    return why_not_ready(Report(last_executed=executed), None, Disk(), heard, quorums_of(4))
+
+
+def test_who_lacks_a_few_batches_for_seconds_is_not_ready() -> None:
+    assert reason_after([(3, 3, 3)] + [(5, 5, 3)] * 3, 3) is None
+    assert reason_after([(3, 3, 3)] + [(5, 5, 3)] * 4, 3) == "it is 2 batches behind"
+
+
+def test_who_has_just_started_is_not_ready_before_it_has_what_it_heard_first() -> None:
+    assert reason_after([(22, 22, 22)], 3) == "it is 19 batches behind"
+    assert reason_after([(22, 22, 22), (30, 30, 30)], 22) is None
+
+
+def test_neither_distance_nor_a_liar_makes_a_replica_look_behind() -> None:
+    assert reason_after([(10 * second, 10 * second, 10**9) for second in range(20)], 180) is None
 
 
 def test_who_speaks_seldom_may_be_silent_for_longer() -> None:

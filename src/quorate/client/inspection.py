@@ -45,6 +45,7 @@ class _Peer(Struct):
     last_executed: Natural | None
     round_trip_seconds: _Seconds | None
     brings_bytes: bool = False
+    executed_earlier: Natural | None = None
 
 
 class _Disk(Struct):

@@ -12,6 +12,7 @@ from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format
 from quorate.monitor.disks import full_disks, hanging_disks, hangs, is_full, nearly_full_disks
 from quorate.monitor.links import Pair, can_form_quorums, dead_links, describe_links, fully_linked, seen_by_others
 from quorate.runtime.agreement import name_replicas
+from quorate.runtime.hearing import LAG_SECONDS
 from quorate.runtime.readiness import LAG_MAX
 
 Answer = Mapping[str, object]
@@ -71,6 +72,7 @@ _FROM_ANSWER: Final = (
     "peers",
     "disk",
     "lag",
+    "lag_seconds",
 )
 
 
@@ -130,7 +132,7 @@ def _status_intervals(
 
 def lags(replica: Mapping[str, Any]) -> bool:
     """Whether a replica that takes part would have to catch up before it could stand in for another."""
-    return may_vote(replica) and (replica["lag"] or 0) > LAG_MAX
+    return may_vote(replica) and ((replica["lag"] or 0) > LAG_MAX or (replica["lag_seconds"] or 0) >= LAG_SECONDS)
 
 
 def describe_lag(replicas: Sequence[Mapping[str, Any]]) -> Iterator[str]:

@@ -13,10 +13,13 @@ from quorate.monitor.certificates import BY_THE_OTHER_SIDE
 from quorate.monitor.diagnosis import DAY
 from quorate.monitor.health import NORMAL, Answer, NoAnswer
 from quorate.net.handshake import Refusal
+from quorate.runtime.hearing import LAG_SECONDS
 from quorate.runtime.readiness import LAG_MAX
 
 CATCH_UP_SECONDS: Final = 0.5
 _AGAIN_SECONDS: Final = 0.05
+_HINDRANCES: Final = ("needs_state", "storage_trouble", "service_trouble")
+"""With one of these a replica counts as failed anyway, so nobody waits for it to catch up."""
 _NOT_LET_IN: Final = (
     *(refusal.text for refusal in (Refusal.CLUSTER, Refusal.UNKNOWN_KEY, Refusal.WITHOUT_TLS, Refusal.WITH_TLS)),
     BY_THE_OTHER_SIDE,
@@ -33,7 +36,8 @@ async def survey(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]
     """The answers of all replicas, each with its `lag`: the batches that it lacks of what f + 1 had executed before.
 
     Answers are given at different moments, between which a busy cluster executes hundreds of batches. So a replica
-    that seems to lag is asked again."""
+    that seems to lag is asked again, until it has those batches or they are overdue. `lag_seconds` says for how long
+    it was seen to lack them."""
     count = client.configuration.replica_count
     answers = await ask_all(client, count, timeout)
     reached = sorted(map(_executed, answers), reverse=True)[quorums_of(count).weak - 1]
@@ -44,12 +48,14 @@ async def survey(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]
 async def _with_lag(
     client: AsyncClient, replica_id: int, answer: Answer | NoAnswer, reached: int, timeout: float
 ) -> Answer | NoAnswer:
-    end = time.monotonic() + CATCH_UP_SECONDS
+    began, seconds = time.monotonic(), 0.0
     while not isinstance(answer, NoAnswer):
         lag = max(0, reached - _executed(answer))
-        if lag <= LAG_MAX or answer.get("status") != NORMAL or time.monotonic() >= end:
-            return {**answer, "lag": lag}
+        is_out = answer.get("status") != NORMAL or any(map(answer.get, _HINDRANCES))
+        if not lag or is_out or seconds >= (CATCH_UP_SECONDS if lag > LAG_MAX else LAG_SECONDS):
+            return {**answer, "lag": lag, "lag_seconds": round(seconds, 3) if lag else 0.0}
         await asyncio.sleep(_AGAIN_SECONDS)
+        seconds = time.monotonic() - began  # before the question, so that a slow answer is not taken for lag
         answer = await _ask_one(client, replica_id, timeout)
     return answer
 

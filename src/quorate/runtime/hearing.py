@@ -3,10 +3,17 @@ nothing, or only one way."""
 
 from __future__ import annotations
 
+from collections import deque
 from typing import Final, NamedTuple
 
 from quorate.messages.protocol import Status
 
+LAG_SECONDS: Final = 3
+"""A replica that keeps up has executed after this time what the others had. That covers a STATUS and a few round trips
+of 300 ms, if it has to ask."""
+_LAG: Final = LAG_SECONDS * 1_000_000
+_MARK_INTERVAL: Final = 50_000
+"""Microseconds between the words of a replica that are kept, however often it speaks."""
 _SILENT_INTERVALS: Final = 50
 """A replica sends STATUS at least every ten status intervals."""
 _SILENT_SECONDS_MIN: Final = 5.0
@@ -20,6 +27,8 @@ class Heard(NamedTuple):
     view: int | None
     """None: it changes the view, recovers, or has said nothing yet."""
     last_executed: int | None
+    executed_earlier: int | None = None
+    """What it had executed `LAG_SECONDS` ago. If its link is younger, what it said first: that may be of any age."""
 
 
 class Hearing:
@@ -27,17 +36,31 @@ class Hearing:
 
     def __init__(self) -> None:
         self._last: dict[int, tuple[int, Status | None]] = {}
+        self._marks: dict[int, deque[tuple[int, int]]] = {}
+        """By replica when it said that it had executed how much, from the last word that is `LAG_SECONDS` old."""
         self.first_executed: Final[dict[int, int]] = {}
         """By replica what it had executed when this process first heard it."""
 
     def link_opened(self, replica_id: int, now: int) -> None:
         """What the replica said before may have been said before a restart."""
         self._last[replica_id] = (now, None)
+        self._marks.pop(replica_id, None)
 
     def hear(self, message: Status, now: int) -> None:
         """A replica sent STATUS."""
         self._last[message.replica] = (now, message)
         self.first_executed.setdefault(message.replica, message.last_executed)
+        marks = self._marks.setdefault(message.replica, deque())
+        if not marks or now >= marks[-1][0] + _MARK_INTERVAL:
+            marks.append((now, message.last_executed))
+        while len(marks) > 1 and marks[1][0] + _LAG <= now:
+            marks.popleft()
+
+    def _executed_earlier(self, replica_id: int, now: int) -> int | None:
+        marks = self._marks.get(replica_id)
+        if not marks:
+            return None
+        return next((executed for when, executed in reversed(marks) if when + _LAG <= now), marks[0][1])
 
     def heard(self, now: int) -> dict[int, Heard]:
         """By replica what it said last."""
@@ -46,6 +69,7 @@ class Hearing:
                 max(0, now - when) / 1_000_000,
                 None if status is None or status.is_changing_view else status.view,
                 None if status is None else status.last_executed,
+                self._executed_earlier(replica_id, now),
             )
             for replica_id, (when, status) in self._last.items()
         }

@@ -10,7 +10,8 @@ from quorate.runtime.disk_probe import HANGS_SECONDS, Disk
 from quorate.runtime.hearing import Heard
 
 LAG_MAX: Final = 32
-"""So many batches may be on their way to a replica that keeps up."""
+"""So many batches may be on their way to a replica that keeps up. Fewer count too once they are overdue
+(`hearing.LAG_SECONDS`), as a batch may have megabytes."""
 
 
 class Report(Protocol):
@@ -39,7 +40,11 @@ class Report(Protocol):
 
 def batches_behind(report: Report, heard: Collection[Heard], quorums: Quorums) -> int:
     """How many more batches f + 1 others have executed, one of which is correct."""
-    told = sorted((each.last_executed or 0 for each in heard), reverse=True)
+    return _lacking(report, [each.last_executed for each in heard], quorums)
+
+
+def _lacking(report: Report, executed: Collection[int | None], quorums: Quorums) -> int:
+    told = sorted((number or 0 for number in executed), reverse=True)
     return max(0, told[quorums.weak - 1] - report.last_executed) if len(told) >= quorums.weak else 0
 
 
@@ -62,4 +67,5 @@ def why_not_ready(
     if together < quorums.quorum:
         return f"it hears {together - 1} other replicas in its view, and needs {quorums.quorum - 1}"
     behind = batches_behind(report, heard, quorums)
-    return f"it is {behind} batches behind" if behind > LAG_MAX else None
+    overdue = min(behind, _lacking(report, [each.executed_earlier for each in heard], quorums))
+    return f"it is {behind} batches behind" if behind > LAG_MAX or overdue else None
