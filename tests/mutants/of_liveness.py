@@ -72,9 +72,9 @@ OF_LIVENESS = [
     ),
     liveness(
         "only the primary is asked for what it kept from this replica",
-        "core.retransmission:likely_holder",
-        "if unproposed and holders",
-        "if False",
+        "core.retransmission:claimants",
+        "if unproposed else",
+        "if False else",
         "FETCH-3",
     ),
     liveness(

@@ -25,6 +25,7 @@ class FakeLink:
     is_full: bool = False
     closed: str | None = None
     is_compiled = False
+    bytes_received = 0
 
     def note(self, takes_part: bool) -> None:
         """Only compiled links need to know."""

@@ -76,6 +76,9 @@ class FakeCore:
     def greet(self, replica: int) -> None:
         self.greeted.append(replica)
 
+    def note_received(self, replica: int, total: int) -> None:
+        self.bytes_received = (replica, total)
+
     def worked(self, took: int) -> None:
         self.long_turns.append(took)
 

@@ -21,6 +21,8 @@ class Sent(NamedTuple):
     """The stamp of a PING behind it."""
     size: int
     """Its bytes, or those of the largest answer to it."""
+    received: int = 0
+    """For a question: the bytes that had come by the link before."""
 
 
 class Link:
@@ -31,10 +33,14 @@ class Link:
         self.estimator: Final = Estimator(timeout)
         self.pinged = 0
         """The stamp of the last PING: the time at which it was sent. Stamps grow."""
+        self.first_pinged = 0
+        """The stamp of the first."""
         self.ponged = 0
         """The stamp of the last PONG; 0: none has come, as from an older version."""
         self.brought = 0
         """The bytes of batches and state that have come since."""
+        self.received = 0
+        """All bytes that have come by it, also those of an incomplete frame. It stays 0 if nobody counts them."""
         self.asked: dict[Subject, Sent] = {}
         """What the peer was asked for, until the PONG behind the question comes."""
         self.lacked: dict[Subject, Sent] = {}
@@ -50,6 +56,8 @@ class Links:
 
     def __init__(self) -> None:
         self.opened: dict[int, Link] = {}
+        self.first_pinged = 0
+        """The stamp of the first PING on any link."""
         self._usual = NEARBY
         self._believed: dict[int, Estimate] = {}
 

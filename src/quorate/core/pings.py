@@ -7,6 +7,10 @@ LINK-5  What a STATUS lacks may be on its way. Over a long link, or if it is lar
         lacks it after a PONG, and after the time for its bytes.
 LINK-7  Every peer could pass on what is signed. In a group with f > 1 that waits for a PONG on any link, and for a
         pause that grows with f. During a view change such a group also says STATUS less often.
+LINK-9  An answer may be larger than expected, wait behind others, or share the replica's line with them. So the bytes
+        that come from its sender meanwhile earn it more time, up to a bound. Silence earns nothing.
+LINK-10 A replica that returns lacks the most just when its links are not measured. So batches wait for the first PONGs,
+        for at most half a timeout.
 
 Clients measure their answers instead (LINK-6 and LINK-8, `client.pacing`).
 
@@ -31,6 +35,8 @@ PONG: Final = b"PONG".ljust(24, b"\0")
 """With a stamp behind them they have the length of a digest."""
 PING_INTERVALS: Final = 9
 """So many status intervals lie between two PINGs that only measure. An idle peer sends its STATUS after ten."""
+EARNED_TIMEOUTS: Final = 20
+"""An answer earns at most so many timeouts. By default three frames of the largest size take that at 20 Mbit/s."""
 STATE: Final[Subject] = ()
 """The subject of every question for nodes of the state: a peer has one at a time."""
 CERTIFICATE: Final[Subject] = b"certificate"
@@ -50,8 +56,35 @@ def heard(core: Core, peer: int) -> None:
         _ping(core, peer, link)
 
 
+def measure_first(core: Core, peer: int) -> None:
+    """A question is about to be sent. The first PONG of a link must not wait behind its answer, or the peer would be
+    taken for an older version meanwhile, and asked again and again."""
+    link = core.links.opened.get(peer)
+    if link is not None and not link.pinged:
+        _ping(core, peer, link)
+
+
+def is_network_unknown(core: Core) -> bool:
+    """LINK-10: whether the replica has just started, and the PONGs for a first estimate may be on their way."""
+    measured = sum(1 for link in core.links.opened.values() if link.ponged)
+    return measured < core.quorums.weak and _may_be_ponged(core, core.links.first_pinged)
+
+
+def answers_no_ping(core: Core, peer: int) -> bool:
+    """LINK-10: whether a link is unmeasured, and not merely because it is new."""
+    link = core.links.opened.get(peer)
+    return link is None or not (link.ponged or _may_be_ponged(core, link.first_pinged))
+
+
+def _may_be_ponged(core: Core, stamp: int) -> bool:
+    """Whether a PING was sent, less than the longest round trip ago (LINK-2)."""
+    return stamp > 0 and core.now < stamp + core.settings.view_change_timeout_ms * MILLISECOND // 2
+
+
 def _ping(core: Core, peer: int, link: Link) -> None:
     link.pinged = link.next_stamp(core.now)
+    link.first_pinged = link.first_pinged or link.pinged
+    core.links.first_pinged = core.links.first_pinged or link.pinged
     core.send(peer, FetchBatches((PING + link.pinged.to_bytes(_STAMP_BYTES, "big"),), core.replica_id))
 
 
@@ -90,7 +123,7 @@ def asked(core: Core, peer: int, subjects: Iterable[Subject], size: int) -> None
     if link is not None:
         _ping(core, peer, link)
         for subject in subjects:
-            remember(link.asked, subject, Sent(link.pinged, size))
+            remember(link.asked, subject, Sent(link.pinged, size, link.received))
 
 
 def answered(core: Core, peer: int, pieces: Iterable[bytes]) -> None:
@@ -98,6 +131,27 @@ def answered(core: Core, peer: int, pieces: Iterable[bytes]) -> None:
     link = core.links.opened.get(peer)
     if link is not None:
         link.brought += sum(map(len, pieces))
+
+
+def note_received(core: Core, peer: int, total: int) -> None:
+    """So many bytes have come by the link to a peer since it opened."""
+    link = core.links.opened.get(peer)
+    if link is not None:
+        link.received = total
+
+
+def time_earned(core: Core, peer: int, subject: Subject) -> int:
+    """LINK-9: how much longer a peer's answer may take, for the bytes that it has sent since the question.
+
+    A byte is given the time of the links in general, which no liar can stretch, and at least a microsecond. That is
+    multiplied by the number of peers that owe an answer, as they may share one line. Within one site it is nothing."""
+    link, block_time = core.links.measured(peer), core.links.to(core.replica_id).block_time
+    sent = None if link is None else link.asked.get(subject)
+    if link is None or sent is None or not block_time:
+        return 0
+    sharing = sum(1 for other in core.links.opened.values() if other.asked)
+    earned = (link.received - sent.received) * sharing * max(block_time, BLOCK_BYTES) // BLOCK_BYTES
+    return min(max(0, earned), EARNED_TIMEOUTS * core.settings.view_change_timeout_ms * MILLISECOND)
 
 
 def may_still_answer(core: Core, peer: int, subject: Subject) -> bool:
@@ -108,11 +162,23 @@ def may_still_answer(core: Core, peer: int, subject: Subject) -> bool:
 
 def is_expected(core: Core, subject: Subject) -> bool:
     """Whether somebody's answer may be on its way, and is not overdue."""
-    for peer, link in core.links.opened.items():
-        sent = link.asked.get(subject) if link.ponged else None
-        if sent is not None and core.now < sent.stamp + core.links.to(peer).answering(sent.size):
-            return True
-    return False
+    return any(
+        subject in link.asked and not _is_overdue(core, peer, subject) for peer, link in core.links.opened.items()
+    )
+
+
+def is_late(core: Core, peer: int) -> bool:
+    """Whether the oldest answer that a peer owes is overdue. A further question would wait behind that."""
+    link = core.links.measured(peer)
+    return link is not None and bool(link.asked) and _is_overdue(core, peer, next(iter(link.asked)))
+
+
+def _is_overdue(core: Core, peer: int, subject: Subject) -> bool:
+    link, estimate = core.links.opened[peer], core.links.to(peer)
+    sent = link.asked[subject]
+    if not link.ponged:  # its first PONG may be on the way
+        return not estimate.round_trip or core.now >= sent.stamp + estimate.round_trip
+    return core.now >= sent.stamp + estimate.answering(sent.size) + time_earned(core, peer, subject)
 
 
 # --------------------------------------------------------------------------------------------- repetitions (LINK-5)

@@ -158,6 +158,10 @@ class Replica:
         session_keys.greet(self._core, replica)
         pings.opened(self._core, replica)
 
+    def note_received(self, replica: int, total: int) -> None:
+        """So many bytes have come by the link to another replica, also those of an incomplete frame (LINK-9)."""
+        pings.note_received(self._core, replica, total)
+
     def introduce(self, replica: int) -> None:
         """After `greet`, tell that replica if nothing was executed here yet. The next regular STATUS may come after the
         first requests, and then a new cluster would look used to the very replicas that have executed them."""

@@ -55,7 +55,7 @@ def settle(core: Core) -> None:
     """Send a STATUS if it is due, and ask for batches that are missing."""
     if unequal_primary.asks(core):
         say_status(core)
-    if core.missing and core.network.round_trip:
+    if core.missing and core.network.round_trip and core.transfer is None:
         want_ahead(core)
     fresh = [digest for digest, asked in core.missing.items() if asked == 0]
     if fresh:
@@ -79,7 +79,12 @@ def settle(core: Core) -> None:
 
 def has_just_said(core: Core) -> bool:
     """LINK-7: in a view change all replicas are stuck at once, and their STATUS alone can keep a large group busy. A
-    quarter of a timeout is too short to be taken for silence (TIMER-12)."""
+    quarter of a timeout is too short to be taken for silence (TIMER-12).
+
+    FETCH-4: a replica that fetches the state is stuck too, and each STATUS brings it kilobytes of DECIDED claims from
+    every peer. Across sites they would take a good part of its line."""
+    if core.transfer is not None and core.mode is not Mode.VIEW_CHANGE and core.links.to(core.replica_id).block_time:
+        return core.now < core.timers.status_said + IDLE_FACTOR * core.status_interval
     pause = min(pings.passing_pause(core), core.timers.base // 4)
     is_slowed = core.mode is Mode.VIEW_CHANGE and pause > core.status_interval
     return is_slowed and core.now < core.timers.status_said + pause
@@ -159,7 +164,7 @@ def on_status(core: Core, opened: Opened) -> None:
     help_with_decisions(core, message)
     if message.view == core.view and not message.is_changing_view and core.mode is Mode.NORMAL:
         help_with_votes(core, message)
-    if core.links.measured(peer) is None:  # else the peer asks for them when they are not on their way (LINK-4)
+    if pings.answers_no_ping(core, peer):  # else the peer asks for them when they are not on their way (LINK-4)
         send_batches(core, peer, message.missing)
     pings.follow_repetitions(core, peer)
 
@@ -281,17 +286,29 @@ def on_decided(core: Core, opened: Opened) -> None:
 def fetch(core: Core, digests: list[bytes]) -> None:
     """Ask for batches: first one replica, then all others if that did not help."""
     wanted = tuple(digest for digest in digests if not is_on_its_way(core, digest))[:FETCH_MAX]
-    if not wanted:
+    if not wanted or pings.is_network_unknown(core):
         return
-    ask_all = any(core.missing[digest] >= ASK_ALL_AFTER for digest in wanted)
-    others = [replica for replica in range(core.replica_count) if replica != core.replica_id]
-    for replica in others if ask_all or core.primary == core.replica_id else [likely_holder(core, wanted)]:
+    for replica in whom_to_ask(core, wanted):
         unasked = tuple(digest for digest in wanted if not pings.may_still_answer(core, replica, digest))
         if unasked:
+            pings.measure_first(core, replica)
             core.send(replica, FetchBatches(unasked, core.replica_id))
             pings.asked(core, replica, unasked, answer_bytes_max(core))
     for digest in wanted:
         core.missing[digest] += 1
+
+
+def whom_to_ask(core: Core, digests: tuple[bytes, ...]) -> list[int]:
+    """FETCH-3: one replica, or all others. Where bytes take time, and it is known who has executed the batches, f + 1
+    of these are tried in turn before all are asked, since each answer may have megabytes."""
+    tries = max(core.missing[digest] for digest in digests)
+    if core.network.block_time and tries < core.quorums.weak:
+        punctual = [replica for replica in claimants(core, digests) if not pings.is_late(core, replica)]
+        if punctual:
+            return [punctual[tries % len(punctual)]]
+    if tries >= ASK_ALL_AFTER or core.primary == core.replica_id:
+        return state_transfer.others(core)
+    return [likely_holder(core, digests)]
 
 
 def is_on_its_way(core: Core, digest: bytes) -> bool:
@@ -309,11 +326,16 @@ def likely_holder(core: Core, digests: tuple[bytes, ...]) -> int:
     that they are decided, and the primary did not propose them here, it is one of the others: a primary that leaves
     this replica out would not answer either.
     """
-    holders = set(range(core.replica_count)) - {core.primary, core.replica_id}
+    return min(set(claimants(core, digests)) - {core.primary}, default=core.primary)
+
+
+def claimants(core: Core, digests: tuple[bytes, ...]) -> list[int]:
+    """Who says that those of the batches are decided that were not proposed here. The primary comes last."""
+    holders = set(state_transfer.others(core))
     unproposed = [slot for slot in core.log.slots.values() if slot.decided in digests and slot.digest is None]
     for slot in unproposed:
         holders &= {replica for replica, digest in slot.claims.items() if digest == slot.decided}
-    return min(holders) if unproposed and holders else core.primary
+    return sorted(holders, key=lambda replica: (replica == core.primary, replica)) if unproposed else []
 
 
 def on_fetch_batches(core: Core, opened: Opened) -> None:
@@ -386,10 +408,13 @@ def ask_anew(core: Core, peer: int) -> None:
 
 
 def forget_needless(core: Core) -> None:
-    """Stop asking for batches that nothing needs any more."""
+    """Stop asking for batches that nothing needs any more. FETCH-4: none is needed for execution if its effects come
+    with the state that is being fetched."""
     if not core.missing:
         return
-    needed = {slot.decided for slot in core.log.slots.values()} | {slot.digest for slot in core.log.slots.values()}
+    covered = 0 if core.transfer is None else core.transfer.sequence_number
+    needed = {slot.decided for number, slot in core.log.slots.items() if number > covered}
+    needed |= {slot.digest for slot in core.log.slots.values()}
     needed |= {slot.parked.digest for slot in core.log.slots.values() if slot.parked is not None}
     for view_change, _ in core.views.view_changes.values():
         needed.update(claim.digest for claim in view_change.prepared)

@@ -70,7 +70,7 @@ def settle(core: Core) -> None:
     staging.notice_damage(core)
     transfer, stable = core.transfer, core.log.low_watermark
     is_passed = transfer is not None and transfer.sequence_number < stable
-    if transfer is None or is_passed or transfer.is_unanswered(core.now - time_for_answer(core, core.replica_id)):
+    if transfer is None or is_passed or transfer.is_unanswered(core.now - time_for_any_answer(core)):
         transfer = begin(core)
     if transfer is None or transfer.sequence_number < stable:
         return
@@ -159,7 +159,8 @@ def ask(core: Core, transfer: Transfer) -> None:
     late. A peer whose answer may still come is asked nothing more (LINK-4).
     """
     for peer, due in list(transfer.questions.items()):
-        if core.now >= due or (core.links.measured(peer) and not pings.may_still_answer(core, peer, pings.STATE)):
+        is_late = core.now >= due + pings.time_earned(core, peer, pings.STATE)
+        if is_late or (core.links.measured(peer) and not pings.may_still_answer(core, peer, pings.STATE)):
             transfer.end_question(peer)
     peers = others(core)
     linked = sorted(core.links.opened) or peers  # a network without connections opens none
@@ -168,7 +169,7 @@ def ask(core: Core, transfer: Transfer) -> None:
         transfer.root_due = core.now + 5 * core.status_interval
         for peer in free:
             send_question(core, transfer, peer, ())
-    if transfer.parted is not None and core.now >= transfer.turns_at + time_for_answer(core, core.replica_id):
+    if transfer.parted is not None and core.now >= transfer.turns_at + time_for_any_answer(core):
         transfer.turns_at = core.now + 5 * core.status_interval
         transfer.turn_over()
     first = core.transfer_turn % max(1, len(peers))
@@ -192,6 +193,12 @@ def question(core: Core, transfer: Transfer, peer: int) -> None:
 def time_for_answer(core: Core, peer: int) -> int:
     """The network's time for a full answer of a peer. For this replica's own id it is that of the others in general."""
     return core.links.to(peer).answering(pieces.PIECES_BYTES_MAX)
+
+
+def time_for_any_answer(core: Core) -> int:
+    """The network's time for the next answer, whoever sends it (LINK-9)."""
+    earned = max((pings.time_earned(core, peer, pings.STATE) for peer in core.links.opened), default=0)
+    return time_for_answer(core, core.replica_id) + earned
 
 
 def share_of(core: Core, transfer: Transfer, peer: int) -> int:

@@ -152,6 +152,11 @@ class Link:
         return arrived + (tcp.bytes_acked if tcp.notsent_bytes >= _LARGE_BYTES else 0)
 
     @property
+    def bytes_received(self) -> int:
+        """How many have come since it opened, also those of a frame that is not complete yet."""
+        return self.counters.bytes_in
+
+    @property
     def brings_bytes(self) -> bool:
         """Whether any have come in the last seconds; False if that is not known."""
         return tcp_info_of(self._open_descriptor).last_data_recv < _LATELY_MILLISECONDS

@@ -28,6 +28,8 @@ from quorate.runtime.telemetry import Telemetry
 TURN_FRAMES_MAX: Final = 256
 """One turn handles so many frames. The rest waits for the next, so that a flood of false signatures delays the
 others by milliseconds only."""
+COUNT_INTERVAL: Final = 50_000
+"""Microseconds. The rules are told at most this often how many bytes the links have brought."""
 
 
 class Core(Protocol):
@@ -45,6 +47,9 @@ class Core(Protocol):
 
     def greet(self, replica: int) -> None:
         """A link to another replica opened."""
+
+    def note_received(self, replica: int, total: int) -> None:
+        """So many bytes have come by the link to another replica."""
 
     def step_down(self, now: int, wall: int) -> None:
         """The replica is about to stop."""
@@ -82,6 +87,7 @@ class Node:
         self._hearing = Hearing()
         self._newcomers: set[int] = set()
         """The replicas to which a link has opened since the last turn."""
+        self._counts_at = 0
         self._alarm = Alarm(self._ring, self._clock.now)
         self._deadline: int | None = None
         self._switchboard = switchboard
@@ -222,9 +228,7 @@ class Node:
                 self._colleagues.hear(opened.message, now)
                 self._hearing.hear(opened.message, now)
             self._core.receive(opened, now, wall)
-        while self._newcomers:
-            self._core.greet(newcomer := self._newcomers.pop())
-            self.when_greeted(newcomer)
+        self._tell_of_links(now)
         if self._has_to_step_down:
             self._has_to_step_down = False
             self._core.step_down(now, wall)
@@ -240,6 +244,17 @@ class Node:
             self._schedule()
         elif isinstance(self._driver, CompiledDriver) and not self._is_turn_due and self._deadline is not None:
             self._driver.begin_quick_turns(self._clock, self._deadline, self._alarm.deadline)
+
+    def _tell_of_links(self, now: int) -> None:
+        """The rules see only whole frames. Without the counts they could not tell a long answer from silence."""
+        while self._newcomers:
+            self._core.greet(newcomer := self._newcomers.pop())
+            self.when_greeted(newcomer)
+        if now >= self._counts_at:
+            self._counts_at = now + COUNT_INTERVAL
+            for link in self._roster.replicas():
+                if link.peer.replica_id is not None:
+                    self._core.note_received(link.peer.replica_id, link.bytes_received)
 
     def _answer_questions(self) -> None:
         """Nothing can be written, so the replica takes part in nothing. It still answers whoever asks how it is. All

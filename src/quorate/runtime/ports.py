@@ -57,6 +57,10 @@ class Link(Protocol):
     def brings_bytes(self) -> bool:
         """Whether any have come in the last seconds; False if that is not known."""
 
+    @property
+    def bytes_received(self) -> int:
+        """How many have come since it opened, also those of a frame that is not complete yet."""
+
     def note(self, takes_part: bool) -> None:
         """Its client has asked how this replica is, or for something else."""
 

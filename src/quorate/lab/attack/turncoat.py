@@ -77,6 +77,10 @@ class Turncoat:
         """A link to another replica has opened."""
         self._replica.greet(replica)
 
+    def note_received(self, replica: int, total: int) -> None:
+        """So many bytes have come by the link to another replica."""
+        self._replica.note_received(replica, total)
+
     def step_down(self, now: int, wall: int) -> None:
         """The replica is about to stop."""
         self._replica.step_down(now, wall)
