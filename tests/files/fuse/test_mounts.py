@@ -379,15 +379,13 @@ def test_a_lock_shows_the_size_wherever_the_mount_is_now(rig, a, how):
             (rig.home / how).rename(rig.home / "renamed")
         else:
             unmount(folder, is_lazy=True)
-        try:
-            (a / how).write_bytes(b"b" * 5000)
-            fcntl.flock(reader, fcntl.LOCK_SH)
-            assert sent(reader.fileno()) == b"b" * 5000
-        finally:
-            if "renamed" in how:
-                (rig.home / "renamed").rename(rig.home / how)
+        (a / how).write_bytes(b"b" * 5000)
+        fcntl.flock(reader, fcntl.LOCK_SH)
+        assert sent(reader.fileno()) == b"b" * 5000
     rig.mounts[folder].terminate()
-    assert rig.mounts.pop(folder).wait(SECONDS) == 0
+    assert rig.mounts[folder].wait(SECONDS) == 0
+    assert not device.is_mounted(rig.home / "renamed" / "mount")
+    del rig.mounts[folder]
 
 
 def test_a_lock_shows_a_write_that_came_before_a_chmod(a, b):

@@ -326,8 +326,12 @@ class NoCache(KernelCache):
 
     def __init__(self):
         super().__init__(-1, Path())
+        os.close(self._source)
+        self.can_start = True
 
     async def _order(self, *_):
+        if not self.can_start:
+            raise BlockingIOError(errno.EAGAIN, "too many processes")
         return True
 
 
@@ -337,7 +341,8 @@ class Kernel:
     def __init__(self, client, volume):
         self.inode = client.machine.create()
         self.handle = volume.open_files.add(self.inode, may_write=True).number
-        self.server = server.Server(-1, volume, NoCache())
+        self.cache = NoCache()
+        self.server = server.Server(-1, volume, self.cache)
         self.server._send = self._take_reply
         self.replies, self.result = {}, b""
 
@@ -356,6 +361,21 @@ class Kernel:
         return self.ask(
             owner, opcode, self.inode, struct.pack("=QQQQIII", self.handle, owner, 0, 2**63 - 1, kind, 0, 1)
         )
+
+
+def test_a_lock_and_an_open_fail_if_the_kernel_may_keep_an_old_size(run):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        assert await kernel.ask(7, wire.Opcode.OPEN, kernel.inode, bytes(8)) == 0
+        kernel.cache.can_start = False
+        assert await kernel.ask(7, wire.Opcode.OPEN, kernel.inode, bytes(8)) == errno.EIO
+        assert await kernel.flock(7, op.LockKind.EXCLUSIVE) == errno.ENOLCK
+        kernel.cache.can_start = True
+        assert await kernel.flock(8, op.LockKind.EXCLUSIVE, wire.Opcode.SETLK) == 0
+        assert len(volume.open_files[kernel.handle].file.handles) == 2
+
+    run(scenario())
 
 
 def test_the_second_try_opens_a_file_that_is_replaced_after_its_lookup(run):

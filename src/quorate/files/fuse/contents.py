@@ -38,7 +38,11 @@ async def open_file(job: Job) -> bytes:
     [flags] = _OPEN.unpack_from(job.request.body)
     handle, file = await open_inode(job, job.inode, flags)
     handle.file.seen = handle.file.seen or file
-    await _show_changes(job, handle.file, file.ctime)
+    try:
+        await _show_changes(job, handle.file, file.ctime)
+    except OSError:
+        await job.open_files.remove(handle)
+        raise refusal(errno.EIO) from None
     return await _hand_over(job, handle, flags)
 
 
@@ -47,10 +51,13 @@ async def _show_changes(job: Job, file: OpenFile, ctime: int) -> None:
     if len(file.handles) == 1:
         file.pages_since = ctime
     elif file.attributes_since is not None:
-        if file.attributes_since >= ctime and not any(handle.may_write for handle in file.handles):
-            return
-        with suppress(OSError):  # as on a read-only mount, where the lookup on the way has done it
+        if any(handle.may_write for handle in file.handles):
             await job.renew_size(file, ctime)
+        elif file.attributes_since >= ctime:
+            return
+        else:
+            with suppress(OSError):  # as on a read-only mount; with no writers, the lookup on the way is enough
+                await job.renew_size(file, ctime)
     file.attributes_since = ctime
     job.expire_cache()
 

@@ -24,20 +24,26 @@ from quorate.files.fuse import device, notifier, wire
 _NOTIFIERS_MAX: Final = 4
 """More than one, so that a large mapping that is written back does not hold up the locks of other files."""
 _ENDING_SECONDS: Final = 5
+_MOUNTS: Final = "/proc/self/mountinfo"
+_PYTHON: Final = os.path.realpath(sys.executable)
 
 
 class _Notifier:
     """A process that runs `notifier`. It has a session of its own, so that it outlives the mount's process group."""
 
-    def __init__(self, mounted: int) -> None:
+    def __init__(self, mounted: int, source: int) -> None:
         self.is_abandoned: Callable[[], bool] = bool
         """Whether the program that it works for waits no more."""
         self._channel, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         self._channel.setblocking(False)
         with theirs, device.clone(mounted) as clone:
-            command = [sys.executable, "-I", "-S", notifier.__file__]
             self.process: Final = subprocess.Popen(
-                command, stdin=theirs.fileno(), stdout=clone, cwd="/", start_new_session=True
+                [_PYTHON, "-I", "-S", f"/proc/self/fd/{source}", "notifier"],
+                stdin=theirs.fileno(),
+                stdout=clone,
+                pass_fds=[source],
+                cwd="/",
+                start_new_session=True,
             )
 
     async def send(self, order: bytes) -> bytes:
@@ -64,14 +70,21 @@ class KernelCache:
 
     def __init__(self, mounted: int, folder: Path) -> None:
         self._mounted = mounted
+        self._source = os.open(notifier.__file__, os.O_RDONLY)
+        """It stays open, as Quorate may be upgraded or removed while the mount runs."""
         self._folder = bytes(folder)
-        devices = [one for one, place in notifier.mounts_of("/proc/self/mountinfo") if place == self._folder]
+        devices = [one for one, place in notifier.mounts_of(_MOUNTS) if place == self._folder]
         self._device = devices[-1] if devices else 0
         self._idle: list[_Notifier] = []
         self._busy: dict[int, _Notifier] = {}
         """By process id."""
         self._room = asyncio.Semaphore(_NOTIFIERS_MAX)
         self._is_closed = False
+
+    def find_folder(self) -> Path:
+        """Where the mount is now. A folder above it may have been renamed."""
+        places = [place for one, place in notifier.mounts_of(_MOUNTS) if one == self._device]
+        return Path(os.fsdecode(self._folder if self._folder in places or not places else places[0]))
 
     async def drop_pages(self, node: int) -> None:
         """Changed pages are written back first."""
@@ -108,7 +121,7 @@ class KernelCache:
     async def _try(self, order: bytes, is_abandoned: Callable[[], bool]) -> bytes:
         if self._is_closed:
             raise refusal(errno.ENOTCONN)
-        child = self._idle.pop() if self._idle else _Notifier(self._mounted)
+        child = self._idle.pop() if self._idle else _Notifier(self._mounted, self._source)
         self._busy[child.process.pid], child.is_abandoned = child, is_abandoned
         answer = b""
         try:
@@ -124,6 +137,7 @@ class KernelCache:
     def close_device(self) -> None:
         """Close the device, and end the processes. One that was killed cannot fail the requests that it waits for."""
         self._is_closed = True
+        os.close(self._source)
         while self._idle:
             self._idle.pop().close()
         try:

@@ -15,6 +15,7 @@ from typing import Final
 from quorate.files.client import refusal
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
+from quorate.files.fuse.open_files import OpenFile
 from quorate.files.protocol.limits import FILE_BYTES_MAX
 from quorate.files.protocol.operations import GetLock, LockKind, LockRange
 
@@ -101,19 +102,30 @@ async def _take(job: Job) -> None:
     if job.is_abandoned:  # its file may be closed by now
         raise refusal(errno.EINTR)
     handle, lock = _decode(job)
-    opened = job.open_files[handle].file
+    opened, locker = job.open_files[handle].file, Locker(lock.owner, lock.is_flock)
     async with job.open_files.turn(job.inode):
+        had_locks = locker in job.lease.lockers(job.inode)
         try:
             file = await job.lease.lock(job.inode, lock, handle)
         except BlockingIOError:
             if lock.is_flock:  # as in Linux; else two who share a lock, and both want it alone, would wait for ever
-                await job.lease.unlock(job.inode, Locker(lock.owner, is_flock=True))
+                await job.lease.unlock(job.inode, locker)
             raise
-    await job.renew_size(opened, file.ctime)
+    try:
+        await _show_changes(job, opened, file.ctime)
+    except OSError:
+        if not had_locks:
+            async with job.open_files.turn(job.inode):
+                await job.lease.unlock(job.inode, locker)
+        raise refusal(errno.ENOLCK) from None
+
+
+async def _show_changes(job: Job, file: OpenFile, ctime: int) -> None:
+    await job.renew_size(file, ctime)
     job.expire_cache()
-    if opened.pages_since != file.ctime:
+    if file.pages_since != ctime:
         await job.drop_pages()  # mappings and `sendfile` use them without asking for the attributes
-        opened.pages_since = file.ctime
+        file.pages_since = ctime
 
 
 def _decode(job: Job) -> tuple[int, LockRange]:

@@ -82,7 +82,7 @@ async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Optio
             await server.serve()
         finally:
             kernel.close_device()
-            device.unmount_if_dead(wanted.folder)
+            device.unmount_if_dead(kernel.find_folder())
     finally:
         try:
             await _say_farewell(volume, server)
