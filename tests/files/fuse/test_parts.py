@@ -378,6 +378,39 @@ def test_a_lock_and_an_open_fail_if_the_kernel_may_keep_an_old_size(run):
     run(scenario())
 
 
+@pytest.mark.parametrize("flag", [op.RenameFlag.REPLACE, op.RenameFlag.EXCHANGE])
+def test_a_lookup_that_races_with_the_mounts_own_rename_still_finds_the_directory(run, flag):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        moved = client.machine.run(op.MakeDirectory(op.ROOT, b"old", 0o755)).file.inode
+        client.machine.run(op.MakeDirectory(op.ROOT, b"new", 0o755))
+        client.quorum.clear()
+        body = struct.pack("=QI4x", wire.ROOT_NODE, flag) + b"old\0new\0"
+        renamed = kernel.ask(7, wire.Opcode.RENAME2, wire.ROOT_NODE, body)
+        for _ in range(10):
+            await asyncio.sleep(0)
+        racing = kernel.ask(8, wire.Opcode.LOOKUP, wire.ROOT_NODE, b"old\0")
+        await asyncio.sleep(0)
+        client.quorum.set()
+        assert [await renamed, await racing, struct.unpack_from("=Q", kernel.result)[0]] == [0, 0, moved]
+        later = await kernel.ask(8, wire.Opcode.LOOKUP, wire.ROOT_NODE, b"old\0")
+        assert later == errno.ENOENT or struct.unpack_from("=Q", kernel.result)[0] != moved
+
+    run(scenario())
+
+
+def test_a_file_without_writers_is_locked_even_if_the_mount_is_read_only(run):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        volume.open_files[kernel.handle].may_write = False
+        kernel.cache.renew_size = lambda *_: asyncio.sleep(0, result=False)
+        assert await kernel.flock(7, op.LockKind.SHARED) == 0
+
+    run(scenario())
+
+
 def test_the_second_try_opens_a_file_that_is_replaced_after_its_lookup(run):
     async def try_to_open(kernel, machine):
         for _ in range(2):  # the kernel looks a name up anew if it has found another inode than it knew

@@ -51,13 +51,9 @@ async def _show_changes(job: Job, file: OpenFile, ctime: int) -> None:
     if len(file.handles) == 1:
         file.pages_since = ctime
     elif file.attributes_since is not None:
-        if any(handle.may_write for handle in file.handles):
-            await job.renew_size(file, ctime)
-        elif file.attributes_since >= ctime:
+        if file.attributes_since >= ctime and not file.has_writers:
             return
-        else:
-            with suppress(OSError):  # as on a read-only mount; with no writers, the lookup on the way is enough
-                await job.renew_size(file, ctime)
+        await job.renew_size(file, ctime)
     file.attributes_since = ctime
     job.expire_cache()
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import cached_property
 from typing import Final, NamedTuple, TypeVar
 
@@ -101,13 +102,16 @@ class Job:
         self._notify(wire.encode_expiry(self.request.node))
 
     async def renew_size(self, file: OpenFile, ctime: int) -> None:
-        """Let the kernel learn the size that the file had at this ctime, or a later one. Raises ENOLCK if it cannot.
-        The caller must not have the file's turn."""
+        """Let the kernel learn the size that the file had at this ctime, or a later one. The caller must not have the
+        file's turn. A failure raises only if the file has writers: a read-only mount has none, and takes no SETATTR."""
         async with file.renewing:
-            if file.size_since < ctime and not self.is_abandoned:
-                if not await self.kernel.renew_size(self.request.node, self.request.pid, lambda: self.is_abandoned):
-                    raise refusal(errno.ENOLCK)
-                file.size_since = ctime
+            if file.size_since >= ctime or self.is_abandoned:
+                return
+            with suppress(OSError):
+                if await self.kernel.renew_size(self.request.node, self.request.pid, lambda: self.is_abandoned):
+                    file.size_since = ctime
+            if file.size_since < ctime and file.has_writers:
+                raise refusal(errno.ENOLCK)
 
     async def drop_pages(self) -> None:
         """Let the kernel drop the file's pages. Meanwhile it may wait for reads and writes, so the loop has to go on,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+from contextlib import suppress
 from stat import S_IFMT, S_IMODE, S_ISDIR, S_ISREG
 from struct import Struct
 from typing import Final
@@ -13,6 +14,7 @@ from quorate.files.fuse import wire
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.opening import open_name
 from quorate.files.protocol import operations as op
+from quorate.files.protocol.results import Attributes
 
 _MKNOD: Final = Struct("=II8x")
 _MKDIR: Final = Struct("=I4x")
@@ -25,7 +27,7 @@ async def lookup(job: Job) -> bytes:
     [name] = job.request.names()
     unwritten = set(job.open_files.unwritten)
     inode = job.kernel.inode_named(job.request.pid, name)
-    file = await job.ask(op.GetAttributes(inode)) if inode else (await job.ask(op.Lookup(job.inode, name))).file
+    file = await job.ask(op.GetAttributes(inode)) if inode else await _find(job, name)
     if not S_ISDIR(file.mode) and job.second_tries.count(job.request.pid):
         handle, file = await open_name(job, name, os.O_RDONLY)
         job.open_files.remove_later(handle)
@@ -35,6 +37,25 @@ async def lookup(job: Job) -> bytes:
     # A lock may be lost, and then its holder must not read up to this size.
     is_doubtful = job.open_files.with_stale_cache(file) or job.lease.lockers(file.inode)
     return wire.entry(file, cache_seconds=0 if is_doubtful else wire.CACHE_SECONDS)
+
+
+async def _find(job: Job, name: bytes) -> Attributes:
+    """The file with this name, or the directory that had it when the lookup began (`moves`)."""
+    found: Attributes | FileNotFoundError
+    with job.open_files.moves.looking_up((job.inode, name)) as race:
+        try:
+            found = (await job.ask(op.Lookup(job.inode, name))).file
+        except FileNotFoundError as error:
+            found = error
+        if renamed := job.open_files.moves.rename_of((job.inode, name)):
+            await job.wait_for(renamed.wait)
+    if race.moved_to is not None:
+        with suppress(OSError):
+            if S_ISDIR((moved := (await job.ask(op.Lookup(*race.moved_to))).file).mode):
+                return moved
+    if isinstance(found, FileNotFoundError):
+        raise found
+    return found
 
 
 async def open_directory(job: Job) -> bytes:
@@ -115,6 +136,10 @@ async def rename_with_flags(job: Job) -> bytes:
 
 
 async def _rename(job: Job, node: int, names: list[bytes], flag: op.RenameFlag) -> bytes:
-    old, new = names
-    await job.change(op.Rename(job.inode, old, job.inode_of(node), new, flag))
+    old, new = (job.inode, names[0]), (job.inode_of(node), names[1])
+    moved = {old: new, new: old} if flag is op.RenameFlag.EXCHANGE else {old: new}
+    with job.open_files.moves.renaming(list(moved)):
+        await job.change(op.Rename(*old, *new, flag))
+        for name in () if job.is_abandoned else moved:  # else the kernel takes the rename for failed, and has no lock
+            job.open_files.moves.note(name, moved[name])
     return b""

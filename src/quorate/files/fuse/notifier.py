@@ -63,15 +63,17 @@ def _directories(device: int, pid: int, folder: bytes) -> Iterator[bytes]:
 
 def _touch(inode: int, device: int, pid: int, folder: bytes) -> bool:
     """Whether the file was reached. After `umount -l` only the program's descriptors may lead to it."""
+    is_read_only = False
     for directory in _directories(device, pid, folder):
         try:
             os.lchown(b"%b/%b%d" % (directory, PREFIX, inode), -1, -1)
         except OSError as error:
-            if error.errno in (errno.EINTR, errno.EROFS):  # this was the mount
+            if error.errno == errno.EINTR:  # the program waits no more
                 return False
+            is_read_only |= error.errno == errno.EROFS
         else:
             return True
-    for number in os.listdir(f"/proc/{pid}/fd"):
+    for number in () if is_read_only else os.listdir(f"/proc/{pid}/fd"):
         with suppress(OSError):
             held = os.open(f"/proc/{pid}/fd/{number}", os.O_PATH)  # the program may close its own meanwhile
             try:

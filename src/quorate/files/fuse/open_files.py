@@ -14,6 +14,7 @@ from quorate.files.client import refusal
 from quorate.files.fuse.cluster import log
 from quorate.files.fuse.gathering import Author, Batch, Gathered
 from quorate.files.fuse.lease import Lease
+from quorate.files.fuse.moves import Moves
 from quorate.files.fuse.padding import Padding
 from quorate.files.fuse.reading import Cache, Extents
 from quorate.files.fuse.second_tries import SecondTries
@@ -59,6 +60,11 @@ class OpenFile:
     latest_write: asyncio.Event | None = None
     """It is set once the latest `write` of a program is answered."""
 
+    @property
+    def has_writers(self) -> bool:
+        """Whether it is open for writing."""
+        return any(handle.may_write for handle in self.handles)
+
 
 @dataclass(eq=False)
 class Handle:
@@ -92,6 +98,7 @@ class OpenFiles:
         self.listing_ends: Final[dict[int, int]] = {}
         """By the handle of a directory: its last cookie when the listing began."""
         self.second_tries: Final = SecondTries()
+        self.moves: Final = Moves()
         self._removing: set[asyncio.Task[None]] = set()
         self.waiters = 0
         """How many requests wait for a lock."""
