@@ -543,6 +543,16 @@ class TestDigests:
             bench.settle()
         assert steps in first_copy
 
+    def test_sep_4_one_backup_passes_a_very_large_request_on_to_a_primary_without_a_link(self) -> None:
+        bench = Bench(request_bytes_max=1 << 20)
+        bench.open(bytes(100_000))
+        count = len(bench.sent)
+        bench.session.primary_lost(bench.now)
+        for _ in range(2):
+            bench.settle()
+            bench.now += FIRST_INTERVAL
+        assert [sent.receivers for sent in bench.sent[count - 1 :]] == [EVERYONE, (0, 2), EVERYONE]
+
     def test_dig_4_after_that_it_is_sent_again_as_ever(self, bench: Bench) -> None:
         bench.open(b"a")
         count = len(bench.sent)

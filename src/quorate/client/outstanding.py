@@ -24,7 +24,7 @@ class Outstanding:
 
     __slots__ = (
         *("began", "deadline", "designated", "frame", "interval", "is_signed", "request", "step", "votes", "whole_due"),
-        *("progress", "sent_to_all", "was_asked_whole"),
+        *("has_lost_primary", "progress", "sent_to_all", "was_asked_whole"),
     )
 
     def __init__(
@@ -54,6 +54,8 @@ class Outstanding:
         """Until when to wait for these, once enough replicas agree on their digest."""
         self.was_asked_whole = False
         """Whether all replicas were asked for the results (DIG-4)."""
+        self.has_lost_primary = False
+        """Whether the primary's copy may be lost, and it has not been sent again since."""
         self.sent_to_all: int | None = None
         """When it was last sent to all, because it is large or was repeated."""
         self.progress: Sequence[int] = ()

@@ -238,9 +238,9 @@ class Session:
     def primary_lost(self, now: int) -> None:
         """The link to the probable primary was lost or opened, or was never there. Send the request to all at once.
         Replicas that have it already get it again, as they pass on a large request when it comes again (decisions;
-        SEP-4)."""
+        SEP-4). Of a very large one that all have, one backup's copy is enough."""
         if self._outstanding is not None:
-            self._outstanding.deadline, self._outstanding.progress = now, ()
+            self._outstanding.deadline, self._outstanding.has_lost_primary = now, True
 
     def abandon(self) -> None:
         """Give up the present request. It may still be executed; it is never sent again."""
@@ -416,16 +416,21 @@ class Session:
         self._send_again(outstanding, now)
 
     def _send_again(self, outstanding: Outstanding, now: int) -> None:
-        outstanding.sent_to_all = now
+        receivers, backups = self._everyone, [replica for replica in self._everyone if replica != self.primary]
+        is_known_to_all = outstanding.sent_to_all is not None and len(outstanding.frame) >= BLOCK_BYTES
+        if outstanding.has_lost_primary and is_known_to_all and backups:
+            receivers = (self.primary, backups[outstanding.request.timestamp % len(backups)])
+        outstanding.sent_to_all, outstanding.has_lost_primary = now, False
         outstanding.progress = self._pacing.progress()
         outstanding.deadline = now + outstanding.interval
-        self._effects.append(SendRequest(self._everyone, outstanding.frame))
+        self._effects.append(SendRequest(receivers, outstanding.frame))
 
     def _is_on_its_way(self, outstanding: Outstanding, now: int, sender: int | None = None) -> bool:
         """LINK-8: whether the request or its results may be on the link to *sender*, or on any. To ask again would only
         add more copies. Once all replicas have the request, a liar gains nothing by that."""
         patience = self._pacing.results_time(now, of_any_size=outstanding.sent_to_all is not None)
-        if not outstanding.progress or now >= (outstanding.sent_to_all or outstanding.began) + patience:
+        is_over = outstanding.has_lost_primary or now >= (outstanding.sent_to_all or outstanding.began) + patience
+        if is_over or not outstanding.progress:
             return False
         before, outstanding.progress = outstanding.progress, self._pacing.progress()
         links = enumerate(zip(outstanding.progress, before, strict=False))
