@@ -352,9 +352,9 @@ class Kernel:
             self.result = message[16:]
             self.replies.pop(unique).set_result(-error)
 
-    def ask(self, thread, opcode, node, body):
+    def ask(self, thread, opcode, node, body, uid=0):
         self.replies[thread] = reply = asyncio.get_running_loop().create_future()
-        self.server._receive(wire.Request(opcode, thread, node, 0, 0, thread, body))
+        self.server._receive(wire.Request(opcode, thread, node, uid, uid, thread, body))
         return reply
 
     def flock(self, owner, kind, opcode=wire.Opcode.SETLKW):
@@ -396,6 +396,36 @@ def test_a_lookup_that_races_with_the_mounts_own_rename_still_finds_the_director
         assert [await renamed, await racing, struct.unpack_from("=Q", kernel.result)[0]] == [0, 0, moved]
         later = await kernel.ask(8, wire.Opcode.LOOKUP, wire.ROOT_NODE, b"old\0")
         assert later == errno.ENOENT or struct.unpack_from("=Q", kernel.result)[0] != moved
+
+    run(scenario())
+
+
+def test_a_lookup_that_the_kernel_has_allowed_is_not_refused(run):
+    async def scenario():
+        client, volume = await opened_volume()
+        closed = client.machine.run(op.MakeDirectory(op.ROOT, b"closed", 0o700)).file.inode
+        client.machine.run(op.MakeDirectory(closed, b"inner", 0o755))
+        assert await Kernel(client, volume).ask(7, wire.Opcode.LOOKUP, closed, b"inner\0", uid=1234) == 0
+
+    run(scenario())
+
+
+def test_a_signal_to_a_program_that_cannot_be_seen_ends_no_change(run):
+    """It may be a timer's, and the program would make the change again."""
+
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel, unseen = Kernel(client, volume), 2**31
+        client.quorum.clear()
+        making = kernel.ask(unseen, wire.Opcode.MKDIR, wire.ROOT_NODE, struct.pack("=II", 0o755, 0) + b"new\0")
+        asking = kernel.ask(unseen + 1, wire.Opcode.LOOKUP, wire.ROOT_NODE, b"name\0")
+        await asyncio.sleep(0)
+        jobs = list(kernel.server._jobs.values())
+        for job in jobs:
+            job.is_interrupted = True
+        kernel.server._let_programs_go(jobs)
+        client.quorum.set()
+        assert [await making, await asking] == [0, errno.EINTR]
 
     run(scenario())
 

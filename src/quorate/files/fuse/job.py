@@ -11,7 +11,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from quorate.files.client import R, refusal
 from quorate.files.fuse import programs, wire
-from quorate.files.fuse.cluster import Cluster
+from quorate.files.fuse.cluster import MOUNT, Cluster
 from quorate.files.fuse.gathering import Author
 from quorate.files.fuse.kernel_cache import KernelCache
 from quorate.files.fuse.lease import Lease
@@ -19,7 +19,8 @@ from quorate.files.fuse.open_files import OpenFile, OpenFiles
 from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.protocol.calls import Caller
-from quorate.files.protocol.operations import GetAttributes, GetLock, Operation, Query, Read
+from quorate.files.protocol.operations import GetAttributes, GetLock, Lookup, Operation, Query, Read
+from quorate.files.protocol.results import Attributes
 
 _T = TypeVar("_T")
 
@@ -61,6 +62,11 @@ class Job:
         """The file that the request is about."""
         return self.inode_of(self.request.node)
 
+    @property
+    def is_only_asking(self) -> bool:
+        """Whether it waits for something that changes nothing."""
+        return self._asking is not None
+
     def inode_of(self, node: int) -> int:
         """The file that the kernel means by a number."""
         return self.root.inode if node == wire.ROOT_NODE else node
@@ -75,6 +81,11 @@ class Job:
     async def ask(self, query: Query[R]) -> R:
         """The result of a query."""
         return await self.wait_for(lambda: self.ask_for_all(query))
+
+    async def look_up(self, directory: int, name: bytes) -> Attributes:
+        """The file with this name, whoever asks: the kernel has checked the program's rights. It would take a refusal
+        to mean that the name is gone, also for other programs and for what is mounted there."""
+        return (await self.wait_for(lambda: self._cluster.run(Lookup(directory, name), MOUNT))).file
 
     async def ask_for_all(self, query: Query[R]) -> R:
         """The same for a query that may outlast this request, as others want its result too."""

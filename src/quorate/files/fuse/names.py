@@ -44,14 +44,14 @@ async def _find(job: Job, name: bytes) -> Attributes:
     found: Attributes | FileNotFoundError
     with job.open_files.moves.looking_up((job.inode, name)) as race:
         try:
-            found = (await job.ask(op.Lookup(job.inode, name))).file
+            found = await job.look_up(job.inode, name)
         except FileNotFoundError as error:
             found = error
         if renamed := job.open_files.moves.rename_of((job.inode, name)):
             await job.wait_for(renamed.wait)
     if race.moved_to is not None:
         with suppress(OSError):
-            if S_ISDIR((moved := (await job.ask(op.Lookup(*race.moved_to))).file).mode):
+            if S_ISDIR((moved := await job.look_up(*race.moved_to)).mode):
                 return moved
     if isinstance(found, FileNotFoundError):
         raise found

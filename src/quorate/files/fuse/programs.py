@@ -19,11 +19,11 @@ def groups_of(pid: int) -> tuple[int, ...]:
     return tuple(map(int, _status(pid).get(b"Groups", b"").split()[:GROUPS_MAX]))
 
 
-def is_asked_to_end(pid: int) -> bool:
-    """Whether the signal that has interrupted a thread is one like Ctrl-C. In doubt it is."""
+def is_asked_to_end(pid: int) -> bool | None:
+    """Whether the signal that has interrupted a thread is one like Ctrl-C. None: the thread cannot be seen."""
     status = _status(pid)
     if not status:
-        return True
+        return None
     own, shared, blocked = (int(status[name], 16) for name in (b"SigPnd", b"ShdPnd", b"SigBlk"))
     return bool((own | shared) & ~blocked & _ENDING_SIGNALS)
 

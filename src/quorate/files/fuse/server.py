@@ -169,7 +169,10 @@ class Server:
         pid = job.request.pid
         if job.request.opcode == Opcode.FLUSH and (pid in self._let_go or programs.was_killed(pid)):
             return True
-        return self._kernel.is_abandoned(pid) or (job.is_interrupted and programs.is_asked_to_end(pid))
+        if not job.is_interrupted:
+            return self._kernel.is_abandoned(pid)
+        is_asked = programs.is_asked_to_end(pid)
+        return job.is_only_asking if is_asked is None else is_asked  # the program may repeat the call
 
     def _reply(self, request: wire.Request, outcome: bytes | int) -> None:
         self._send(wire.encode_reply(request.unique, outcome))
