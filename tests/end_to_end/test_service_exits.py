@@ -70,9 +70,13 @@ def test_no_method_ends_the_replicas_and_one_with_other_code_is_named(helpers, t
 
         source.write_text(SOURCE.replace("+= amount", "+= amount - 1"))
         late = start(3)
-        report = helpers.eventually(
-            lambda: (found := helpers.status(directory))["replicas"][3]["has_other_classes"] and found, "a problem", 60
-        )
+
+        def once_it_is_connected():
+            found = helpers.status(directory)
+            is_connected = not any(problem.startswith("the link") for problem in found["problems"])
+            return found["replicas"][3]["has_other_classes"] and is_connected and found
+
+        report = helpers.eventually(once_it_is_connected, "a problem", 60)
         assert (report["healthy"], report["faults_left"]) == (False, 0)
         assert "quorate recover DIR/replica-3 --clean" in report["problems"][-1]
 
