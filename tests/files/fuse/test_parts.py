@@ -400,12 +400,12 @@ def test_a_lookup_that_races_with_the_mounts_own_rename_still_finds_the_director
     run(scenario())
 
 
-def test_a_lookup_that_the_kernel_has_allowed_is_not_refused(run):
+def test_a_lookup_is_refused_even_if_the_kernel_has_allowed_it_by_an_old_mode(run):
     async def scenario():
         client, volume = await opened_volume()
         closed = client.machine.run(op.MakeDirectory(op.ROOT, b"closed", 0o700)).file.inode
         client.machine.run(op.MakeDirectory(closed, b"inner", 0o755))
-        assert await Kernel(client, volume).ask(7, wire.Opcode.LOOKUP, closed, b"inner\0", uid=1234) == 0
+        assert await Kernel(client, volume).ask(7, wire.Opcode.LOOKUP, closed, b"inner\0", uid=1234) == errno.EACCES
 
     run(scenario())
 

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from quorate.files.client import R, refusal
 from quorate.files.fuse import programs, wire
-from quorate.files.fuse.cluster import MOUNT, Cluster
+from quorate.files.fuse.cluster import Cluster
 from quorate.files.fuse.gathering import Author
 from quorate.files.fuse.kernel_cache import KernelCache
 from quorate.files.fuse.lease import Lease
@@ -83,9 +83,8 @@ class Job:
         return await self.wait_for(lambda: self.ask_for_all(query))
 
     async def look_up(self, directory: int, name: bytes) -> Attributes:
-        """The file with this name, whoever asks: the kernel has checked the program's rights. It would take a refusal
-        to mean that the name is gone, also for other programs and for what is mounted there."""
-        return (await self.wait_for(lambda: self._cluster.run(Lookup(directory, name), MOUNT))).file
+        """The file with this name. The service checks the user too, as the kernel may go by an old mode."""
+        return (await self.ask(Lookup(directory, name))).file
 
     async def ask_for_all(self, query: Query[R]) -> R:
         """The same for a query that may outlast this request, as others want its result too."""
