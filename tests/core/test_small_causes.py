@@ -115,13 +115,14 @@ def test_dec_2_a_claim_from_before_a_recovery_does_not_outlive_it(how: str) -> N
 
 
 def test_req_4_what_is_asked_again_and_again_is_answered_now_and_then() -> None:
-    """Whoever has seen a request can send it again, and each copy of a hundred bytes could bring a mebibyte."""
+    """Whoever has seen a request can send it again, and each copy of a hundred bytes could bring 200,000. For larger
+    results DIG-5 holds too."""
     group = Group(4, Settings(read_only_path=False))
     for service in group.services:
         inner = service.execute
 
         def execute(operation: bytes, context: Context, inner: object = inner) -> bytes:
-            return bytes(1 << 20) if operation == b"big" else inner(operation, context)  # type: ignore[operator]
+            return bytes(200_000) if operation == b"big" else inner(operation, context)  # type: ignore[operator]
 
         service.execute = execute  # type: ignore[method-assign]
     session = group.open_session()
