@@ -462,6 +462,19 @@ def test_ranges_are_locked_until_their_file_is_closed(a, b):
         fcntl.lockf(other, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
+def test_a_lock_ends_with_its_close_behind_many_others(a):
+    (a / "crowd").mkdir()
+    with ThreadPoolExecutor(30) as threads:
+        others = list(threads.map(lambda name: (a / "crowd" / str(name)).open("wb"), range(200)))
+    with (a / "crowd" / "lock").open("wb") as waiting:
+        with (a / "crowd" / "lock").open("wb") as holder:
+            fcntl.flock(holder, fcntl.LOCK_EX)
+            for other in others:
+                other.close()
+        fcntl.flock(waiting, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        assert not is_free(a / "crowd" / "lock")
+
+
 def test_a_signal_ends_the_wait_for_a_lock(a, b):
     with (a / "wanted").open("wb") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
@@ -661,6 +674,8 @@ def test_without_a_quorum_a_writer_can_be_killed_and_folders_unmounted(rig, a, b
         rig.kill_replicas()
         writer.stdin.close()
         eventually(lambda: waits_for_the_mount(writer), "a full buffer", SECONDS)
+        # A mount that has to ask for the free space first takes no write at all.
+        has_written = not re.search("^wchar: 1$", Path(f"/proc/{writer.pid}/io").read_text(), re.MULTILINE)
         writer.send_signal(signal.SIGTERM)
         assert writer.wait(SECONDS) == -signal.SIGTERM
     time.sleep(1)  # so that the kernel's cache cannot answer for the mounts
@@ -671,7 +686,7 @@ def test_without_a_quorum_a_writer_can_be_killed_and_folders_unmounted(rig, a, b
         unmount(b)
         assert waiting.wait(SECONDS) != 0
     assert rig.mounts[b].wait(SECONDS) == 0
-    assert rig.mounts[a].wait(SECONDS) == 1
-    assert "the cluster has not confirmed" in rig.log("a")
+    assert rig.mounts[a].wait(SECONDS) == int(has_written)
+    assert ("the cluster has not confirmed" in rig.log("a")) == has_written
     assert not device.is_mounted(a)
     assert not device.is_mounted(b)

@@ -98,6 +98,22 @@ def test_a_change_whose_answer_is_lost_runs_once(run):
     run(scenario())
 
 
+def test_only_who_may_unmount_gets_the_last_attributes_of_the_root(run, monkeypatch):
+    monkeypatch.setattr("quorate.files.fuse.root._PATIENCE_SECONDS", 0)
+
+    async def scenario():
+        client, volume = await opened_volume()
+        volume.root.note((await volume.lease.change(op.SetAttributes(op.ROOT, mode=0o700), AUTHOR)).after)
+        client.quorum.clear()
+        other = asyncio.create_task(volume.root.attributes(os.getuid() + 1))
+        last, is_current = await volume.root.attributes(os.getuid())
+        assert (last.mode & 0o777, is_current, other.done()) == (0o700, False, False)
+        client.quorum.set()
+        assert await other == (last, True)
+
+    run(scenario())
+
+
 def test_the_log_says_once_that_the_cluster_does_not_answer(run, monkeypatch, caplog):
     monkeypatch.setattr("quorate.files.fuse.cluster.SILENCE_SECONDS", 0)
 

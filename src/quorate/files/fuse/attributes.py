@@ -39,7 +39,8 @@ class _Set(IntFlag):
 
 async def get_attributes(job: Job) -> bytes:
     if job.inode == job.root.inode:
-        return wire.attributes(await job.root.attributes())
+        root, is_current = await job.wait_for(lambda: job.root.attributes(job.request.uid))
+        return wire.attributes(root, cache_seconds=wire.CACHE_SECONDS if is_current else 0)
     await job.open_files.flush(job.inode)
     file = await job.ask(op.GetAttributes(job.inode))
     opened = job.open_files.with_stale_cache(file)
@@ -58,6 +59,7 @@ async def set_attributes(job: Job) -> bytes:
     wanted = _wanted(job)
     async with job.open_files.turn(job.inode):
         file = (await job.change(wanted)).after
+        job.root.note(file)
         if wanted.uid is not None:
             job.open_files.note_owner(file)
             job.room.forget()

@@ -19,7 +19,7 @@ from quorate.files.fuse.open_files import OpenFile, OpenFiles
 from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.protocol.calls import Caller
-from quorate.files.protocol.operations import GetAttributes, GetLock, Lookup, Operation, Query, Read
+from quorate.files.protocol.operations import GetAttributes, GetLock, Operation, Query, Read
 from quorate.files.protocol.results import Attributes
 
 _T = TypeVar("_T")
@@ -82,10 +82,6 @@ class Job:
         """The result of a query."""
         return await self.wait_for(lambda: self.ask_for_all(query))
 
-    async def look_up(self, directory: int, name: bytes) -> Attributes:
-        """The file with this name. The service checks the user too, as the kernel may go by an old mode."""
-        return (await self.ask(Lookup(directory, name))).file
-
     async def ask_for_all(self, query: Query[R]) -> R:
         """The same for a query that may outlast this request, as others want its result too."""
         if type(query) in (Read, GetAttributes, GetLock):  # the kernel reads nothing beyond the size that it knows
@@ -107,8 +103,8 @@ class Job:
         return await self.lease.change(operation, self.author)
 
     def expire_cache(self) -> None:
-        """Let the kernel ask for the file's attributes before it uses them, or the file's contents, again. If
-        other programs use the file, call `renew_size` first: they may be asking right now, and would get nothing."""
+        """Mark the kernel's attributes of the file as out of date. If other programs use the file, call `renew_size`
+        first: the kernel ignores the answer to a question that is under way at this moment."""
         self._notify(wire.encode_expiry(self.request.node))
 
     async def renew_size(self, file: OpenFile, ctime: int) -> None:

@@ -49,10 +49,12 @@ async def set_lock(job: Job) -> bytes:
             raise
     for pause in _CLOSING_PAUSES_SECONDS:
         await asyncio.sleep(pause)
-        held = (await job.ask(GetLock(job.inode, wanted))).lock
+        is_closing = job.open_files.closing > 0
+        async with job.open_files.turn(job.inode):
+            held = (await job.ask(GetLock(job.inode, wanted))).lock
         if held is None:
             return await _set_at_once(job)
-        if held.lease == job.lease.number:  # this mount hears of a `close` before any later request
+        if held.lease == job.lease.number and not is_closing:  # the kernel holds no `close` back then
             break
     raise refusal(errno.EAGAIN)
 

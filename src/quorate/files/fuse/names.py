@@ -40,18 +40,20 @@ async def lookup(job: Job) -> bytes:
 
 
 async def _find(job: Job, name: bytes) -> Attributes:
-    """The file with this name, or the directory that had it when the lookup began (`moves`)."""
+    """The file with this name, or the directory that had it when the lookup began (`moves`). The service checks the
+    user too, as the kernel may go by an old mode."""
     found: Attributes | FileNotFoundError
     with job.open_files.moves.looking_up((job.inode, name)) as race:
         try:
-            found = await job.look_up(job.inode, name)
+            found = (await job.ask(op.Lookup(job.inode, name))).file
         except FileNotFoundError as error:
             found = error
         if renamed := job.open_files.moves.rename_of((job.inode, name)):
             await job.wait_for(renamed.wait)
     if race.moved_to is not None:
         with suppress(OSError):
-            if S_ISDIR((moved := await job.look_up(*race.moved_to)).mode):
+            moved = (await job.ask(op.Lookup(*race.moved_to))).file
+            if S_ISDIR(moved.mode):
                 return moved
     if isinstance(found, FileNotFoundError):
         raise found

@@ -102,6 +102,8 @@ class OpenFiles:
         self._removing: set[asyncio.Task[None]] = set()
         self.waiters = 0
         """How many requests wait for a lock."""
+        self.closing = 0
+        """How many handles are being removed."""
         self.are_direct = False
         """Whether files that are only read go around the kernel's cache. Before Linux 6.6 that forbids mappings."""
 
@@ -129,6 +131,7 @@ class OpenFiles:
     async def remove(self, handle: Handle) -> None:
         """End a handle with the locks that were taken through it. The hold ends with the file's last handle."""
         file = handle.file
+        self.closing += 1
         async with self.turn(file.inode):
             try:
                 for locker, through in self._lease.lockers(file.inode).items():
@@ -137,6 +140,7 @@ class OpenFiles:
                 if file.handles == {handle}:
                     await self._lease.release(file.inode)
             finally:
+                self.closing -= 1
                 file.handles.remove(self._handles.pop(handle.number))
                 if not file.handles:
                     del self._files[file.inode]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from contextlib import suppress
 from typing import Final
 
@@ -22,11 +23,21 @@ class Root:
         self._attributes = attributes
         self._space = space
 
-    async def attributes(self) -> Attributes:
-        """`stat`."""
-        with suppress(OSError):  # TimeoutError is one
-            self._attributes = await asyncio.wait_for(self._cluster.run(GetAttributes(self.inode)), _PATIENCE_SECONDS)
-        return self._attributes
+    async def attributes(self, uid: int) -> tuple[Attributes, bool]:
+        """`stat`, and whether it is current. A user who cannot unmount waits: an old mode may let them in or not."""
+        patience = _PATIENCE_SECONDS if uid in (0, os.getuid()) else None
+        try:
+            self.note(await asyncio.wait_for(self._cluster.run(GetAttributes(self.inode)), patience))
+        except OSError:  # TimeoutError is one
+            if patience is None:
+                raise
+            return self._attributes, False
+        return self._attributes, True
+
+    def note(self, file: Attributes) -> None:
+        """The cluster has told the attributes of a file, which may be the root."""
+        if file.inode == self.inode:
+            self._attributes = file
 
     async def space(self) -> Space:
         """`df`."""

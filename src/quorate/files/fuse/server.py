@@ -61,6 +61,8 @@ JOBS_MAX: Final = 1024
 _CLOSING: Final = (Opcode.FLUSH, Opcode.RELEASE, Opcode.RELEASEDIR)
 """The kernel never repeats these, so they have room of their own."""
 _CLOSING_JOBS_MAX: Final = 65_536
+_ANSWERED_AT_ONCE: Final = (Opcode.RELEASE,)
+"""No program waits for these. While 64 are unanswered the kernel holds the next back, and with it the end of a lock."""
 _REQUESTS_A_TURN: Final = 64
 _PATIENCE_SECONDS: Final = 0.5
 _LET_GO_MAX: Final = 256
@@ -137,6 +139,8 @@ class Server:
     def _start(self, job: Job) -> None:
         if job.request.opcode not in _CLOSING and job.request.pid in self._let_go:
             self._let_go.remove(job.request.pid)
+        if job.request.opcode in _ANSWERED_AT_ONCE:
+            self._reply(job.request, b"")
         self._jobs[job.request.unique] = job
         task = asyncio.create_task(self._run(job))
         self._tasks.add(task)
@@ -154,7 +158,7 @@ class Server:
             log.exception("request-failed")
         finally:
             del self._jobs[job.request.unique]
-            if not job.is_abandoned:
+            if not job.is_abandoned and job.request.opcode not in _ANSWERED_AT_ONCE:
                 self._reply(job.request, outcome)
 
     def _let_programs_go(self, waiting: list[Job]) -> None:
