@@ -9,7 +9,7 @@ from quorate.config import Settings
 from quorate.core import large_requests
 from quorate.core.log import OpenBatch, Phase, Slim, open_batch, open_proposal
 from quorate.core.normal_case import propose_batch
-from quorate.core.waiting import Waiting, WaitingRequests
+from quorate.core.waiting import EARLIER_MAX, Waiting, WaitingRequests
 from quorate.errors import MalformedMessage
 from quorate.messages.codec import Envelope, decode, decode_envelope, encode_batch, encode_envelope
 from quorate.messages.digests import batch_digest, request_digest
@@ -203,39 +203,40 @@ def test_sep_2_only_an_authentic_copy_of_just_that_request_fills_it_in() -> None
     assert [group.core(number).log.slots[2].phase for number in (1, 2, 3)] == [Phase.EMPTY] * 3
 
 
-def test_sep_2_the_request_before_the_one_that_waits_is_still_held() -> None:
-    """A client that has its answer goes on; a backup that is late gets its next request before the proposal."""
+@pytest.mark.parametrize("order", ["rrrppp", "rprrpp", "ppprrr"])
+@pytest.mark.parametrize("last", [LARGE, (b"add 1",)])
+def test_sep_2_a_late_backup_needs_no_fetch_however_requests_and_proposals_overtake_each_other(order, last) -> None:
+    """A client that has its answers goes on. Each link keeps its own order, and a small request travels inside."""
     group = Group()
     session = group.open_session()
     group.reaches = lambda sender, receiver, message: receiver != 3 and no_fetching(sender, receiver, message)
-    group.submit(group.request(LARGE, session, 1))
-    late = [frame for _, receiver, frame in group.wire if receiver == 3]
-    assert late == []
-    proposal = group.core(0).log.slots[2].frame
-    group.submit(group.request(LARGE, session, 2), 3)
-    group.receive(3, proposal)
+    requests = [group.request(operations, session, at) for at, operations in enumerate((LARGE, LARGE, last), 1)]
+    for frame in requests:
+        group.submit(frame, 0, 1, 2)
+    links = {"r": iter(requests), "p": iter([group.core(0).log.slots[number].frame for number in (2, 3, 4)])}
+    for link in order:
+        group.receive(3, next(links[link]))
 
-    assert group.core(3).log.slots[2].phase >= Phase.PRE_PREPARED
+    assert all(group.core(3).log.slots[number].phase >= Phase.PRE_PREPARED for number in (2, 3, 4))
 
 
 def test_sep_2_what_is_kept_for_that_is_bounded() -> None:
-    """As what waits is: one a session, and so many bytes a client."""
+    """As what waits is: in number, and in bytes for each client."""
     group = Group()
-    frames = [group.request((b"x" * 2000,), 1, timestamp) for timestamp in range(1, 9)]
-    waiting = WaitingRequests(16, 16, 6000)
-    for frame in frames:
-        assert waiting.add(waiting_of(group, frame))
-    assert len(waiting.large) == 2
-    assert waiting.large.find(digest_of(frames[-2])) is not None
-    waiting.executed(waiting_of(group, frames[-2]).request)
-    assert len(waiting.large) == 1
-    waiting.executed(waiting_of(group, frames[-1]).request)
-    assert len(waiting.large) == 0
+    held = [waiting_of(group, group.request((b"x" * 2000,), 1, timestamp)) for timestamp in range(1, 100)]
+    for bounds, most in (((16, 16, 6600), 1 + 3), ((16, 16, 1 << 20), 1 + 16), ((999, 16, 1 << 20), 1 + EARLIER_MAX)):
+        waiting = WaitingRequests(*bounds)
+        for one in held:
+            assert waiting.add(one)
+        assert [one for one in held if waiting.large.find(one.digest)] == held[-most:]
+        waiting.executed(held[-3].request)
+        assert len(waiting.large) == 2
+        waiting.executed(held[-1].request)
+        assert len(waiting.large) == 0
     for session in range(1, 4):
-        for timestamp in (1, 2):
+        for timestamp in (1, 3, 2, 2):
             waiting.add(waiting_of(group, group.request((b"x" * 1800,), session, timestamp)))
-    assert len(waiting.large) == 3 + 3
-    waiting.add(waiting_of(group, group.request((b"y" * 1200,), 1, 3)))
+    assert len(waiting.large) == 3 * 3
     waiting.forget(group.clients[0].client_id)
     assert len(waiting.large) == 0
 
@@ -462,6 +463,25 @@ def test_sep_4_what_was_ordered_meanwhile_is_not_passed_on() -> None:
     before = requests_to_primary(group)
     group.advance(group.configuration.settings.view_change_timeout_ms - 100)
     assert requests_to_primary(group) == before
+
+
+@pytest.mark.parametrize("holders", [(1, 2, 3), (2, 3)])
+def test_sep_4_a_new_primary_is_sent_a_very_large_request_only_if_it_does_not_order_it(holders) -> None:
+    group = Group()
+    session = group.open_session()
+    copies = []
+
+    def reaches(sender: int, receiver: int, message: Message) -> bool:
+        if isinstance(message, Request) and receiver == 1:
+            copies.append(sender)
+        return 0 not in (sender, receiver)
+
+    group.reaches = reaches
+    group.submit(group.request((b"add " + b"0" * 70_000,), session, 1), *holders)
+    group.advance(2 * group.configuration.settings.view_change_timeout_ms)
+
+    assert [(group.core(number).view, group.core(number).last_executed) for number in (1, 2, 3)] == [(1, 2)] * 3
+    assert bool(copies) == (1 not in holders)
 
 
 def test_sep_1_it_can_be_switched_off() -> None:

@@ -11,7 +11,7 @@ use super::effects::{Effect, Record, Trace};
 use super::ordered::Ordered;
 use super::places::{Places, Turn};
 use super::state::{Interval, Log, Pace, Reach, Results, Tentative, Timed, Timers};
-use super::waiting::WaitingRequests;
+use super::waiting::{WaitingRequests, SEPARATE_BYTES};
 use super::Replica;
 use crate::python::{call, dict, field, get, set, Object};
 use crate::wire::{Digest, Envelope, Reader, Writer};
@@ -212,21 +212,23 @@ impl Replica {
         let (into, large) = (self.python.objects.waiting.bind(py), get!(self.python.objects.waiting.bind(py), large));
         let mut known: HashMap<Digest, Object<'_>> = HashMap::new();
         // A request is decoded once while it waits, however often the state goes back and forth.
-        let before = [dict!(into, _entries), dict!(large, _earlier)];
+        let (entries_before, large_before) = (dict!(into, _entries), dict!(large, _by_digest));
         let key = |session: &(Digest, u64)| (PyBytes::new(py, &session.0), session.1);
         let mut held = |request: &Arc<Request>| -> PyResult<Object<'_>> {
             if let Some(present) = known.get(&request.digest) {
                 return Ok(present.clone());
             }
             let frame = request.frame_in_python(py);
-            for table in &before {
-                match table.get_item(key(&request.key()))? {
-                    Some(waiting) if field(&waiting, 2)?.is(&frame) => {
-                        known.insert(request.digest, waiting.clone());
-                        return Ok(waiting);
-                    }
-                    _ => (),
+            let before = match request.frame.len() > SEPARATE_BYTES {
+                true => large_before.get_item(PyBytes::new(py, &request.digest))?,
+                false => entries_before.get_item(key(&request.key()))?,
+            };
+            match before {
+                Some(waiting) if field(&waiting, 2)?.is(&frame) => {
+                    known.insert(request.digest, waiting.clone());
+                    return Ok(waiting);
                 }
+                _ => (),
             }
             let message = self.python.known.decode.bind(py).call1((PyBytes::new(py, &request.payload),))?;
             let fields = (message, PyBytes::new(py, &request.digest), frame);
@@ -238,8 +240,8 @@ impl Replica {
         for (session, request) in waiting.entries.iter() {
             entries.set_item(key(session), held(request)?)?;
         }
-        for (session, request) in waiting.large.earlier.iter() {
-            earlier.set_item(key(session), held(request)?)?;
+        for (session, requests) in waiting.large.earlier.iter() {
+            earlier.set_item(key(session), requests.iter().map(&mut held).collect::<PyResult<Vec<_>>>()?)?;
         }
         for (digest, request) in waiting.large.by_digest.iter() {
             by_digest.set_item(PyBytes::new(py, digest), held(request)?)?;

@@ -37,7 +37,7 @@ impl Replica {
         }
         let Some(request) = Request::read(PyBytes::new(py, frame), digest) else { return Ok(false) };
         let is_new = self.state.waiting.add(&request, false, &self.python.settings.waiting);
-        self.state.waiting_is_changed |= is_new;
+        self.state.waiting_is_changed |= is_new || request.frame.len() > SEPARATE_BYTES; // it may be held as an earlier one
         if !self.is_primary() {
             if is_new {
                 self.request_arrived(&request);
@@ -69,10 +69,13 @@ impl Replica {
     /// `large_requests.receive`: a request came to this backup (SEP-4).
     fn receive_large(&mut self, request: &Arc<Request>, is_new: bool) {
         let state = &mut self.state;
+        let is_large = self.python.settings.separate_requests && request.frame.len() > SEPARATE_BYTES;
+        if is_large {
+            state.touched.extend(&state.parked);
+        }
         if is_new {
             state.waiting.kept_back.insert(request.key(), state.now);
-            if self.python.settings.separate_requests && request.frame.len() > SEPARATE_BYTES {
-                state.touched.extend(&state.parked);
+            if is_large {
                 return;
             }
         }

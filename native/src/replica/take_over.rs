@@ -210,10 +210,14 @@ impl Replica {
             return Ok(true);
         }
         let mut waiting = WaitingRequests { total_bytes: read!(queue, total_bytes), ..WaitingRequests::default() };
-        for (table, into) in [(&entries, &mut waiting.entries), (&earlier, &mut waiting.large.earlier)] {
-            for (key, held) in table.iter() {
+        for (key, held) in entries.iter() {
+            let Some(request) = self.read_request(&field(&held, 2)?, &field(&held, 1)?)? else { return Ok(false) };
+            waiting.entries.insert(key.extract::<Session>()?, request);
+        }
+        for (key, of_session) in earlier.iter() {
+            for held in of_session.cast::<PyList>()?.iter() {
                 let Some(request) = self.read_request(&field(&held, 2)?, &field(&held, 1)?)? else { return Ok(false) };
-                into.insert(key.extract::<Session>()?, request);
+                waiting.large.earlier.get_or_insert(&key.extract::<Session>()?, Vec::new).push(request);
             }
         }
         waiting.bytes = read_ordered(&dict!(queue, _bytes))?;
@@ -344,8 +348,9 @@ fn read_large(large: &Object<'_>, waiting: &mut WaitingRequests) -> PyResult<()>
     let known: std::collections::HashMap<Digest, Arc<Request>> = waiting
         .entries
         .iter()
-        .chain(waiting.large.earlier.iter())
-        .map(|(_, request)| (request.digest, request.clone()))
+        .map(|(_, request)| request)
+        .chain(waiting.large.earlier.iter().flat_map(|(_, earlier)| earlier))
+        .map(|request| (request.digest, request.clone()))
         .collect();
     let mut table = LargeRequests { bytes: read_ordered(&dict!(large, _bytes))?, ..LargeRequests::default() };
     for digest in by_digest.keys().iter() {

@@ -10,6 +10,9 @@ use crate::wire::Digest;
 /// A request whose frame is longer travels apart from its PRE-PREPARE (`protocol.SEPARATE_BYTES`).
 pub const SEPARATE_BYTES: usize = 1024;
 
+/// `waiting.EARLIER_MAX`.
+const EARLIER_MAX: usize = 64;
+
 pub struct Limits {
     pub requests: usize,
     pub per_client: usize,
@@ -20,7 +23,7 @@ pub struct Limits {
 #[derive(Default)]
 pub struct LargeRequests {
     pub by_digest: Ordered<Digest, Arc<Request>>,
-    pub earlier: Ordered<Session, Arc<Request>>,
+    pub earlier: Ordered<Session, Vec<Arc<Request>>>,
     pub bytes: Ordered<Digest, usize>,
 }
 
@@ -31,30 +34,40 @@ impl LargeRequests {
         }
     }
 
-    fn remove(&mut self, key: &Session, request: &Request) {
+    fn remove(&mut self, request: &Request) {
         self.by_digest.remove(&request.digest);
-        self.drop(key);
     }
 
-    fn keep(&mut self, key: &Session, request: &Arc<Request>, limit: usize) {
-        let size = self.bytes.get(&key.0).copied().unwrap_or(0) + request.frame.len();
-        if request.frame.len() > SEPARATE_BYTES && size <= limit {
-            self.by_digest.insert(request.digest, request.clone());
-            self.earlier.insert(*key, request.clone());
-            self.bytes.insert(key.0, size);
+    fn keep(&mut self, key: &Session, request: &Arc<Request>, limits: &Limits) {
+        let size = request.frame.len();
+        if size <= SEPARATE_BYTES || self.by_digest.contains(&request.digest) {
+            return;
+        }
+        while !self.has_room(key, size, limits) {
+            let Some(earlier) = self.earlier.get(key) else { return };
+            self.drop_until(key, earlier[0].timestamp);
+        }
+        self.earlier.get_or_insert(key, Vec::new).push(request.clone());
+        self.by_digest.insert(request.digest, request.clone());
+        *self.bytes.get_or_insert(&key.0, || 0) += size;
+    }
+
+    fn drop_until(&mut self, key: &Session, timestamp: u64) {
+        let Some(earlier) = self.earlier.get_mut(key) else { return };
+        for request in earlier.iter().filter(|request| request.timestamp <= timestamp) {
+            self.by_digest.remove(&request.digest);
+            subtract(&mut self.bytes, &key.0, request.frame.len());
+        }
+        earlier.retain(|request| request.timestamp > timestamp);
+        if earlier.is_empty() {
+            self.earlier.remove(key);
         }
     }
 
-    fn executed(&mut self, key: &Session, timestamp: u64) {
-        if self.earlier.get(key).is_some_and(|earlier| earlier.timestamp <= timestamp) {
-            self.drop(key);
-        }
-    }
-
-    fn drop(&mut self, key: &Session) {
-        let Some(earlier) = self.earlier.remove(key) else { return };
-        self.by_digest.remove(&earlier.digest);
-        subtract(&mut self.bytes, &key.0, earlier.frame.len());
+    fn has_room(&self, key: &Session, size: usize, limits: &Limits) -> bool {
+        self.by_digest.len() < limits.requests
+            && self.earlier.get(key).map_or(0, Vec::len) < EARLIER_MAX
+            && self.bytes.get(&key.0).copied().unwrap_or(0) + size <= limits.bytes_per_client
     }
 }
 
@@ -74,7 +87,10 @@ impl WaitingRequests {
     pub fn add(&mut self, request: &Arc<Request>, is_ordered: bool, limits: &Limits) -> bool {
         let key = request.key();
         let present = self.entries.get(&key).cloned();
-        if present.as_ref().is_some_and(|present| present.timestamp >= request.timestamp) {
+        if let Some(present) = present.as_ref().filter(|present| present.timestamp >= request.timestamp) {
+            if present.timestamp > request.timestamp && !is_ordered {
+                self.large.keep(&key, request, limits);
+            }
             return false;
         }
         let size = request.frame.len();
@@ -84,8 +100,8 @@ impl WaitingRequests {
         self.places.take(&key.0, key.1, request.timestamp);
         if let Some(present) = present {
             self.drop(&key);
-            self.large.remove(&key, &present);
-            self.large.keep(&key, &present, limits.bytes_per_client);
+            self.large.remove(&present);
+            self.large.keep(&key, &present, limits);
         }
         self.entries.insert(key, request.clone());
         *self.bytes.get_or_insert(&key.0, || 0) += size;
@@ -155,7 +171,7 @@ impl WaitingRequests {
         } else {
             self.places.got_on(&key.0, key.1, request.timestamp);
         }
-        self.large.executed(&key, request.timestamp);
+        self.large.drop_until(&key, request.timestamp);
     }
 
     pub fn take_kept_back(&mut self, key: &Session) -> bool {
@@ -178,7 +194,8 @@ impl WaitingRequests {
     fn remove(&mut self, key: &Session) {
         self.places.leave(&key.0, key.1);
         if let Some(dropped) = self.drop(key) {
-            self.large.remove(key, &dropped);
+            self.large.remove(&dropped);
+            self.large.drop_until(key, dropped.timestamp);
         }
     }
 

@@ -185,10 +185,12 @@ def note_fetched(core: Core, digests: tuple[bytes, ...]) -> None:
 
 def receive(core: Core, waiting: Waiting, is_new: bool) -> None:
     """A request came to this backup. Pass it on to the primary, unless the primary most likely has it (SEP-4)."""
+    is_large = is_separate(core, waiting.frame)
+    if is_large:
+        core.touched.update(core.parked)
     if is_new:
         core.waiting.keep_back(waiting.request, core.now)
-        if is_separate(core, waiting.frame):
-            core.touched.update(core.parked)
+        if is_large:
             return
     if is_new or core.waiting.take_kept_back(waiting.request):
         core.forward(core.primary, waiting.request, waiting.frame)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from quorate.core import admission, epochs, past_views
 from quorate.core.context import Core
+from quorate.core.estimates import BLOCK_BYTES
 from quorate.core.new_view import Choice, Undecided
 from quorate.core.normal_case import send_commits
 from quorate.core.ports import Opened
@@ -314,9 +315,11 @@ def choose(core: Core, choice: Choice, proposals: tuple[bytes, ...]) -> None:
 def relay_waiting(core: Core) -> None:
     """Pass what waits on to the new primary: its clients may not know of the view yet, or want it to end too. One
     batch of it is sent at once. The rest follows when half of the primary's time is up, unless it is ordered by then
-    (SEP-4)."""
+    (SEP-4). So does what is very large: its client has sent it to all, and a copy from each backup would fill the
+    primary's line."""
     waiting = core.waiting.oldest_first()
     for one in waiting[: core.settings.batch_requests_max]:
-        core.forward(core.primary, one.request, one.frame)
+        if len(one.frame) < BLOCK_BYTES or not core.settings.separate_requests:
+            core.forward(core.primary, one.request, one.frame)
     for one in waiting:
         core.waiting.keep_back(one.request, core.now)

@@ -13,13 +13,17 @@ request again.
 from __future__ import annotations
 
 from itertools import islice
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from quorate.core.places import Places, Turn
 from quorate.messages.protocol import SEPARATE_BYTES, Request
 from quorate.messages.reads import Read
 
 SessionKey = tuple[bytes, int]
+
+EARLIER_MAX: Final = 64
+"""So many large requests of a session are held besides the one that waits. Over a long link TCP delivers in bursts what
+a client has sent during a round trip."""
 
 
 class Waiting(NamedTuple):
@@ -33,13 +37,15 @@ class Waiting(NamedTuple):
 class LargeRequests:
     """The large requests that wait, by their digests (SEP-1, SEP-2).
 
-    For each session one earlier request is kept too: its client may have an answer and go on, while the PRE-PREPARE
-    has not come here yet. The bytes of each client are bounded."""
+    Earlier requests of a session are held too: its client may have their answers and go on, while their PRE-PREPAREs
+    have not come here yet. They are bounded in number, and for each client in bytes."""
 
-    def __init__(self, bytes_per_client: int) -> None:
+    def __init__(self, limit: int, bytes_per_client: int) -> None:
+        self._limit = limit
         self._bytes_per_client = bytes_per_client
         self._by_digest: dict[bytes, Waiting] = {}
-        self._earlier: dict[SessionKey, Waiting] = {}
+        self._earlier: dict[SessionKey, list[Waiting]] = {}
+        """In the order of their arrival."""
         self._bytes: dict[bytes, int] = {}
         """By client the bytes of these earlier requests."""
 
@@ -55,31 +61,42 @@ class LargeRequests:
         if len(waiting.frame) > SEPARATE_BYTES:
             self._by_digest[waiting.digest] = waiting
 
-    def remove(self, key: SessionKey, waiting: Waiting) -> None:
-        """The request of a session does not wait any more, and an earlier one is of no use either."""
+    def remove(self, waiting: Waiting) -> None:
+        """A request does not wait any more."""
         self._by_digest.pop(waiting.digest, None)
-        self._drop(key)
 
     def keep(self, key: SessionKey, waiting: Waiting) -> None:
-        """A later request of the session has taken the place of this one."""
-        size = self._bytes.get(key[0], 0) + len(waiting.frame)
-        if len(waiting.frame) > SEPARATE_BYTES and size <= self._bytes_per_client:
-            self._earlier[key] = self._by_digest[waiting.digest] = waiting
-            self._bytes[key[0]] = size
+        """A later request of the session waits. Hold this one, if need be in place of the session's oldest."""
+        if len(waiting.frame) <= SEPARATE_BYTES or waiting.digest in self._by_digest:
+            return
+        while not self._has_room(key, len(waiting.frame)):
+            if key not in self._earlier:
+                return
+            self.drop_until(key, self._earlier[key][0].request.timestamp)
+        self._earlier.setdefault(key, []).append(waiting)
+        self._by_digest[waiting.digest] = waiting
+        self._bytes[key[0]] = self._bytes.get(key[0], 0) + len(waiting.frame)
 
-    def executed(self, key: SessionKey, timestamp: int) -> None:
-        """The session has executed this timestamp."""
-        earlier = self._earlier.get(key)
-        if earlier is not None and earlier.request.timestamp <= timestamp:
-            self._drop(key)
+    def drop_until(self, key: SessionKey, timestamp: int) -> None:
+        """The session's earlier requests up to this timestamp are of no use."""
+        if key not in self._earlier:
+            return
+        for earlier in self._earlier[key]:
+            if earlier.request.timestamp <= timestamp:
+                self.remove(earlier)
+                self._bytes[key[0]] -= len(earlier.frame)
+        self._earlier[key] = [earlier for earlier in self._earlier[key] if earlier.request.timestamp > timestamp]
+        if not self._earlier[key]:
+            del self._earlier[key]
+        if not self._bytes[key[0]]:
+            del self._bytes[key[0]]
 
-    def _drop(self, key: SessionKey) -> None:
-        earlier = self._earlier.pop(key, None)
-        if earlier is not None:
-            self._by_digest.pop(earlier.digest, None)
-            self._bytes[key[0]] -= len(earlier.frame)
-            if not self._bytes[key[0]]:
-                del self._bytes[key[0]]
+    def _has_room(self, key: SessionKey, size: int) -> bool:
+        return (
+            len(self._by_digest) < self._limit
+            and len(self._earlier.get(key, ())) < EARLIER_MAX
+            and self._bytes.get(key[0], 0) + size <= self._bytes_per_client
+        )
 
 
 class WaitingRequests:
@@ -96,7 +113,7 @@ class WaitingRequests:
         """The bytes of all requests that wait."""
         self._entries: dict[SessionKey, Waiting] = {}
         self._ready: dict[bytes, dict[SessionKey, Waiting]] = {}
-        self.large = LargeRequests(bytes_per_client)
+        self.large = LargeRequests(limit, bytes_per_client)
         self._kept_back: dict[SessionKey, int] = {}
         """By session since when its request waits to be passed on to the primary, or to be passed on once more
         (SEP-4)."""
@@ -118,12 +135,14 @@ class WaitingRequests:
         key = (request.client, request.session)
         present = self._entries.get(key)
         if present is not None and present.request.timestamp >= request.timestamp:
+            if present.request.timestamp > request.timestamp and not is_ordered:  # a PRE-PREPARE has overtaken it
+                self.large.keep(key, waiting)
             return False
         if len(waiting.frame) > self._bytes_per_client or (present is None and not self._has_place(request.client)):
             return False
         self._places.take(*key, request.timestamp)
         if present is not None:
-            self.large.remove(key, self._drop(key))
+            self.large.remove(self._drop(key))
             self.large.keep(key, present)
         self._entries[key] = waiting
         self._bytes[request.client] = self._bytes.get(request.client, 0) + len(waiting.frame)
@@ -204,7 +223,7 @@ class WaitingRequests:
             self._remove(key)
         else:
             self._places.got_on(*key, request.timestamp)
-        self.large.executed(key, request.timestamp)
+        self.large.drop_until(key, request.timestamp)
 
     @property
     def kept_back_since(self) -> int | None:
@@ -237,7 +256,9 @@ class WaitingRequests:
 
     def _remove(self, key: SessionKey) -> None:
         self._places.leave(*key)
-        self.large.remove(key, self._drop(key))
+        dropped = self._drop(key)
+        self.large.remove(dropped)
+        self.large.drop_until(key, dropped.request.timestamp)
 
     def _drop(self, key: SessionKey) -> Waiting:
         dropped = self._entries.pop(key)
