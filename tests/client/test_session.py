@@ -543,6 +543,18 @@ class TestDigests:
             bench.settle()
         assert steps in first_copy
 
+    def test_link_8_a_large_request_that_has_just_left_gets_time_for_its_answer(self) -> None:
+        bench = Bench(request_bytes_max=1 << 20)
+        bench.session._pacing = Pacing(configuration_of(4))
+        bench.open(bytes(100_000))
+        count, copies = len(bench.sent), []
+        for progress in (70_000, 80_000, 0, 0):
+            bench.session._pacing.progress = lambda progress=progress: [0, 0, 0, progress]
+            bench.now = bench.session.next_deadline()
+            bench.settle()
+            copies.append(len(bench.sent) - count)
+        assert copies == [0, 0, 0, 1]
+
     def test_sep_4_one_backup_passes_a_very_large_request_on_to_a_primary_without_a_link(self) -> None:
         bench = Bench(request_bytes_max=1 << 20)
         bench.open(bytes(100_000))

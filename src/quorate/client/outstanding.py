@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import Enum, auto
 
+from quorate.client.pacing import FixedPacing
 from quorate.client.votes import Votes
 from quorate.core.quorum import Quorums, designated_of
 from quorate.messages.protocol import Request
@@ -69,6 +70,17 @@ class Outstanding:
         if self.whole_due is None:
             self.whole_due = 2 * now - self.began
         return True
+
+    def is_on_its_way(self, pacing: FixedPacing, now: int, sender: int | None = None) -> bool:
+        """LINK-8: whether the request or its results have moved since the last look, on the link to *sender* or on any.
+        To ask again would only add more copies. A frame that has just ended counts too, as its answer needs time."""
+        patience = pacing.results_time(now, of_any_size=self.sent_to_all is not None)
+        is_over = self.has_lost_primary or now >= (self.sent_to_all or self.began) + patience
+        if is_over or not self.progress:
+            return False
+        before, self.progress = self.progress, pacing.progress()
+        links = enumerate(zip(self.progress, before, strict=False))
+        return any(done != was for one, (done, was) in links if sender in (None, one))
 
     def next_deadline(self) -> int:
         """When to look again."""

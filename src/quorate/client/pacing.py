@@ -33,7 +33,7 @@ turn, which would be news all the time."""
 FAR: Final = 30_000
 """If even the quickest of the last answers took so many microseconds, a client saves round trips rather than work."""
 MAKING_SHARE: Final = 16
-"""Replicas need time to make large results, before any byte comes. They get this part of the time for the bytes."""
+"""Replicas need time to make large results before any byte comes: the time for those bytes, divided by this."""
 _MICROSECONDS_A_BYTE: Final = 1
 """The most time that results are given. That is 8 Mbit/s, so two sessions can share a link of 20 Mbit/s."""
 _MILLISECOND: Final = 1000

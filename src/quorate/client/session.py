@@ -408,7 +408,8 @@ class Session:
         may_come = designated not in self._unreliable and not outstanding.votes.has_heard(designated)
         if may_come and outstanding.whole_due is not None and now < outstanding.whole_due:
             return
-        if may_come and self._is_on_its_way(outstanding, now, designated if outstanding.sent_to_all is None else None):
+        sender = designated if outstanding.sent_to_all is None else None
+        if may_come and outstanding.is_on_its_way(self._pacing, now, sender):
             outstanding.whole_due = outstanding.deadline = now + self._pacing.interval()
             return
         self._unreliable.add(designated)
@@ -425,21 +426,10 @@ class Session:
         outstanding.deadline = now + outstanding.interval
         self._effects.append(SendRequest(receivers, outstanding.frame))
 
-    def _is_on_its_way(self, outstanding: Outstanding, now: int, sender: int | None = None) -> bool:
-        """LINK-8: whether the request or its results may be on the link to *sender*, or on any. To ask again would only
-        add more copies. Once all replicas have the request, a liar gains nothing by that."""
-        patience = self._pacing.results_time(now, of_any_size=outstanding.sent_to_all is not None)
-        is_over = outstanding.has_lost_primary or now >= (outstanding.sent_to_all or outstanding.began) + patience
-        if is_over or not outstanding.progress:
-            return False
-        before, outstanding.progress = outstanding.progress, self._pacing.progress()
-        links = enumerate(zip(outstanding.progress, before, strict=False))
-        return any(done not in (0, was) for one, (done, was) in links if sender in (None, one))
-
     def _retransmit_when_due(self, outstanding: Outstanding, now: int) -> None:
         """Send the request to all replicas, with growing pauses (OSDI'99 4.1). It is signed, and so are the next
         ones: perhaps some replicas believe nothing else of this client (REQ-3)."""
-        if now >= outstanding.deadline and self._is_on_its_way(outstanding, now):
+        if now >= outstanding.deadline and outstanding.is_on_its_way(self._pacing, now):
             outstanding.deadline = now + self._pacing.interval()
         if now >= outstanding.deadline:
             if not outstanding.is_signed:
