@@ -122,6 +122,9 @@ class Turns:
 
 # What a replica keeps on disk.
 
+def crc32(data: bytes, /) -> int:
+    """`zlib.crc32`, with the processor's instructions for it."""
+
 class VotesWriter:
     """Writes the records of `messages.records`, each given in msgpack."""
 

@@ -42,6 +42,7 @@ fn quorate_native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(codec::seal, module)?)?;
     module.add_function(wrap_pyfunction!(codec::seal_for_one, module)?)?;
     module.add_function(wrap_pyfunction!(codec::is_authentic, module)?)?;
+    module.add_function(wrap_pyfunction!(journal::crc32, module)?)?;
     module.add_class::<journal::VotesWriter>()?;
     module.add_class::<replica::NormalCase>()?;
     module.add_class::<replica::Turns>()?;

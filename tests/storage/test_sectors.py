@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import zlib
 from pathlib import Path
 
 from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.storage.log_file import VOTES, Owner, read_log_file
-from quorate.storage.sectors import SECTOR, decode_sectors, encode_group
+from quorate.storage.sectors import SECTOR, crc32, decode_sectors, encode_group
 
 FILE = 7
 END = bytes(SECTOR)
+
+
+@given(st.binary(), st.integers(1, 100))
+def test_the_checksum_is_zlibs_with_and_without_the_native_extension(piece: bytes, times: int) -> None:
+    assert crc32(piece * times) == zlib.crc32(piece * times)
 
 
 @given(st.lists(st.binary(max_size=2000), max_size=6))

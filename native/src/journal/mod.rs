@@ -12,6 +12,6 @@ mod votes;
 mod writer;
 
 pub use kept::Kept;
-pub use python::VotesWriter;
+pub use python::{crc32, VotesWriter};
 pub use record::Record;
 pub use writer::Journal;

@@ -1,5 +1,6 @@
 //! The journal as Python sees it.
 
+use std::borrow::Cow;
 use std::os::fd::RawFd;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
@@ -13,6 +14,12 @@ use pyo3::types::PyBytes;
 use super::record::Record;
 use super::votes::{Extent, Manner, Place};
 use super::writer::Journal;
+
+/// `zlib.crc32`, with the processor's instructions for it.
+#[pyfunction]
+pub fn crc32(data: Cow<'_, [u8]>) -> u32 {
+    crc32fast::hash(&data)
+}
 
 #[pyclass(frozen)]
 pub struct VotesWriter {

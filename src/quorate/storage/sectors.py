@@ -20,8 +20,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from struct import Struct
-from typing import Final, NamedTuple
-from zlib import crc32
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from quorate import native
+
+if TYPE_CHECKING or native.is_used:
+    from quorate_native import crc32
+else:
+    from zlib import crc32
 
 SECTOR: Final = 512
 _HEADER: Final = Struct(">IIQQII")
@@ -57,12 +63,12 @@ def encode_group(file: int, group: int, known: int, data: bytes, size: int = SEC
     body = len(data).to_bytes(_LENGTH_BYTES, "big") + data
     room = size - _HEADER.size
     last = (len(body) - 1) // room
-    sectors = []
+    parts: list[bytes] = []
     for index in range(last + 1):
-        piece = body[index * room : (index + 1) * room].ljust(room, b"\0")
-        sector = _HEADER.pack(0, file, group, known, index, last - index) + piece
-        sectors.append(crc32(sector[_CHECKSUM_BYTES:]).to_bytes(_CHECKSUM_BYTES, "big") + sector[_CHECKSUM_BYTES:])
-    return b"".join(sectors)
+        header = _HEADER.pack(0, file, group, known, index, last - index)
+        covered = header[_CHECKSUM_BYTES:] + body[index * room : (index + 1) * room].ljust(room, b"\0")
+        parts += (crc32(covered).to_bytes(_CHECKSUM_BYTES, "big"), covered)
+    return b"".join(parts)
 
 
 def group_size(size: int) -> int:

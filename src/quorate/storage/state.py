@@ -9,7 +9,7 @@ checkpoint costs what changed, and the files grow with the state only. All calls
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path as FilePath
 from typing import Final, NamedTuple
 
@@ -29,13 +29,14 @@ COPY_BYTES: Final = 1 << 20
 REPAIR_BYTES: Final = 8 << 20
 """If a segment is damaged, so much is written once more with a checkpoint."""
 _GROUP_BYTES: Final = 256 << 10
+_NOWHERE: Final = (0, 0)
 _NEW_FILE: Final = "state.new"
 _NAME: Final = re.compile(r"state-([0-9]+)\.log")
 
 Leaves = dict[Path, bytes]
 
 
-class Leaf(Struct, frozen=True, array_like=True, tag=1):
+class Leaf(Struct, frozen=True, array_like=True, tag=1, gc=False):
     """The contents of a leaf from the next version on. Empty: it is gone."""
 
     path: Path
@@ -89,15 +90,13 @@ class StateLog:
         self._version = 0
         self._used: dict[int, int] = {}
         """By segment its bytes."""
-        self._home: dict[Path, int] = {}
-        """By leaf the segment with its present contents."""
-        self._live: dict[int, dict[Path, int]] = {}
-        """By segment the leaves that count in it, with their sizes."""
+        self._places: dict[Path, tuple[int, int]] = {}
+        """By leaf the segment with its present contents, and their size. Those of the oldest segment come first."""
         self._live_bytes = 0
         self._patrol = Patrol(STATE)
         self._damaged: set[int] = set()
         """The damaged segments. Whatever counts in them, and in older ones, has to be written once more."""
-        self._freed: list[tuple[int, int]] = []
+        self._freed: dict[int, int] = {}
         """By segment without leaves that count, the version from which on it is not needed."""
 
     def load(self, sequence_number: int) -> Loaded:
@@ -118,8 +117,8 @@ class StateLog:
         ]
         if sequence_number and sequence_number not in history.versions:
             damages.append(f"{self._folder}: holds no state for sequence number {sequence_number}")
-        for path, contents in leaves.items():
-            self._settle_in(path, homes[path], len(contents))
+        self._places = {path: (homes[path], len(leaves[path])) for path in sorted(leaves, key=homes.__getitem__)}
+        self._live_bytes = sum(map(len, leaves.values()))
         self._version = sequence_number
         return Loaded(leaves, damages[0] if damages else None)
 
@@ -134,8 +133,8 @@ class StateLog:
             assert self._file is not None
             for group in _groups(leaves):
                 self._file.append(_encode(group))
-            self._settle_all_in(leaves)
-            oldest = min((number for number, sizes in self._live.items() if sizes), default=self._newest)
+            self._settle_in(leaves)
+            oldest, _ = next(iter(self._places.values()), (self._newest, 0))
             self._file.append(_encode([Version(sequence_number, oldest)]))
             self._file.sync()
         except OSError:
@@ -143,20 +142,17 @@ class StateLog:
             raise
         self._used[self._newest] = self._file.used
         self._version = sequence_number
-        dead = [number for number in self._used if number != self._newest and not self._live.get(number)]
-        self._freed += [(sequence_number, number) for number in dead if all(number != one for _, one in self._freed)]
-        return self._to_be_copied(sum(map(len, leaves.values())))
+        self._freed = {number: self._freed.get(number, sequence_number) for number in self._used if number < oldest}
+        return self._to_be_copied(oldest, sum(map(len, leaves.values())))
 
     def stabilise(self, sequence_number: int) -> None:
         """Nobody will go back behind this version. Remove the oldest segments that it does not need."""
-        needless = {number for version, number in self._freed if version <= sequence_number}
         for number in sorted(self._used):
-            if number not in needless:
+            if number not in self._freed or self._freed[number] > sequence_number:
                 return
             self._path(number).unlink(missing_ok=True)
-            del self._used[number]
+            del self._used[number], self._freed[number]
             self._damaged.discard(number)
-            self._freed = [(version, other) for version, other in self._freed if other != number]
 
     def look(self, size: int) -> Damage | None:
         """Check the next piece of the segments. If one is damaged, `write` asks for its leaves until all of them
@@ -194,40 +190,32 @@ class StateLog:
         self._newest = number
         self._used[number] = self._file.used
 
-    def _settle_in(self, path: Path, number: int, size: int) -> None:
-        self._home[path] = number
-        self._live.setdefault(number, {})[path] = size
-        self._live_bytes += size
-
-    def _settle_all_in(self, leaves: Mapping[Path, bytes]) -> None:
-        """The present contents of these leaves stand in the newest segment. Under load most of them already did before,
-        and many have the same size. That case is quick, as Python computes the hash of a path at each look."""
-        sizes = self._live.setdefault(self._newest, {})
+    def _settle_in(self, leaves: Mapping[Path, bytes]) -> None:
+        """The present contents of these leaves stand in the newest segment."""
+        places, newest, grown = self._places, self._newest, 0
         for path, contents in leaves.items():
-            size, before = len(contents), sizes.get(path)
-            if before is None or not size:
-                self._move(path, size)
-            elif before != size:
-                self._live_bytes += size - before
-                sizes[path] = size
+            size = len(contents)
+            grown += size - places.pop(path, _NOWHERE)[1]
+            if size:
+                places[path] = (newest, size)
+        self._live_bytes += grown
 
-    def _move(self, path: Path, size: int) -> None:
-        number = self._home.pop(path, None)
-        if number is not None:
-            self._live_bytes -= self._live[number].pop(path)
-        if size:
-            self._settle_in(path, self._newest, size)
+    def _to_be_copied(self, oldest: int, written: int) -> list[Path]:
+        if lost := self._first(max(self._damaged, default=0), max(REPAIR_BYTES, written)):
+            return lost
+        if oldest == self._newest or sum(self._used.values()) <= 2 * self._live_bytes + self._garbage_bytes:
+            return []
+        return self._first(oldest, max(COPY_BYTES, written))
 
-    def _to_be_copied(self, written: int) -> list[Path]:
-        doubtful = [number for number in sorted(self._used) if number <= max(self._damaged, default=0)]
-        if lost := [(path, size) for number in doubtful for path, size in self._live.get(number, {}).items()]:
-            return _first(lost, max(REPAIR_BYTES, written))
-        if sum(self._used.values()) <= 2 * self._live_bytes + self._garbage_bytes:
-            return []
-        oldest = next((number for number in sorted(self._used) if self._live.get(number)), self._newest)
-        if oldest == self._newest:
-            return []
-        return _first(self._live[oldest].items(), max(COPY_BYTES, written))
+    def _first(self, last_segment: int, room: int) -> list[Path]:
+        """The oldest leaves up to a segment: as many as there is room for, and one more."""
+        chosen: list[Path] = []
+        for path, (segment, size) in self._places.items():
+            if segment > last_segment or room < 0:
+                break
+            chosen.append(path)
+            room -= size
+        return chosen
 
 
 class _History:
@@ -284,17 +272,6 @@ class _History:
                 else:
                     leaves.pop(path, None)
         return leaves, homes, first
-
-
-def _first(leaves: Iterable[tuple[Path, int]], room: int) -> list[Path]:
-    """The first of some leaves, as many as there is room for, and one more."""
-    chosen: list[Path] = []
-    for path, size in leaves:
-        chosen.append(path)
-        room -= size
-        if room < 0:
-            break
-    return chosen
 
 
 def _groups(leaves: Mapping[Path, bytes]) -> Iterator[list[Leaf]]:
