@@ -17,6 +17,8 @@ pub const REPLY: u64 = 5;
 pub const READ: u64 = 20;
 pub const READ_REPLY: u64 = 21;
 
+/// `authenticator._SIGNED`.
+pub const SIGNED: u8 = 1;
 /// `authenticator.SIGNED_DIGEST`.
 pub const SIGNED_DIGEST: u8 = 2;
 /// `authenticator.MACS_OF_DIGEST`.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 from quorate.auth.authenticator import SIGNED_BYTES, ClientAuthenticator
 from quorate.auth.keys import KeyPair
@@ -398,6 +399,18 @@ class TestSending:
             bench.certificate(Outcome.EXECUTED, b"")
         bench.begin(b"d")
         assert not is_signed()
+
+    def test_without_macs_a_repetition_keeps_no_request_from_being_lent(self) -> None:
+        bench = Bench()
+        configuration = replace(configuration_of(4), settings=Settings(read_only_path=False))
+        bench.session = Session(ClientAuthenticator(KeyPair(bytes([5]) * 32), configuration), configuration, WALL)
+        bench.open(b"a")
+        count = len(bench.sent)
+        bench.now += FIRST_INTERVAL
+        bench.settle()
+        assert len(bench.sent) == count + 1
+        bench.certificate(Outcome.EXECUTED, b"")
+        assert bench.session.lend(bench.now) is not None
 
     def test_the_next_request_starts_with_the_first_interval(self, bench: Bench) -> None:
         bench.begin(b"a")

@@ -98,7 +98,7 @@ def test_req_6_no_form_passes_for_another_nor_for_another_request(rules, policy,
         payload, true = decode_envelope(frame).payload, decode_envelope(frame).authentication
         assert is_authentic(group.authenticators[1], frame)
         is_native = group.replicas[1].take(frame, None, client, group.now, group.wall)
-        assert is_native or rules is Replica or (policy, by_digest, is_signed) == ("mac", False, True)
+        assert is_native or rules is Replica
         proof = true[: len(true) // 16 * 16]
         # An unmarked vector of MACs may have anything behind it.
         marks = [b"\x02", b"\x03"] if policy == "mac" and true == proof else [b"", b"\x01", b"\x02", b"\x03"]

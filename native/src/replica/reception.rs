@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ed25519_dalek::SIGNATURE_LENGTH;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
@@ -11,7 +12,7 @@ use super::state::{count, Parked, Phase};
 use super::{Replica, Stop, Turn};
 use crate::python::get;
 use crate::wire::{in_place_of_request, is_authentic, Digest, Envelope, Read, Request, Vote};
-use crate::wire::{MAC_BYTES, PREPARE, PRE_PREPARE, SIGNED_DIGEST};
+use crate::wire::{MAC_BYTES, PREPARE, PRE_PREPARE, SIGNED, SIGNED_DIGEST};
 
 /// Smaller batches than this part of the largest are not counted (PP-6, `admission.SMALL_PART`).
 pub const SMALL_PART: usize = 16;
@@ -147,7 +148,12 @@ impl Replica {
             (Some((SIGNED_DIGEST, signature)), _) => Ok(self.signatures.is_certain(client, digest, None, signature)),
             (Some((_, macs)), true) => self.has_clients_mac(py, client, &in_place_of_request(digest), macs),
             (Some(_), false) => Ok(false),
-            (None, true) => self.has_clients_mac(py, client, envelope.payload, envelope.authentication),
+            (None, true) => match envelope.authentication.split_last() {
+                Some((&SIGNED, signature)) if signature.len() == SIGNATURE_LENGTH => {
+                    Ok(self.signatures.is_certain(client, digest, Some(envelope.payload), signature))
+                }
+                _ => self.has_clients_mac(py, client, envelope.payload, envelope.authentication),
+            },
             (None, false) => {
                 Ok(self.signatures.is_certain(client, digest, Some(envelope.payload), envelope.authentication))
             }

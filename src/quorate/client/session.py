@@ -435,7 +435,8 @@ class Session:
             if not outstanding.is_signed:
                 outstanding.frame = self._authenticator.seal(outstanding.request, True)
                 outstanding.is_signed = True
-            self._to_sign = SIGNED_AFTERWARDS
+            if self._configuration.settings.request_authentication == "mac":
+                self._to_sign = SIGNED_AFTERWARDS
             self._send_again(outstanding, now)
             outstanding.interval = max(outstanding.interval, min(2 * outstanding.interval, self._longest_interval))
 
