@@ -515,8 +515,32 @@ def test_the_holder_of_a_lock_does_not_queue_behind_all_who_want_it(run, opcode)
     run(scenario())
 
 
-def test_those_who_wait_for_a_lock_leave_room_for_its_holder(run, monkeypatch):
-    monkeypatch.setattr(server, "JOBS_MAX", 2)
+@pytest.mark.parametrize("final", ["write-back", "unlock", "waiting unlock", "close", "release"])
+def test_a_full_server_refuses_nothing_that_nobody_would_repeat(run, monkeypatch, final):
+    async def scenario():
+        client, volume = await opened_volume()
+        kernel, opcodes = Kernel(client, volume), wire.Opcode
+        assert await kernel.flock(1, op.LockKind.EXCLUSIVE) == 0
+        monkeypatch.setattr(server, "JOBS_MAX", 0)
+        assert await kernel.ask(2, opcodes.LOOKUP, wire.ROOT_NODE, b"name\0") == errno.ENOMEM
+        stores = struct.pack("=QQ4xI16x", kernel.handle, 0, 1) + b"stores"
+        ask = {
+            "write-back": lambda: kernel.ask(1, opcodes.WRITE, kernel.inode, stores),
+            "unlock": lambda: kernel.flock(1, op.LockKind.UNLOCK, opcodes.SETLK),
+            "waiting unlock": lambda: kernel.flock(1, op.LockKind.UNLOCK),
+            "close": lambda: kernel.ask(1, opcodes.FLUSH, kernel.inode, struct.pack("=Q16x", kernel.handle)),
+            "release": lambda: kernel.ask(1, opcodes.RELEASE, kernel.inode, struct.pack("=Q16x", kernel.handle)),
+        }
+        assert await ask[final]() == 0
+        await kernel.server.finish()
+        await volume.open_files.flush_all()
+        assert client.machine.run(op.Read(kernel.inode)).data == (b"stores" if final == "write-back" else b"")
+        assert bool(volume.lease.lockers(kernel.inode)) == (final in ("write-back", "close"))
+
+    run(scenario())
+
+
+def test_those_who_wait_for_a_lock_are_bounded(run, monkeypatch):
     monkeypatch.setattr(locks, "WAITERS_MAX", 3)
 
     async def scenario():

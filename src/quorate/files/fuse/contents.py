@@ -135,10 +135,15 @@ async def read(job: Job) -> bytes:
     return data
 
 
+def is_write_back(request: wire.Request) -> bool:
+    """Whether the kernel writes the pages of a mapping. If that is refused they are lost, and no program is waiting."""
+    return request.opcode == wire.Opcode.WRITE and bool(_WRITE.unpack_from(request.body)[2] & _FROM_MAPPED_MEMORY)
+
+
 async def write(job: Job) -> bytes:
     number, offset, origin, flags = _WRITE.unpack_from(job.request.body)
     handle, data = job.open_files[number], job.request.body[_WRITE.size :]
-    if origin & _FROM_MAPPED_MEMORY:  # nobody would hear of a refusal
+    if is_write_back(job.request):
         pieces = handle.file.padding.strip(offset, data)
         if not await _has_room(job, handle, len(data)):
             await job.open_files.flush_all()

@@ -16,17 +16,23 @@ from quorate.files.client import refusal
 from quorate.files.fuse.job import Job
 from quorate.files.fuse.lease import Locker
 from quorate.files.fuse.open_files import OpenFile
+from quorate.files.fuse.wire import Opcode, Request
 from quorate.files.protocol.limits import FILE_BYTES_MAX
 from quorate.files.protocol.operations import GetLock, LockKind, LockRange
 
 WAITERS_MAX: Final = 4096
-"""So many programs may wait for locks. They do not count as jobs, or no room would be left for those who hold them."""
+"""So many programs may wait for locks. That leaves the server room for the requests of those who hold them."""
 _LOCK_IN: Final = Struct("=QQQQIII")
 _LOCK_OUT: Final = Struct("=QQII")
 _IS_FLOCK: Final = 1
 _FIRST_PAUSE_SECONDS: Final = 0.005
 _LONGEST_PAUSE_SECONDS: Final = 0.2
 _CLOSING_PAUSES_SECONDS: Final = (0.0, 0.02, 0.08)
+
+
+def is_unlock(request: Request) -> bool:
+    """Whether a program gives a lock up."""
+    return request.opcode in (Opcode.SETLK, Opcode.SETLKW) and _LOCK_IN.unpack_from(request.body)[4] == LockKind.UNLOCK
 
 
 async def get_lock(job: Job) -> bytes:
@@ -71,7 +77,7 @@ async def _set_at_once(job: Job) -> bytes:
 
 
 async def wait_for_lock(job: Job) -> bytes:
-    if _decode(job)[1].kind is LockKind.UNLOCK:
+    if is_unlock(job.request):
         return await _set_at_once(job)
     if job.open_files.waiters >= WAITERS_MAX:
         raise refusal(errno.ENOLCK)

@@ -56,10 +56,11 @@ HANDLERS: Final[dict[int, Callable[[Job], Awaitable[bytes]]]] = {
     Opcode.SETLKW: locks.wait_for_lock,
 }
 
-JOBS_MAX: Final = 1024
-"""Further requests get ENOMEM. Leaving them unread would also leave the interrupts unread."""
+JOBS_MAX: Final = 65_536
+"""Further requests get ENOMEM. Leaving them unread would also leave the interrupts unread. Each has a thread that
+waits, or had one that was killed."""
 _CLOSING: Final = (Opcode.FLUSH, Opcode.RELEASE, Opcode.RELEASEDIR)
-"""The kernel never repeats these, so they have room of their own."""
+"""Nobody repeats these, nor an unlock. So they have room of their own."""
 _CLOSING_JOBS_MAX: Final = 65_536
 _ANSWERED_AT_ONCE: Final = (Opcode.RELEASE,)
 """No program waits for these. While 64 are unanswered the kernel holds the next back, and with it the end of a lock."""
@@ -127,14 +128,16 @@ class Server:
                 self._reply(request, wire.welcome(request))
             case opcode if opcode not in HANDLERS:
                 self._reply(request, errno.ENOSYS)
-            case opcode if not self._has_room(opcode) and not self._kernel.is_notifier(request.pid):
+            case _ if not self._has_room(request):
                 self._reply(request, errno.ENOMEM)
             case _:
                 self._start(Job(request, self._volume, self._send, self._kernel))
 
-    def _has_room(self, opcode: int) -> bool:
-        jobs = len(self._jobs) - self._volume.open_files.waiters
-        return jobs < JOBS_MAX + (_CLOSING_JOBS_MAX if opcode in _CLOSING else 0)
+    def _has_room(self, request: wire.Request) -> bool:
+        if contents.is_write_back(request) or self._kernel.is_notifier(request.pid):  # only a few are ever under way
+            return True
+        is_final = request.opcode in _CLOSING or locks.is_unlock(request)
+        return len(self._jobs) < JOBS_MAX + (_CLOSING_JOBS_MAX if is_final else 0)
 
     def _start(self, job: Job) -> None:
         if job.request.opcode not in _CLOSING and job.request.pid in self._let_go:
