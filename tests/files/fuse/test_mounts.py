@@ -310,6 +310,11 @@ def assert_lines(path, marks, total):
         assert [int(line[1:]) for line in lines if line.startswith(mark)] == list(range(total))
 
 
+def test_an_open_fifo_outlives_its_name(a):
+    script = "mkfifo fifo; exec 3<>fifo; rm fifo; echo word | cat >&3; head -n 1 <&3; stat -L -c '%F %h' /dev/fd/3"
+    assert subprocess.check_output(["sh", "-ec", script], cwd=a, timeout=SECONDS) == b"word\nfifo 0\n"
+
+
 def test_appends_of_two_mounts_lose_nothing(a, b):
     with ThreadPoolExecutor() as pool:
         list(pool.map(append_lines, (a / "log", b / "log"), (b"a", b"b"), [range(10)] * 2))

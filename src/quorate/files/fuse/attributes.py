@@ -42,7 +42,12 @@ async def get_attributes(job: Job) -> bytes:
         root, is_current = await job.wait_for(lambda: job.root.attributes(job.request.uid))
         return wire.attributes(root, cache_seconds=wire.CACHE_SECONDS if is_current else 0)
     await job.open_files.flush(job.inode)
-    file = await job.ask(op.GetAttributes(job.inode))
+    try:
+        file = await job.ask(op.GetAttributes(job.inode))
+    except OSError as error:
+        if error.errno == errno.ESTALE and (removed := job.open_files.special.removed(job.inode)):
+            return wire.attributes(removed)
+        raise
     opened = job.open_files.with_stale_cache(file)
     if opened is None:
         return wire.attributes(file)
@@ -60,6 +65,7 @@ async def set_attributes(job: Job) -> bytes:
     async with job.open_files.turn(job.inode):
         file = (await job.change(wanted)).after
         job.root.note(file)
+        job.open_files.special.note(file)
         if wanted.uid is not None:
             job.open_files.note_owner(file)
             job.room.forget()

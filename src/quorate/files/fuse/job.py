@@ -20,7 +20,6 @@ from quorate.files.fuse.room import Room
 from quorate.files.fuse.root import Root
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.operations import GetAttributes, GetLock, Operation, Query, Read
-from quorate.files.protocol.results import Attributes
 
 _T = TypeVar("_T")
 

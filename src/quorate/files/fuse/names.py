@@ -36,7 +36,7 @@ async def lookup(job: Job) -> bytes:
         file = await job.ask(op.GetAttributes(file.inode))
     # A lock may be lost, and then its holder must not read up to this size.
     is_doubtful = job.open_files.with_stale_cache(file) or job.lease.lockers(file.inode)
-    return wire.entry(file, cache_seconds=0 if is_doubtful else wire.CACHE_SECONDS)
+    return wire.entry(job.open_files.special.note(file), cache_seconds=0 if is_doubtful else wire.CACHE_SECONDS)
 
 
 async def _find(job: Job, name: bytes) -> Attributes:
@@ -106,7 +106,7 @@ async def make_node(job: Job) -> bytes:
         made = await job.change(
             op.MakeSpecial(job.inode, name, S_IFMT(mode), S_IMODE(mode), wire.decode_device(device))
         )
-    return wire.entry(made.file)
+    return wire.entry(job.open_files.special.note(made.file))
 
 
 async def link(job: Job) -> bytes:

@@ -18,6 +18,7 @@ from quorate.files.fuse.moves import Moves
 from quorate.files.fuse.padding import Padding
 from quorate.files.fuse.reading import Cache, Extents
 from quorate.files.fuse.second_tries import SecondTries
+from quorate.files.fuse.special_files import SpecialFiles
 from quorate.files.protocol.operations import Opened, Write
 from quorate.files.protocol.results import Attributes
 
@@ -99,6 +100,7 @@ class OpenFiles:
         """By the handle of a directory: its last cookie when the listing began."""
         self.second_tries: Final = SecondTries()
         self.moves: Final = Moves()
+        self.special: Final = SpecialFiles()
         self._removing: set[asyncio.Task[None]] = set()
         self.waiters = 0
         """How many requests wait for a lock."""
