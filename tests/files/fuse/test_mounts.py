@@ -661,6 +661,19 @@ def test_a_mount_can_end_while_the_kernel_drops_pages_for_a_lock(rig, a, ending,
     assert (rig.mount("a") / ending).exists()
 
 
+def test_a_mount_that_is_asked_to_end_saves_what_mappings_hold(rig, a, b):
+    script = (
+        "import mmap, os, sys; file = os.open(sys.argv[1], os.O_RDWR); memory = mmap.mmap(file, 0)\n"
+        "memory[:] = b'new'; os.mkdir(sys.argv[1] + '-stored'); input()"
+    )
+    (a / "ending").write_bytes(b"old")
+    with program(sys.executable, "-ISc", script, a / "ending"):
+        eventually((b / "ending-stored").exists, "a store", SECONDS)
+        rig.mounts[a].terminate()
+        assert rig.mounts[a].wait(SECONDS) == 0
+    assert (b / "ending").read_bytes() == b"new"
+
+
 def test_a_lock_shows_changes_after_the_mounts_children_were_killed(rig, a, b):
     (a / "orphaned").write_bytes(b"a")
     with (b / "orphaned").open("rb") as reader, mmap.mmap(reader.fileno(), 0, prot=mmap.PROT_READ) as memory:

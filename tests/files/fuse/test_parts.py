@@ -114,6 +114,28 @@ def test_only_who_may_unmount_gets_the_last_attributes_of_the_root(run, monkeypa
     run(scenario())
 
 
+def test_open_files_are_held_again_as_soon_as_the_end_of_the_lease_shows(run, monkeypatch):
+    async def scenario():
+        client, volume = await opened_volume()
+        inode, pauses, sleep = client.machine.create(b"open"), [], asyncio.sleep
+        await volume.lease.hold(inode)
+        await volume.cluster.run(op.EndLease(), lease=volume.lease.number)
+
+        async def pause_once(seconds):
+            pauses.extend([seconds] if seconds else [])
+            if len(pauses) > 1:
+                raise EOFError
+            await sleep(0)
+
+        with monkeypatch.context() as patch, pytest.raises(EOFError):  # noqa: PT012
+            patch.setattr(asyncio, "sleep", pause_once)
+            await volume.lease.keep()
+        client.machine.run(op.Unlink(op.ROOT, b"open"))
+        assert client.machine.run(op.GetAttributes(inode)).links == 0
+
+    run(scenario())
+
+
 def test_the_log_says_once_that_the_cluster_does_not_answer(run, monkeypatch, caplog):
     monkeypatch.setattr("quorate.files.fuse.cluster.SILENCE_SECONDS", 0)
 

@@ -67,6 +67,8 @@ class Lease:
             except OSError as error:
                 if error.errno == errno.ETIME:
                     self._note_end(number)
+                    with suppress(OSError):
+                        await self._current()  # until then, another mount can remove the files that are open here
 
     async def end(self) -> None:
         """Give up all files and locks."""

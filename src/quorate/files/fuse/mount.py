@@ -79,7 +79,7 @@ async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Optio
         try:
             server = Server(opened, volume, kernel)
             announce(options)
-            await server.serve()
+            await _serve_until_cancelled(server, volume.open_files, kernel)
         finally:
             kernel.close_device()
             device.unmount_if_dead(kernel.find_folder())
@@ -89,6 +89,25 @@ async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Optio
         finally:
             for chore in chores:
                 chore.cancel()
+
+
+async def _serve_until_cancelled(server: Server, open_files: OpenFiles, kernel: KernelCache) -> None:
+    """Then go on until the kernel has written back what programs have stored in mappings. Raises RequestFailed if it
+    has not in time."""
+    serving = asyncio.create_task(server.serve())
+    try:
+        await asyncio.shield(serving)
+    except asyncio.CancelledError:
+        # These are never cancelled: a notifier that waits in the kernel ends only with the device.
+        writing = asyncio.gather(*map(kernel.drop_pages, open_files.open_for_writing()), return_exceptions=True)
+        with suppress(asyncio.CancelledError):
+            await asyncio.wait([writing], timeout=FAREWELL_SECONDS)
+        if not writing.done() or any(writing.result()):
+            raise RequestFailed("unmounted, but the cluster has not confirmed all stores to mapped files") from None
+        raise
+    finally:
+        serving.cancel()
+        await asyncio.wait([serving])
 
 
 async def _flush_now_and_then(open_files: OpenFiles) -> None:

@@ -112,6 +112,10 @@ class OpenFiles:
     def __getitem__(self, number: int) -> Handle:
         return self._handles[number]
 
+    def open_for_writing(self) -> list[int]:
+        """The files that programs may change, also through a mapping."""
+        return [inode for inode, file in self._files.items() if file.has_writers]
+
     def need_room(self) -> None:
         """Refuse with ENFILE unless one more file may be opened."""
         if len(self._handles) >= HANDLES_MAX:
