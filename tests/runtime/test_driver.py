@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from quorate.core.effects import Broadcast, Persist, Send, SendReply, Trace
-from quorate.messages.protocol import Commit, Outcome, Prepare, Reply
+from quorate.messages.protocol import BackupAnswer, BackupPieces, Commit, Outcome, Prepare, Reply
 from quorate.messages.records import DecidedRecord, Record
 from quorate.runtime.driver import Driver
 from quorate.runtime.open_links import Roster
@@ -66,6 +66,17 @@ def test_nothing_leaves_when_it_cannot_be_kept(links: Any) -> None:
         driver.perform([Broadcast(PREPARE, b"1"), Persist(RECORDS[0])])
 
     assert link.sent == []
+
+
+def test_a_backup_goes_only_to_the_process_that_has_asked_for_one(links: Any) -> None:
+    backup, gateway = links.client(), links.client()
+    roster = roster_of(backup, gateway)
+    roster.backs_up(backup)
+    pieces = BackupPieces(b"c" * 32, 1, 128, (), BackupAnswer.GIVEN, 0)
+
+    Driver(None, roster, lambda trace: None).perform([SendReply(pieces, b"state")])
+
+    assert (backup.sent, gateway.sent) == ([b"state"], [])
 
 
 def test_each_effect_goes_where_it_says(links: Any) -> None:

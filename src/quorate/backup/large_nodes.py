@@ -19,8 +19,8 @@ from quorate.messages.tree import PARTS, PARTS_A_QUESTION, ROOT_ENTRY, Path, chi
 
 PARTS_MAX: Final = 4096
 """A gibibyte. A replica that claims more lies: no service can hold it in one value."""
-SECONDS_A_PART: Final = 0.5
-"""Who is slower is passed over: it may want to delay."""
+SECONDS_A_PART: Final = 2.0
+"""Who is slower than 1 Mbit/s is passed over: it may want to delay."""
 PAUSE_SECONDS: Final = 0.1
 """Before a busy replica is asked again."""
 

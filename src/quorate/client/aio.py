@@ -19,6 +19,7 @@ from quorate.client.awaits import Awaits
 from quorate.client.backups import BackupQuestions, Pieces
 from quorate.client.coalescer import Coalescer
 from quorate.client.inspection import Inspections
+from quorate.client.large_answers import LargeAnswers
 from quorate.client.openings import CHANCE_BITS, OPENING_TICKS, opening_timestamp
 from quorate.client.pacing import Pacing
 from quorate.client.queries import Queries
@@ -97,6 +98,8 @@ class AsyncClient:
         self._inspections = Inspections(self._authenticator, self._replicas)
         self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self._inspections.ask)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
+        faults = quorums_of(configuration.replica_count).faults
+        self.large_answers: Final = LargeAnswers(faults, self._replicas.received)
         self.access: Final = Administration(self._make_session, self._replicas.send)
         """The access table, for administrators. `quorate client` changes it through this."""
         self._mailbox = self._make_mailbox()
@@ -231,9 +234,9 @@ class AsyncClient:
         self, replica_id: int, nonce: int, sequence_number: int, paths: tuple[Path, ...], timeout: float
     ) -> Pieces:
         """Nodes of a checkpoint that a replica holds, for administrators. The caller has to check them
-        (`quorate.backup`). Raises RequestTimeout if the replica does not answer."""
+        (`quorate.backup`). Raises RequestTimeout if no answer is arriving (LINK-11)."""
         try:
-            async with asyncio.timeout(timeout):
+            async with self.large_answers.timeout(replica_id, timeout):
                 return await self._backups.ask(replica_id, nonce, sequence_number, paths)
         except TimeoutError:
             where = self._replicas.describe(replica_id)

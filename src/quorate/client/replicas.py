@@ -108,6 +108,11 @@ class Replicas:
         """`Link.progress`, by replica."""
         return [0 if dialer.link is None else dialer.link.progress for dialer in self._dialers]
 
+    def received(self, replica_id: int) -> int:
+        """How many bytes the present link to a replica has brought."""
+        link = self._dialers[replica_id].link
+        return 0 if link is None else link.bytes_received
+
     def send(self, replica_id: int, frame: bytes) -> bool:
         """Send a frame to one replica. Returns False if it was dropped."""
         return self._dialers[replica_id].send(frame, at_once=True)  # a client seldom sends more in one turn

@@ -12,7 +12,7 @@ LINK-9  An answer may be larger than expected, wait behind others, or share the 
 LINK-10 A replica that returns lacks the most just when its links are not measured. So batches wait for the first PONGs,
         for at most half a timeout.
 
-Clients measure their answers instead (LINK-6 and LINK-8, `client.pacing`).
+Clients measure their answers instead (LINK-6 and LINK-8, `client.pacing`; LINK-11, `client.large_answers`).
 
 PING and PONG travel as FETCH-BATCHES for a digest that no batch has. An older version reads that and says nothing, so
 its link stays unmeasured and has the fixed times alone.

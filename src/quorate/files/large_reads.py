@@ -6,7 +6,6 @@ time: the read is then made in the usual way, and that replica is not asked for 
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from itertools import count
@@ -27,7 +26,8 @@ _BLOCK: Final = Store.BLOCK_BYTES
 _PATIENCE: Final = 8
 _PATIENCE_SECONDS_MIN: Final = 0.1
 _PATIENCE_SECONDS_MAX: Final = 2.0
-"""A replica gets so many times as long for the bytes as the quorum took for their digests, within these bounds."""
+"""A replica gets so many times as long for the bytes as the quorum took for their digests, within these bounds. It
+gets more while they are arriving (LINK-11)."""
 _SHUNNED_SECONDS: Final = 2.0
 
 
@@ -79,7 +79,7 @@ class LargeReads:
         answers = [self._client.ask_one(source, encode_call(question)) for question in questions]
         blocks: list[bytes] = []
         try:
-            async with asyncio.timeout(seconds):
+            async with self._client.large_answers.timeout(source, seconds):
                 for part, answer in zip(parts, answers, strict=True):
                     if (checked := _checked(await answer, part)) is None:
                         return None

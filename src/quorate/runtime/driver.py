@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 
 from quorate.core.effects import Broadcast, CloseLinks, Effect, Persist, Send, SendReply, Trace
+from quorate.messages.protocol import BackupPieces
 from quorate.messages.records import Record
 from quorate.runtime.disk_writer import Keeper
 from quorate.runtime.open_links import Roster
@@ -71,7 +72,8 @@ class Outlet:
                 for link in self._roster.replicas():
                     self._send(link, effect.frame)
             elif isinstance(effect, SendReply):
-                for link in self._roster.audience(effect.message.client):
+                find = self._roster.backing_up if isinstance(effect.message, BackupPieces) else self._roster.audience
+                for link in find(effect.message.client):
                     self._send(link, effect.frame)
             else:
                 self._release_rare(effect)

@@ -9,7 +9,7 @@ from typing import Final, Protocol
 
 from quorate.core.effects import Effect
 from quorate.core.ports import Opened
-from quorate.messages.protocol import Inspect, Status
+from quorate.messages.protocol import FetchBackup, Inspect, Status
 from quorate.net.alarm import Alarm
 from quorate.net.links import FRAME_TOO_LARGE
 from quorate.net.switchboard import Switchboard
@@ -224,6 +224,8 @@ class Node:
                 continue
             if peer.replica_id is None:
                 self._roster.takes_part(link)
+            if peer.replica_id is None and isinstance(opened.message, FetchBackup):
+                self._roster.backs_up(link)
             if isinstance(opened.message, Status):
                 self._colleagues.hear(opened.message, now)
                 self._hearing.hear(opened.message, now)

@@ -17,6 +17,8 @@ class Roster:
         """The links of clients by which something came that a client wants from the cluster."""
         self._onlookers: set[Link] = set()
         """The links of clients that have only asked how this replica is."""
+        self._backing_up: set[Link] = set()
+        """The links of clients that have asked for a backup."""
         self._others: set[Link] = set()
         """The links that compiled code does not read and write."""
 
@@ -46,6 +48,7 @@ class Roster:
             return
         self._users.discard(link)
         self._onlookers.discard(link)
+        self._backing_up.discard(link)
         links = [other for other in self._clients.get(peer.public_key, ()) if other is not link]
         if links:
             self._clients[peer.public_key] = links
@@ -76,6 +79,14 @@ class Roster:
             self._users.add(link)
             self._onlookers.discard(link)
             link.note(takes_part=True)
+
+    def backs_up(self, link: Link) -> None:
+        """A client asked by this link for a part of a backup."""
+        self._backing_up.add(link)
+
+    def backing_up(self, public_key: bytes) -> Iterable[Link]:
+        """The links by which a client gets such parts. A gateway with the same key would get the whole state too."""
+        return [link for link in self.client(public_key) if link in self._backing_up]
 
     def audience(self, public_key: bytes) -> Iterable[Link]:
         """The links by which a client gets its replies: all but those that only look on. Example: `quorate up` watches
