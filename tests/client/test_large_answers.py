@@ -38,7 +38,7 @@ def waits(*rounds, silent=()):
         return round(loop.time() - began, 3)
 
     async def play():
-        answers = LargeAnswers(1, lambda replica: 0 if replica in silent else int(1000 * loop.time()))
+        answers = LargeAnswers(4, lambda replica: 0 if replica in silent else int(1000 * loop.time()))
         return [await asyncio.gather(*(ask(answers, *each) for each in enumerate(times))) for times in rounds][-1]
 
     with asyncio.Runner(loop_factory=JumpingLoop) as runner:

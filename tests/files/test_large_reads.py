@@ -44,7 +44,7 @@ class Client:
     def __init__(self, lie=lambda answer: answer):
         self.machine, self.lie, self.asked, self.whole_reads = Machine(), lie, [], 0
         self.connected, self.configuration = [0, 1, 2, 3], SimpleNamespace(settings=Settings())
-        self.large_answers = LargeAnswers(1, lambda replica: 0)
+        self.large_answers = LargeAnswers(4, lambda replica: 0)
 
     async def query(self, operation, timeout):
         self.whole_reads += isinstance(decode_call(operation).operation, op.Read)

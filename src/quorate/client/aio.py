@@ -9,7 +9,7 @@ import sys
 import time
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar, overload
 
 from quorate.auth.authenticator import ClientAuthenticator
@@ -98,8 +98,6 @@ class AsyncClient:
         self._inspections = Inspections(self._authenticator, self._replicas)
         self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self._inspections.ask)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
-        faults = quorums_of(configuration.replica_count).faults
-        self.large_answers: Final = LargeAnswers(faults, self._replicas.received)
         self.access: Final = Administration(self._make_session, self._replicas.send)
         """The access table, for administrators. `quorate client` changes it through this."""
         self._mailbox = self._make_mailbox()
@@ -261,6 +259,11 @@ class AsyncClient:
     def connected(self) -> list[int]:
         """The ids of the connected replicas."""
         return self._replicas.connected
+
+    @cached_property
+    def large_answers(self) -> LargeAnswers:
+        """The timeouts of large answers that are asked of one replica."""
+        return LargeAnswers(self.configuration.replica_count, self._replicas.received)
 
     @property
     def link_progress(self) -> list[int]:

@@ -12,6 +12,7 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from quorate.core.estimates import UNEVEN
+from quorate.core.quorum import quorums_of
 
 SECONDS_MAX: Final = 40.0
 """Four answers of 16 MiB take 27 seconds on one line of 20 Mbit/s."""
@@ -20,8 +21,8 @@ SECONDS_MAX: Final = 40.0
 class LargeAnswers:
     """*received* tells how many bytes the link to a replica has brought."""
 
-    def __init__(self, faults: int, received: Callable[[int], int]) -> None:
-        self._faults = faults
+    def __init__(self, replica_count: int, received: Callable[[int], int]) -> None:
+        self._faults = quorums_of(replica_count).faults
         self._received = received
         self._took: dict[int, float] = {}
         """By replica, the longest that its answers were on their way. Each quicker answer halves that."""
