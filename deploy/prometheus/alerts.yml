@@ -60,6 +60,14 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Replica {{ $labels.replica }} does not hear replica {{ $labels.peer }}"}
 
+      - alert: QuorateGatewayLinkDown
+        expr: |
+          quorate_gateway_link_up == 0
+            and on (cluster_id, peer) label_replace(quorate_working == 1, "peer", "$1", "replica", "(.*)")
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The gateway at {{ $labels.instance }} does not hear replica {{ $labels.peer }}"}
+
       - alert: QuorateViewsChange
         expr: min by (cluster_id) (increase(quorate_view_changes_total[15m])) > 4
         labels: {severity: warning}

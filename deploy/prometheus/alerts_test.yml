@@ -51,6 +51,21 @@ tests:
           - exp_labels: {severity: "critical", instance: "g:1", cluster_id: "a"}
             exp_annotations: {summary: "The gateway at g:1 does not reach a quorum"}
 
+  - name: a gateway does not hear one replica that works, and one that is down
+    interval: 1m
+    input_series:
+      - {series: 'quorate_working{cluster_id="a",replica="1"}', values: 1x30}
+      - {series: 'quorate_working{cluster_id="a",replica="2"}', values: 1x30}
+      - {series: 'quorate_gateway_link_up{cluster_id="a",instance="g:1",peer="1"}', values: 1x30}
+      - {series: 'quorate_gateway_link_up{cluster_id="a",instance="g:1",peer="2"}', values: 0x30}
+      - {series: 'quorate_gateway_link_up{cluster_id="a",instance="g:1",peer="3"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: QuorateGatewayLinkDown
+        exp_alerts:
+          - exp_labels: {severity: "warning", instance: "g:1", cluster_id: "a", peer: "2"}
+            exp_annotations: {summary: "The gateway at g:1 does not hear replica 2"}
+
   - name: all are killed
     interval: 1m
     input_series:

@@ -7,7 +7,7 @@ from quorate.errors import RequestTimeout
 from quorate.monitor import answering
 
 
-def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch):
+def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch, caplog):
     """The answers of replica 0 wait behind large frames, which move. That of replica 1 does not."""
     monkeypatch.setattr(answering, "ASK_SECONDS", 0.001)
     frozen, progress = set(), [0, 7, 0, 0]
@@ -31,8 +31,10 @@ def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch)
         client.link_progress = progress
         with answering.answering(client) as count:
             frozen.add(1)
-            assert await next_count(count) == 2
+            assert await next_count(count) == {0, 2}
             frozen.clear()
-            assert await next_count(count) == 3
+            assert await next_count(count) == {0, 1, 2}
 
     run(scenario())
+    told = sorted((record.fields["peer"], record.message) for record in caplog.records)
+    assert told == [(1, "replica-heard-again"), (1, "replica-not-heard"), (3, "replica-not-heard")]

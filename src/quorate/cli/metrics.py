@@ -53,13 +53,16 @@ def gateway_metrics(
     folders: Iterable[Path],
     listening: GatewayCertificate | None = None,
 ) -> Iterator[None]:
-    """Serve the metrics of a gateway, if there is an address. Enter this on its event loop. *folders* are those of all
-    clients that it is towards the cluster, and *listening* is the certificate that its own clients see."""
+    """Watch a gateway's links, and serve its metrics if there is an address. Enter this on its event loop. *folders*
+    are those of all clients that it is towards the cluster, and *listening* is the certificate that its own clients
+    see."""
+    from quorate.monitor.answering import answering
+
     if address is None:
-        yield
+        with answering(client):
+            yield
         return
     from quorate.cli.gateway_certificates import watch_certificates
-    from quorate.monitor.answering import answering
     from quorate.monitor.endpoint import serving
     from quorate.monitor.gateway_metrics import GatewayFacts, GatewayMetrics
 

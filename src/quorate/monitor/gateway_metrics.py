@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from prometheus_client.metrics_core import Metric
@@ -32,7 +32,8 @@ class GatewayFacts(NamedTuple):
     """How a gateway is at one moment."""
 
     traffic: Traffic
-    connected_replicas: int
+    heard: Collection[int]
+    """The replicas that are connected, and answer."""
     waiting_operations: int
     certificates: Sequence[CertificateFacts] = ()
 
@@ -52,7 +53,7 @@ class GatewayMetrics:
     def _why_not(self, facts: GatewayFacts | None) -> str | None:
         if facts is None:
             return "it does not answer in time" if self.pulse.has_started else "it is starting"
-        connected, needed = facts.connected_replicas, quorums_of(self._configuration.replica_count).quorum
+        connected, needed = len(facts.heard), quorums_of(self._configuration.replica_count).quorum
         return f"it hears from {connected} replicas, and needs {needed}" if connected < needed else None
 
     def collect(self) -> list[Metric]:
@@ -62,7 +63,9 @@ class GatewayMetrics:
         families.gauge("gateway_build_info", "Its version of Quorate.", 1, version=quorate.__version__)
         families.gauge("gateway_ready", "1 if it is connected to a quorum; as /readyz.", self._why_not(facts) is None)
         if facts is not None:
-            families.gauge("gateway_connected_replicas", "Replicas that it is connected to.", facts.connected_replicas)
+            families.gauge("gateway_connected_replicas", "Replicas that it is connected to.", len(facts.heard))
+            for peer in range(self._configuration.replica_count):
+                families.gauge("gateway_link_up", "1 if it hears that replica.", peer in facts.heard, peer=str(peer))
             families.gauge("gateway_waiting_operations", "Operations that wait to be sent.", facts.waiting_operations)
             _add_traffic(families, facts.traffic)
             for purpose, expires, is_refused in facts.certificates:
