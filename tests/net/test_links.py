@@ -10,7 +10,6 @@ from typing import Any
 import pytest
 
 from quorate.errors import ConfigurationError
-from quorate.net import links
 from quorate.net.framing import client_frame_bytes_max_of, frame_bytes_max_of
 from quorate.net.links import CLOSED_HERE, CLOSED_THERE, LINKS_OPENED, REPLACED, Dialer, LinkLimits, Listener, listen
 
@@ -162,7 +161,7 @@ def test_an_address_that_says_nothing_does_not_hide_the_next_one(
             asked.append((host, port))
             return list(addresses)
 
-        monkeypatch.setattr(links, "addresses_of", resolve)
+        monkeypatch.setattr("quorate.net.addresses.addresses_of", resolve)
         with socket.socket() as silent, ExitStack() as stack:
             silent.bind(addresses[0])
             silent.listen(0)

@@ -4,11 +4,67 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from concurrent.futures import Future
+from contextlib import suppress
+from threading import Thread
+from typing import Final
+
+Addresses = list[tuple[str, int]]
+
+KNOWN_SECONDS: Final = 0.5
+"""So long a lookup may take before the addresses of the one before are used."""
 
 
-async def addresses_of(host: str, port: int) -> list[tuple[str, int]]:
-    """Where to connect to reach *host*, the best address first. For example, `localhost` is `::1` and `127.0.0.1`."""
-    found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+class HostName:
+    """The name of one member. Its name server may be in the site that has failed, so a lookup may take half a minute.
+    There is one at a time, and it holds up no other name's."""
+
+    def __init__(self, host: str, port: int) -> None:
+        self._where = host, port
+        self._lookup: asyncio.Task[Addresses] | None = None
+        self._known: Addresses = []
+
+    async def addresses(self) -> Addresses:
+        """The present ones, or else the last. The handshake tells whether the member is still there. If the caller is
+        cancelled, the lookup goes on for the next."""
+        lookup = self._lookup = self._lookup or asyncio.create_task(addresses_of(*self._where))
+        await asyncio.wait([lookup], timeout=KNOWN_SECONDS if self._known else None)
+        if lookup.done():
+            self._lookup = None
+            if lookup.exception() is None or not self._known:
+                self._known = lookup.result()
+        return list(self._known)
+
+    def close(self) -> None:
+        """Nobody waits for the lookup any more."""
+        if self._lookup is not None and not self._lookup.cancel() and not self._lookup.cancelled():
+            self._lookup.exception()  # else asyncio logs it
+
+
+async def addresses_of(host: str, port: int) -> Addresses:
+    """Where to connect to reach *host*, the best address first. For example, `localhost` is `::1` and `127.0.0.1`.
+
+    A name gets a thread of its own. The event loop has only a few for all lookups, and waits for them at its end."""
+
+    def look_up() -> None:
+        try:
+            answer.set_result(_resolve(host, port))
+        except (OSError, UnicodeError) as error:
+            answer.set_exception(error)
+
+    with suppress(OSError):
+        return _resolve(host, port, socket.AI_NUMERICHOST)
+    answer: Future[Addresses] = Future()
+    answer.set_running_or_notify_cancel()
+    try:
+        Thread(target=look_up, name="lookup", daemon=True).start()
+    except RuntimeError as error:
+        raise OSError(f"its name cannot be looked up: {error}") from None
+    return await asyncio.wrap_future(answer)
+
+
+def _resolve(host: str, port: int, flags: int = 0) -> Addresses:
+    found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=flags)
     addresses = []
     for family, _, _, _, where in found:
         address = str(where[0])

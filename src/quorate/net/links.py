@@ -16,7 +16,7 @@ from socket import gaierror
 from typing import Final
 
 from quorate.errors import ConfigurationError
-from quorate.net.addresses import addresses_of
+from quorate.net.addresses import HostName
 from quorate.net.connection import (
     CLOSED_HERE,
     CLOSED_THERE,
@@ -295,7 +295,7 @@ class Dialer:
         """Frames that were sent while there was no link."""
         self.failure = "no answer yet"
         """Why the last connection failed or ended."""
-        self._host, self._port = host, port
+        self._name = HostName(host, port)
         self._dialed: tuple[str, int] | None = None
         """The address that was tried last."""
         self._good: tuple[str, int] | None = None
@@ -320,6 +320,7 @@ class Dialer:
     def close(self) -> None:
         """Close the link, and connect no more."""
         self._task.cancel()
+        self._name.close()
         self._abandon_greeting()
         if self.link is not None:
             self.link.close()
@@ -363,7 +364,7 @@ class Dialer:
         to the IPv6 address, without any sign. With 5 seconds and two addresses, the second is tried after 2.5
         seconds."""
         loop = asyncio.get_running_loop()
-        addresses = await addresses_of(self._host, self._port)
+        addresses = await self._name.addresses()
         addresses.sort(key=lambda address: (address == self._refused, address != self._good))
         for left, address in zip(range(len(addresses), 0, -1), addresses, strict=True):
             share = (end - loop.time()) / left
