@@ -6,6 +6,7 @@ import fcntl
 import os
 import socket
 import struct
+from itertools import count
 from mmap import PAGESIZE
 from pathlib import Path
 from random import Random
@@ -17,7 +18,7 @@ from files.machine import Machine
 from quorate.cli.main import cli
 from quorate.errors import RequestRefused
 from quorate.files.client import AsyncFiles
-from quorate.files.fuse import locks, open_files, server, wire
+from quorate.files.fuse import locks, mount, open_files, server, wire
 from quorate.files.fuse.cluster import MOUNT, Cluster
 from quorate.files.fuse.gathering import Author, Gathered
 from quorate.files.fuse.job import Volume
@@ -134,6 +135,32 @@ def test_open_files_are_held_again_as_soon_as_the_end_of_the_lease_shows(run, mo
         assert client.machine.run(op.GetAttributes(inode)).links == 0
 
     run(scenario())
+
+
+@pytest.mark.parametrize("answered", [40, 20])
+def test_a_mount_that_ends_waits_as_long_as_the_cluster_answers(run, monkeypatch, caplog, answered):
+    monkeypatch.setattr(mount, "FAREWELL_SECONDS", 0)
+    monkeypatch.setattr(mount, "_QUICK_SECONDS", 0)
+
+    async def scenario():
+        _, volume = await opened_volume()
+        work, waits = asyncio.get_running_loop().create_future(), count(1)
+
+        async def wait(futures, timeout):
+            number = next(waits)
+            if number <= answered:
+                await volume.cluster.run(op.GetRoot())
+            await volume.cluster.run_at_once(op.RenewLease(30), Caller(), lease=volume.lease.number)
+            if number == 40:
+                work.set_result(None)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(asyncio, "wait", wait)
+            await mount._wait_while_answered(work, volume.cluster)
+        assert (work.done(), next(waits)) == ((True, 41) if answered == 40 else (False, 22))
+
+    run(scenario())
+    assert caplog.messages == ["committing-before-the-end"]
 
 
 def test_the_log_says_once_that_the_cluster_does_not_answer(run, monkeypatch, caplog):

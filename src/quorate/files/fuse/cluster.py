@@ -12,7 +12,7 @@ from quorate.files.calling import Calls, Steps
 from quorate.files.client import AsyncFiles, R, refusal
 from quorate.files.fuse.clock import Clock
 from quorate.files.protocol.calls import Caller
-from quorate.files.protocol.operations import Operation
+from quorate.files.protocol.operations import Operation, RenewLease
 
 MOUNT: Final = Caller()
 """The caller of what the mount does for itself, and of what needs no permission."""
@@ -28,6 +28,8 @@ class Cluster(Calls):
     def __init__(self, files: AsyncFiles) -> None:
         super().__init__(files)
         self.clock: Final = Clock()
+        self.answers = 0
+        """How many calls the cluster has carried out, renewals of the lease apart."""
         self._is_silent = False
 
     async def run_at_once(self, operation: Operation[R], caller: Caller, after: Steps = (), lease: int = 0) -> R:
@@ -40,6 +42,7 @@ class Cluster(Calls):
             raise refusal(errno.EACCES if isinstance(error, PermissionDenied) else errno.EIO) from error
         finally:
             timer.cancel()
+        self.answers += not isinstance(operation, RenewLease)
         self.clock.learn(operation, result, asked_at)
         if self._is_silent:
             self._is_silent = False

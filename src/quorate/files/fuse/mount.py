@@ -7,14 +7,14 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from quorate.client.aio import AsyncClient
 from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed
 from quorate.files.client import AsyncFiles
 from quorate.files.fuse import device, wire
-from quorate.files.fuse.cluster import Cluster
+from quorate.files.fuse.cluster import Cluster, log
 from quorate.files.fuse.job import Volume
 from quorate.files.fuse.kernel_cache import KernelCache
 from quorate.files.fuse.lease import Lease
@@ -26,8 +26,10 @@ from quorate.files.protocol.limits import TRANSFER_BYTES_MAX
 from quorate.files.protocol.operations import GetRoot, GetSpace, ListVolumes
 from quorate.files.protocol.results import Attributes
 
-FAREWELL_SECONDS: Final = 5
-"""How long a mount that ends waits for the cluster."""
+FAREWELL_SECONDS: Final = 10
+"""How long a mount that ends waits for the cluster's next answer. That is enough to replace a primary."""
+_QUICK_SECONDS: Final = 0.2
+"""An end that takes longer is announced."""
 _GATHERING_SECONDS: Final = 1
 _CALL_OVERHEAD_BYTES: Final = 16 << 10
 """Room for all that a call has besides data, with the longest list of groups."""
@@ -79,7 +81,7 @@ async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Optio
         try:
             server = Server(opened, volume, kernel)
             announce(options)
-            await _serve_until_cancelled(server, volume.open_files, kernel)
+            await _serve_until_cancelled(server, volume, kernel)
         finally:
             kernel.close_device()
             device.unmount_if_dead(kernel.find_folder())
@@ -91,17 +93,15 @@ async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Optio
                 chore.cancel()
 
 
-async def _serve_until_cancelled(server: Server, open_files: OpenFiles, kernel: KernelCache) -> None:
+async def _serve_until_cancelled(server: Server, volume: Volume, kernel: KernelCache) -> None:
     """Then go on until the kernel has written back what programs have stored in mappings. Raises RequestFailed if it
     has not in time."""
     serving = asyncio.create_task(server.serve())
     try:
         await asyncio.shield(serving)
     except asyncio.CancelledError:
-        # These are never cancelled: a notifier that waits in the kernel ends only with the device.
-        writing = asyncio.gather(*map(kernel.drop_pages, open_files.open_for_writing()), return_exceptions=True)
-        with suppress(asyncio.CancelledError):
-            await asyncio.wait([writing], timeout=FAREWELL_SECONDS)
+        writing = asyncio.gather(*map(kernel.drop_pages, volume.open_files.open_for_writing()), return_exceptions=True)
+        await _wait_while_answered(writing, volume.cluster)  # a notifier in the kernel ends only with the device
         if not writing.done() or any(writing.result()):
             raise RequestFailed("unmounted, but the cluster has not confirmed all stores to mapped files") from None
         raise
@@ -118,12 +118,26 @@ async def _flush_now_and_then(open_files: OpenFiles) -> None:
 
 
 async def _say_farewell(volume: Volume, server: Server | None) -> None:
+    async def commit() -> None:
+        if server is not None:
+            await server.finish()
+        await volume.open_files.flush_all()
+        await volume.lease.end()
+
     failed_before = volume.open_files.failed_bytes
-    with suppress(TimeoutError, asyncio.CancelledError):  # whoever will not wait is told of the loss too
-        async with asyncio.timeout(FAREWELL_SECONDS):
-            if server is not None:
-                await server.finish()
-            await volume.open_files.flush_all()
-            await volume.lease.end()
+    await _wait_while_answered(committing := asyncio.create_task(commit()), volume.cluster)
+    committing.cancel()
     if lost := sum(volume.open_files.unwritten.values()) + volume.open_files.failed_bytes - failed_before:
         raise RequestFailed(f"unmounted, but the cluster has not confirmed {lost} bytes that were never synced")
+
+
+async def _wait_while_answered(work: asyncio.Future[Any], cluster: Cluster) -> None:
+    """Until *work* is done, the cluster is silent, or the user will not wait. It is not cancelled."""
+    with suppress(asyncio.CancelledError):
+        await asyncio.wait([work], timeout=_QUICK_SECONDS)
+        if not work.done():
+            log.warning("committing-before-the-end", extra={"fields": {"remedy": "wait: another signal loses data"}})
+        answers = None
+        while not work.done() and answers != cluster.answers:
+            answers = cluster.answers
+            await asyncio.wait([work], timeout=FAREWELL_SECONDS)
