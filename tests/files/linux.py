@@ -92,6 +92,9 @@ class Linux:
             case op.Write(inode, offset, data):
                 with self.opened(inode, os.O_WRONLY | (os.O_APPEND if offset is None else 0)) as file:
                     os.pwrite(file, data, offset or 0)
+            case op.Allocate(inode, offset, count):
+                with self.opened(inode, os.O_WRONLY) as file:
+                    checked(LIBC.fallocate64(file, 0, ctypes.c_int64(offset), ctypes.c_int64(count)))
             case op.PunchHole(inode, offset, count):
                 with self.opened(inode, os.O_WRONLY) as file:
                     checked(LIBC.fallocate64(file, PUNCH_HOLE, ctypes.c_int64(offset), ctypes.c_int64(count)))

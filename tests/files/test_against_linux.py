@@ -76,6 +76,7 @@ class Comparison:
             operations += [op.Read(file, self.place(), 200_000), op.Write(file, self.place(), data)] * 2
             operations += [op.Write(file, None, data), op.SetAttributes(file, size=self.place())]
             operations.append(op.PunchHole(file, self.place(), self.place() + 1))
+            operations.append(op.Allocate(file, self.place(), 1 + self.place() % (1 << 16)))
         return choice(operations)
 
     def compare(self, operation, caller):

@@ -161,6 +161,8 @@ def test_a_full_volume_refuses_growth_and_loses_nothing(machine):
 
     assert machine.refusal(op.Write(file, BLOCK, b"b" * (BLOCK + 1))) == "ENOSPC"
     assert machine.refusal(op.Create(ROOT, b"more")) == machine.refusal(op.Link(file, ROOT, b"more")) == "ENOSPC"
+    assert machine.refusal(op.Allocate(file, 2 * BLOCK, 1)) == "ENOSPC"
+    assert machine.refusal(op.Allocate(file, 5, BLOCK)) is None
     assert machine.run(op.Read(file)).data == b"a" * 2 * BLOCK
     machine.run(op.SetVolume(b"default", 0, 0))
     for operation in (op.Write(file, 5, b"c"), op.PunchHole(file, 9, 9), op.Rename(ROOT, b"file", ROOT, b"new")):

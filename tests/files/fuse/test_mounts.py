@@ -310,6 +310,18 @@ def assert_lines(path, marks, total):
         assert [int(line[1:]) for line in lines if line.startswith(mark)] == list(range(total))
 
 
+@pytest.mark.parametrize("flags", [os.O_RDWR, os.O_WRONLY, os.O_WRONLY | os.O_APPEND])
+def test_fallocate_reserves_room_and_keeps_what_others_have_written(a, b, flags):
+    name, size = f"reserved-{flags}", (1 << 20) + 70_000
+    with open(os.open(a / name, flags | os.O_CREAT), "wb") as file:
+        (b / name).write_bytes(b"D" * 9000)
+        os.posix_fallocate(file.fileno(), 5, size - 5)
+        with fails_with(errno.ENOSPC):
+            os.posix_fallocate(file.fileno(), 0, 1 << 60)
+        assert os.fstat(file.fileno()).st_blocks * 512 >= size
+    assert (b / name).read_bytes() == (b"D" * 9000).ljust(size, b"\0")
+
+
 def test_an_open_fifo_outlives_its_name(a):
     script = "mkfifo fifo; exec 3<>fifo; rm fifo; echo word | cat >&3; head -n 1 <&3; stat -L -c '%F %h' /dev/fd/3"
     assert subprocess.check_output(["sh", "-ec", script], cwd=a, timeout=SECONDS) == b"word\nfifo 0\n"

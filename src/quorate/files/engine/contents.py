@@ -79,6 +79,18 @@ def _mtime_after(inode: Inode, time: int) -> int:
     return inode.mtime + 1 if time <= inode.mtime <= inode.ctime else time
 
 
+def allocate(run: Execution, operation: operations.Allocate) -> Change:
+    inode = run.inode(operation.inode)
+    _need_file(run, inode, WRITE, operation.opened)
+    end, tree = operation.offset + operation.count, inode.contents
+    need(end <= limits.FILE_BYTES_MAX, Errno.EFBIG)
+    for index, _, stop in _pieces(operation.offset, end):
+        old = trees.read(run.tx, tree, index)
+        if len(old) < stop:
+            tree = trees.write(run.tx, tree, index, old.ljust(stop, b"\0"))
+    return inodes.change(inode, inodes.save(run.tx, _rewritten(run, inode, tree, max(inode.size, end))))
+
+
 def punch_hole(run: Execution, operation: operations.PunchHole) -> Change:
     inode = run.inode(operation.inode)
     _need_file(run, inode, WRITE, operation.opened)

@@ -44,6 +44,7 @@ HANDLERS: Final[dict[type, Callable[[Execution, Any], Result]]] = {
     operations.GetDigests: contents.get_digests,
     operations.ReadBlocks: contents.read_blocks,
     operations.Write: contents.write,
+    operations.Allocate: contents.allocate,
     operations.PunchHole: contents.punch_hole,
     operations.BeginLease: leases.begin_lease,
     operations.RenewLease: leases.renew_lease,

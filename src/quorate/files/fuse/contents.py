@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
-from contextlib import suppress
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
 from stat import S_IMODE, S_IRUSR, S_ISREG, S_IWUSR
 from struct import Struct
 from typing import Final
@@ -18,6 +19,7 @@ from quorate.files.fuse.open_files import Handle, OpenFile
 from quorate.files.fuse.opening import TRIES, new_handle, open_inode, open_name
 from quorate.files.fuse.room import cost_of
 from quorate.files.protocol import operations as op
+from quorate.files.protocol.limits import ALLOCATION_BYTES_MAX, TRANSFER_BYTES_MAX
 from quorate.files.protocol.results import Attributes, Data
 
 _OPEN: Final = Struct("=I")
@@ -25,7 +27,7 @@ _CREATE: Final = Struct("=II8x")
 _READ: Final = Struct("=QQII")
 _WRITE: Final = Struct("=QQ4xI8xI4x")
 _FLUSH: Final = Struct("=Q8xQ")
-_FALLOCATE: Final = Struct("=8xQQI")
+_FALLOCATE: Final = Struct("=QQQI")
 _AT_ONCE: Final = os.O_APPEND | os.O_DSYNC | os.O_DIRECT
 _DIRECT_IO: Final = 1
 _FROM_MAPPED_MEMORY: Final = 1
@@ -165,12 +167,19 @@ async def _write_for_program(job: Job, handle: Handle, offset: int, data: bytes,
         _refuse_write_after_failure(job, handle)
         await job.open_files.write(handle.file, job.author, offset, data)
     else:
-        with job.room.committing(len(data)):
-            if not has_room:  # it must not take the room of writes that have returned
-                await job.wait_for(lambda: asyncio.shield(job.open_files.flush_all()))
-            async with job.open_files.turn(job.inode):
-                _refuse_write_after_failure(job, handle)
-                await job.change(op.Write(job.inode, None if flags & os.O_APPEND else offset, data, op.Opened.YES))
+        async with _turn_to_grow(job, len(data), has_room=has_room):
+            _refuse_write_after_failure(job, handle)
+            await job.change(op.Write(job.inode, None if flags & os.O_APPEND else offset, data, op.Opened.YES))
+
+
+@asynccontextmanager
+async def _turn_to_grow(job: Job, size: int, *, has_room: bool) -> AsyncIterator[None]:
+    """The file's turn, for a change that is not gathered. That must not take the room of writes that have returned."""
+    with job.room.committing(size):
+        if not has_room:
+            await job.wait_for(lambda: asyncio.shield(job.open_files.flush_all()))
+        async with job.open_files.turn(job.inode):
+            yield
 
 
 async def _has_room(job: Job, handle: Handle, size: int) -> bool:
@@ -184,13 +193,31 @@ async def _has_room(job: Job, handle: Handle, size: int) -> bool:
 
 
 async def allocate(job: Job) -> bytes:
-    """The service cannot reserve room. `posix_fallocate` then writes zeros."""
-    offset, count, mode = _FALLOCATE.unpack_from(job.request.body)
-    if mode != _PUNCH_HOLE_AND_KEEP_SIZE:
+    """If a plain `fallocate` were refused, the C library would write zeros instead, also over what others write."""
+    number, offset, count, mode = _FALLOCATE.unpack_from(job.request.body)
+    if mode == _PUNCH_HOLE_AND_KEEP_SIZE:
+        async with job.open_files.turn(job.inode):
+            await job.change(op.PunchHole(job.inode, offset, count, op.Opened.YES))
+    elif mode:
         raise refusal(errno.EOPNOTSUPP)
-    async with job.open_files.turn(job.inode):
-        await job.change(op.PunchHole(job.inode, offset, count, op.Opened.YES))
+    else:
+        await _reserve(job, job.open_files[number], offset, offset + count)
     return b""
+
+
+async def _reserve(job: Job, handle: Handle, offset: int, end: int) -> None:
+    """One call after the other. If the room runs out, what is reserved stays, as on ext4."""
+    file, space = await job.ask(op.GetAttributes(job.inode)), await job.ask(op.GetSpace(job.inode))
+    if end - offset > file.used + space.bytes_free:
+        raise refusal(errno.ENOSPC)
+    step = ALLOCATION_BYTES_MAX
+    for start in range(offset, end, TRANSFER_BYTES_MAX):
+        stop = min(start + TRANSFER_BYTES_MAX, end)
+        *first, last = (
+            op.Allocate(job.inode, at, min(step, stop - at), op.Opened.YES) for at in range(start, stop, step)
+        )
+        async with _turn_to_grow(job, stop - start, has_room=await _has_room(job, handle, stop - start)):
+            await job.lease.change(last, job.author, first)
 
 
 async def sync(job: Job) -> bytes:

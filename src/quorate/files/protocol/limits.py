@@ -12,6 +12,8 @@ DEPTH_MAX: Final = 2048
 """A rename looks at so many ancestors of a directory at most."""
 TRANSFER_BYTES_MAX: Final = 1 << 20
 """The most bytes of one read or write."""
+ALLOCATION_BYTES_MAX: Final = 64 << 10
+"""The most bytes of one `Allocate`. It then costs replicas no more than a short write can."""
 BLOCKS_MAX: Final = 3
 """The most blocks of one `ReadBlocks`. Four would not fit into the answer to a READ (RO-8)."""
 ENTRIES_MAX: Final = 1024

@@ -295,6 +295,16 @@ class Write(Operation[results.Written], frozen=True):
     but not a later one than that, and it does not go back behind another write."""
 
 
+class Allocate(Operation[results.Change], frozen=True):
+    """`fallocate`: store zeros where a range has nothing, so that writes to it need no more room. The file grows to the
+    end of the range."""
+
+    inode: Number
+    offset: Number
+    count: Annotated[int, Meta(ge=1, le=limits.ALLOCATION_BYTES_MAX)]
+    opened: Opened = Opened.NO
+
+
 class PunchHole(Operation[results.Change], frozen=True):
     """Let a range read as zeros, and free its blocks. The size stays."""
 
