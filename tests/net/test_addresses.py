@@ -34,7 +34,9 @@ def server(monkeypatch):
     server.is_back.set()
 
 
-def test_names_that_hang_are_asked_once_and_hold_up_no_other(run, server):
+def test_names_that_hang_are_asked_once_and_hold_up_no_other(run, server, monkeypatch):
+    monkeypatch.setattr(addresses, "KNOWN_SECONDS", 0)
+
     async def scenario():
         server.table["well"] = "127.0.0.2"
         dead = [HostName(f"dead-{number}", 7) for number in range(40)]
@@ -45,6 +47,7 @@ def test_names_that_hang_are_asked_once_and_hold_up_no_other(run, server):
         assert await HostName("127.0.0.3", 7).addresses() == [("127.0.0.3", 7)]
         assert len(server.asked) == len(set(server.asked))
         for name in dead:
+            assert name.is_unanswered
             name.close()
 
     run(scenario())

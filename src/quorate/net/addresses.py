@@ -7,6 +7,7 @@ import socket
 from concurrent.futures import Future
 from contextlib import suppress
 from threading import Thread
+from time import monotonic
 from typing import Final
 
 Addresses = list[tuple[str, int]]
@@ -22,12 +23,20 @@ class HostName:
     def __init__(self, host: str, port: int) -> None:
         self._where = host, port
         self._lookup: asyncio.Task[Addresses] | None = None
+        self._began = 0.0
         self._known: Addresses = []
+
+    @property
+    def is_unanswered(self) -> bool:
+        """Whether a lookup takes long, and there is no earlier one to go by."""
+        return self._lookup is not None and not self._known and monotonic() > self._began + KNOWN_SECONDS
 
     async def addresses(self) -> Addresses:
         """The present ones, or else the last. The handshake tells whether the member is still there. If the caller is
         cancelled, the lookup goes on for the next."""
-        lookup = self._lookup = self._lookup or asyncio.create_task(addresses_of(*self._where))
+        if self._lookup is None:
+            self._lookup, self._began = asyncio.create_task(addresses_of(*self._where)), monotonic()
+        lookup = self._lookup
         await asyncio.wait([lookup], timeout=KNOWN_SECONDS if self._known else None)
         if lookup.done():
             self._lookup = None

@@ -293,8 +293,7 @@ class Dialer:
         """The open link; None: there is none."""
         self.dropped = 0
         """Frames that were sent while there was no link."""
-        self.failure = "no answer yet"
-        """Why the last connection failed or ended."""
+        self._failure = "no answer yet"
         self._name = HostName(host, port)
         self._dialed: tuple[str, int] | None = None
         """The address that was tried last."""
@@ -309,6 +308,11 @@ class Dialer:
         """Set while there is neither a greeting nor a link."""
         self._over.set()
         self._task = asyncio.get_running_loop().create_task(self._keep_connected(jitter))
+
+    @property
+    def failure(self) -> str:
+        """Why the last connection failed or ended."""
+        return "no name server has answered for its name" if self._name.is_unanswered else self._failure
 
     def send(self, frame: bytes, at_once: bool = False) -> bool:
         """Queue *frame*, or write it *at_once* (`Link.send`); False when it was dropped."""
@@ -429,6 +433,6 @@ class Dialer:
         self._fail(reason)
 
     def _fail(self, reason: str) -> None:
-        self.failure = reason
+        self._failure = reason
         _count(self.counters, reason)
         self._over.set()
