@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import signal
+import time
 from collections.abc import Coroutine
 from contextlib import suppress
 from functools import partial
@@ -29,6 +31,8 @@ from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import FILES, need_service
 
 _ANSWER_SECONDS: Final = 30
+_SAME_SIGNAL_SECONDS: Final = 1
+"""Signals so close together count as one: `sudo` and `timeout` pass on what the mount has got already."""
 
 
 @click.command()
@@ -86,11 +90,18 @@ def mount(
 
 
 async def _until_signal(work: Coroutine[None, None, None]) -> None:
-    """The first signal unmounts. A second one ends the wait for the cluster."""
-    mounting = asyncio.create_task(work)
+    """The first signal unmounts. A later one ends the wait for the cluster."""
+    mounting, last = asyncio.create_task(work), -math.inf
+
+    def cancel() -> None:
+        nonlocal last
+        if time.monotonic() > last + _SAME_SIGNAL_SECONDS:
+            last = time.monotonic()
+            mounting.cancel()
+
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-            asyncio.get_running_loop().add_signal_handler(number, mounting.cancel)
+            asyncio.get_running_loop().add_signal_handler(number, cancel)
     with suppress(asyncio.CancelledError):
         await mounting
 

@@ -682,7 +682,9 @@ def test_a_mount_that_is_asked_to_end_saves_what_mappings_hold(rig, a, b):
     with program(sys.executable, "-ISc", script, a / "ending"):
         eventually((b / "ending-stored").exists, "a store", SECONDS)
         rig.mounts[a].terminate()
-        assert rig.mounts[a].wait(SECONDS) == 0
+        time.sleep(0.005)
+        rig.mounts[a].send_signal(signal.SIGINT)
+        assert rig.mounts[a].wait(SECONDS) in (0, -signal.SIGINT)  # the latter if it was ending by then
     assert (b / "ending").read_bytes() == b"new"
 
 

@@ -100,9 +100,10 @@ async def _serve_until_cancelled(server: Server, volume: Volume, kernel: KernelC
     try:
         await asyncio.shield(serving)
     except asyncio.CancelledError:
+        failed_before = volume.open_files.failed_bytes
         writing = asyncio.gather(*map(kernel.drop_pages, volume.open_files.open_for_writing()), return_exceptions=True)
         await _wait_while_answered(writing, volume.cluster)  # a notifier in the kernel ends only with the device
-        if not writing.done() or any(writing.result()):
+        if not writing.done() or any(writing.result()) or volume.open_files.failed_bytes > failed_before:
             raise RequestFailed("unmounted, but the cluster has not confirmed all stores to mapped files") from None
         raise
     finally:
