@@ -59,7 +59,8 @@ _OTHERS: Final = "others"
 _RECONNECT_SECONDS: Final = 0.05
 _RECONNECT_SECONDS_MAX: Final = 2.0
 _OTHER_ADDRESS_SECONDS: Final = 1.0
-"""The other addresses of a member that was found before get at most so long: most likely the member only restarts."""
+"""An address where the member was not found before gets at most so long, if there is another to try. `quorate status`
+waits only two seconds, and a member that was found before most likely only restarts."""
 _STEADY_SECONDS: Final = 1.0
 """A link that lived so long was a success. The next pause is the shortest again."""
 _LIMITS: Final = LinkLimits()
@@ -364,15 +365,14 @@ class Dialer:
     async def _reach(self, end: float) -> None:
         """Connect to one of the host's addresses until *end*, first to the one where the member was found last.
 
-        Each address gets an equal share of the time. A network may swallow all packets to one of them, for example
-        to the IPv6 address, without any sign. With 5 seconds and two addresses, the second is tried after 2.5
-        seconds."""
+        Each address gets at most an equal share of the time. A network may swallow all packets to one of them, for
+        example to the IPv6 address, without any sign."""
         loop = asyncio.get_running_loop()
         addresses = await self._name.addresses()
         addresses.sort(key=lambda address: (address == self._refused, address != self._good))
         for left, address in zip(range(len(addresses), 0, -1), addresses, strict=True):
             share = (end - loop.time()) / left
-            if self._good not in (None, address):
+            if address != self._good and (self._good is not None or left > 1):
                 share = min(share, _OTHER_ADDRESS_SECONDS)
             self._dialed = address
             try:
