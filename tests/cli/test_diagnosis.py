@@ -124,7 +124,7 @@ def test_a_client_that_is_refused_is_not_told_that_the_cluster_has_stopped(clust
     report = assess(cluster_folder.configuration, [NoAnswer("unknown public key", is_refusal=True)] * 4)
     assert "the replicas refuse this client" in describe_report(report)
     gone = assess(cluster_folder.configuration, [SILENT] * 4)
-    assert describe_report(gone) == "n=4 f=1; it has stopped: it needs 3 replicas that work, and has 0"
+    assert describe_report(gone) == "n=4 f=1; it has stopped, or this machine reaches none of its replicas"
 
 
 def test_replicas_between_two_views_are_not_called_stopped(cluster_folder: ClusterFolder) -> None:

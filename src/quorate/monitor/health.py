@@ -219,6 +219,8 @@ def describe_report(report: Mapping[str, Any]) -> str:
     if faults_left < 0 <= faults_left + len(untrusted):
         which = "certificate of {} is" if len(untrusted) == 1 else "certificates of {} are"
         return f"n={n} f={f}; this client finds no quorum, as the {which.format(name_replicas(untrusted))} not accepted"
+    if not any(replica["reachable"] for replica in report["replicas"]):
+        return f"n={n} f={f}; it has stopped, or this machine reaches none of its replicas"
     if report["stalled_seconds"] is not None:
         return f"n={n} f={f}; it has stopped, and answers no client"
     if faults_left < 0 <= len(report["voting"]) - quorums_of(n).quorum:
