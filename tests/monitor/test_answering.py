@@ -10,13 +10,14 @@ from quorate.monitor import answering
 def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch, caplog):
     """The answers of replica 0 wait behind large frames, which move. That of replica 1 does not."""
     monkeypatch.setattr(answering, "ASK_SECONDS", 0.001)
-    frozen, progress = set(), [0, 7, 0, 0]
+    frozen, alone, progress = set(), set(), [0, 7, 0, 0]
 
     async def inspect(replica_id, timeout):
         await asyncio.sleep(timeout)
         progress[0] += 1
         if replica_id in frozen | {0}:
             raise RequestTimeout("no answer")
+        return {"status": "view-change" if replica_id in alone else "normal"}
 
     async def next_count(count):
         before = count()
@@ -29,11 +30,15 @@ def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch,
     async def scenario():
         client = SimpleNamespace(connected=[0, 1, 2], inspect=inspect, configuration=SimpleNamespace(replica_count=4))
         client.link_progress = progress
-        with answering.answering(client) as count:
+        with answering.answering(client) as known:
             frozen.add(1)
-            assert await next_count(count) == {0, 2}
+            assert await next_count(lambda: known.heard) == {0, 2}
             frozen.clear()
-            assert await next_count(count) == {0, 1, 2}
+            assert await next_count(lambda: known.heard) == {0, 1, 2}
+            alone.add(2)
+            assert (await next_count(lambda: known.voting), known.heard) == ({0, 1}, {0, 1, 2})
+            alone.clear()
+            assert await next_count(lambda: known.voting) == {0, 1, 2}
 
     run(scenario())
     told = sorted((record.fields["peer"], record.message) for record in caplog.records)

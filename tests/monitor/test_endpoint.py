@@ -79,7 +79,7 @@ def test_a_gateway_has_a_histogram_and_needs_a_quorum(cluster_folder: ClusterFol
             assert get(port, "/readyz") == (503, "it hears from 2 replicas, and needs 3\n")
 
     async def scenario() -> None:
-        metrics.pulse.start(lambda: GatewayFacts(traffic, {0, 2}, 0))
+        metrics.pulse.start(lambda: GatewayFacts(traffic, {0, 2}, {0, 2}, 0))
         await asyncio.to_thread(look)
 
     run(scenario())

@@ -69,6 +69,8 @@ def gateway_metrics(
     metrics = GatewayMetrics(client.configuration, protocol)
     certificates = watch_certificates(folders, listening)
     with answering(client) as replicas:
-        metrics.pulse.start(lambda: GatewayFacts(traffic(), replicas(), client.waiting_operations, certificates()))
+        metrics.pulse.start(
+            lambda: GatewayFacts(traffic(), replicas.heard, replicas.voting, client.waiting_operations, certificates())
+        )
         with serving(metrics, *address):
             yield

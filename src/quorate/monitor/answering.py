@@ -5,35 +5,58 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterator
+from collections import Counter
+from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
 from quorate.client.aio import AsyncClient
 from quorate.errors import RequestFailed, RequestTimeout
+from quorate.monitor.health import NORMAL
 
 ASK_SECONDS: Final = 10.0
 """A replica is asked so often, and has so long to answer."""
+_ANSWERS_OUT_OF_VIEW: Final = 2
 _REMEDY: Final = "unless it is down, run `quorate doctor` on this machine: here one replica fewer may fail"
 
 log: Final = logging.getLogger("quorate")
 
 
-@contextmanager
-def answering(client: AsyncClient) -> Iterator[Callable[[], set[int]]]:
-    """Gives a function that tells the replicas which are connected and not silent. Enter it on the client's loop.
+class Answering:
+    """What one client knows of the replicas."""
 
-    The log names the others. No other process can see that, and for this client they count as failed."""
-    silent: set[int] = set()
-    asking = [asyncio.create_task(_ask(client, one, silent)) for one in range(client.configuration.replica_count)]
+    def __init__(self, client: AsyncClient) -> None:
+        self._client = client
+        self.silent: Final[set[int]] = set()
+        self.out_of_view: Final[Counter[int]] = Counter()
+        """By replica, how many answers in a row have said that it is not in a view."""
+
+    @property
+    def heard(self) -> set[int]:
+        """Those that are connected, and not silent."""
+        return set(self._client.connected) - self.silent
+
+    @property
+    def voting(self) -> set[int]:
+        """Those of them that vote. A single answer during a view change does not count against one."""
+        return {replica for replica in self.heard if self.out_of_view[replica] < _ANSWERS_OUT_OF_VIEW}
+
+
+@contextmanager
+def answering(client: AsyncClient) -> Iterator[Answering]:
+    """Asks all replicas again and again. Enter it on the client's loop.
+
+    The log names those that are not heard. No other process can see that, and for this client they have failed."""
+    known = Answering(client)
+    asking = [asyncio.create_task(_ask(client, one, known)) for one in range(client.configuration.replica_count)]
     try:
-        yield lambda: set(client.connected) - silent
+        yield known
     finally:
         for task in asking:
             task.cancel()
 
 
-async def _ask(client: AsyncClient, replica_id: int, silent: set[int]) -> None:
+async def _ask(client: AsyncClient, replica_id: int, known: Answering) -> None:
     was_heard = True
 
     def tell(*, is_heard: bool) -> None:
@@ -46,18 +69,19 @@ async def _ask(client: AsyncClient, replica_id: int, silent: set[int]) -> None:
 
     while True:
         await asyncio.sleep(ASK_SECONDS)
-        while replica_id in client.connected and not await _answers(client, replica_id):
-            silent.add(replica_id)
+        while replica_id in client.connected and not await _answers(client, replica_id, known):
+            known.silent.add(replica_id)
             tell(is_heard=False)
-        silent.discard(replica_id)
+        known.silent.discard(replica_id)
         tell(is_heard=replica_id in client.connected)
 
 
-async def _answers(client: AsyncClient, replica_id: int) -> bool:
+async def _answers(client: AsyncClient, replica_id: int, known: Answering) -> bool:
     """On a narrow link the question or its answer may wait behind large frames. That is no silence."""
     before = client.link_progress[replica_id]
     try:
-        await client.inspect(replica_id, ASK_SECONDS)
+        answer = await client.inspect(replica_id, ASK_SECONDS)
     except RequestFailed as error:
         return not isinstance(error, RequestTimeout) or client.link_progress[replica_id] != before
+    known.out_of_view[replica_id] = 0 if answer.get("status") == NORMAL else known.out_of_view[replica_id] + 1
     return True

@@ -34,6 +34,8 @@ class GatewayFacts(NamedTuple):
     traffic: Traffic
     heard: Collection[int]
     """The replicas that are connected, and answer."""
+    voting: Collection[int]
+    """Those of them that are in a view."""
     waiting_operations: int
     certificates: Sequence[CertificateFacts] = ()
 
@@ -47,21 +49,27 @@ class GatewayMetrics:
         self._protocol = protocol
 
     def why_not_ready(self) -> str | None:
-        """None: it listens, and is connected to a quorum."""
+        """None: it listens, and hears a quorum that votes."""
         return self._why_not(self.pulse.ask())
 
     def _why_not(self, facts: GatewayFacts | None) -> str | None:
         if facts is None:
             return "it does not answer in time" if self.pulse.has_started else "it is starting"
-        connected, needed = len(facts.heard), quorums_of(self._configuration.replica_count).quorum
-        return f"it hears from {connected} replicas, and needs {needed}" if connected < needed else None
+        heard, voting, needed = (
+            len(facts.heard),
+            len(facts.voting),
+            quorums_of(self._configuration.replica_count).quorum,
+        )
+        if heard < needed:
+            return f"it hears from {heard} replicas, and needs {needed}"
+        return f"of the replicas that it hears {voting} vote, and it needs {needed}" if voting < needed else None
 
     def collect(self) -> list[Metric]:
         """All metrics; only those that need no event loop, if that does not answer."""
         facts = self.pulse.ask()
         families = Families(self._configuration, protocol=self._protocol)
         families.gauge("gateway_build_info", "Its version of Quorate.", 1, version=quorate.__version__)
-        families.gauge("gateway_ready", "1 if it is connected to a quorum; as /readyz.", self._why_not(facts) is None)
+        families.gauge("gateway_ready", "1 if it hears a quorum that votes; as /readyz.", self._why_not(facts) is None)
         if facts is not None:
             families.gauge("gateway_connected_replicas", "Replicas that it is connected to.", len(facts.heard))
             for peer in range(self._configuration.replica_count):
