@@ -129,6 +129,7 @@ EXPECTED = {
     "wire:AUTHENTICATION_BYTES_MAX": limits_of(Envelope, "authentication").max_length,
     "wire:NATURAL_MAX": limits_of(protocol.Reply, "view").le,
     "wire:OUTCOMES_MAX": limits_of(protocol.Reply, "outcome").lt,
+    "wire:SIGNED": value_of("auth.authenticator._SIGNED")[0],
 }
 
 
