@@ -589,6 +589,30 @@ def test_a_full_server_refuses_nothing_that_nobody_would_repeat(run, monkeypatch
     run(scenario())
 
 
+def test_without_a_quorum_a_write_back_waits_only_if_no_more_can_be_gathered(run, monkeypatch):
+    monkeypatch.setattr("quorate.files.fuse.contents._WRITE_BACK_SECONDS", 0.001)
+    monkeypatch.setattr("quorate.files.fuse.room._PATIENCE_SECONDS", 0.001)
+    monkeypatch.setattr(open_files, "GATHERED_BYTES_MAX", 2 << 20)
+
+    async def scenario():
+        def write_back(number):
+            body = struct.pack("=QQ4xI16x", kernel.handle, number << 20, 1) + bytes([1 + number]) * (1 << 20)
+            return kernel.ask(1, wire.Opcode.WRITE, kernel.inode, body)
+
+        client, volume = await opened_volume()
+        kernel = Kernel(client, volume)
+        client.quorum.clear()
+        assert [await write_back(number) for number in range(3)] == [0, 0, 0]
+        last = write_back(3)
+        assert not (await asyncio.wait([last], timeout=0.1))[0]
+        client.quorum.set()
+        assert await last == 0
+        await volume.open_files.flush_all()
+        assert [client.machine.run(op.Read(kernel.inode, at << 20, 1)).data[0] for at in range(4)] == [1, 2, 3, 4]
+
+    run(scenario())
+
+
 def test_those_who_wait_for_a_lock_are_bounded(run, monkeypatch):
     monkeypatch.setattr(locks, "WAITERS_MAX", 3)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager, suppress
 from stat import S_IMODE, S_IRUSR, S_ISREG, S_IWUSR
 from struct import Struct
@@ -34,6 +34,7 @@ _FROM_MAPPED_MEMORY: Final = 1
 _AROUND_THE_CACHE: Final = 2
 """Only such reads and writes name the owner of locks, which this flag says."""
 _PUNCH_HOLE_AND_KEEP_SIZE: Final = 3
+_WRITE_BACK_SECONDS: Final = 1.0
 
 
 async def open_file(job: Job) -> bytes:
@@ -146,11 +147,7 @@ async def write(job: Job) -> bytes:
     number, offset, origin, flags = _WRITE.unpack_from(job.request.body)
     handle, data = job.open_files[number], job.request.body[_WRITE.size :]
     if is_write_back(job.request):
-        pieces = handle.file.padding.strip(offset, data)
-        if not await _has_room(job, handle, len(data)):
-            await job.open_files.flush_all()
-        for piece in pieces:
-            await job.open_files.write(handle.file, job.author, *piece)
+        await _write_back(job, handle, offset, data)
     else:
         handle.file.padding.note_write(offset, len(data), is_cached=not origin & _AROUND_THE_CACHE)
         answered = handle.file.latest_write = asyncio.Event()
@@ -159,6 +156,21 @@ async def write(job: Job) -> bytes:
         finally:
             answered.set()
     return wire.size(len(data))
+
+
+async def _write_back(job: Job, handle: Handle, offset: int, data: bytes) -> None:
+    """A program that ends waits for this, and cannot be killed meanwhile. So a silent cluster is waited for only if the
+    mount can gather no more."""
+
+    async def wait_for(work: Awaitable[None]) -> None:
+        patience = None if job.open_files.is_overfull else _WRITE_BACK_SECONDS
+        await asyncio.wait([asyncio.shield(work)], timeout=patience)
+
+    pieces = handle.file.padding.strip(offset, data)
+    if not await _has_room(job, handle, len(data)):
+        await wait_for(job.open_files.flush_all())
+    for piece in pieces:
+        await wait_for(job.open_files.write(handle.file, job.author, *piece))
 
 
 async def _write_for_program(job: Job, handle: Handle, offset: int, data: bytes, flags: int) -> None:

@@ -112,6 +112,11 @@ class OpenFiles:
     def __getitem__(self, number: int) -> Handle:
         return self._handles[number]
 
+    @property
+    def is_overfull(self) -> bool:
+        """Whether all files together have gathered too much."""
+        return sum(self.unwritten.values()) > GATHERED_BYTES_MAX
+
     def open_for_writing(self) -> list[int]:
         """The files that programs may change, also through a mapping."""
         return [inode for inode, file in self._files.items() if file.has_writers]
@@ -185,7 +190,7 @@ class OpenFiles:
         """Gather a write. It waits for the cluster only if enough has been gathered."""
         self.unwritten_pieces += file.gathered.add(author, offset, data, self._lease.clock.now())
         self.unwritten[file.inode] = self.unwritten.get(file.inode, 0) + len(data)
-        if file.gathered.is_full or sum(self.unwritten.values()) > GATHERED_BYTES_MAX:
+        if file.gathered.is_full or self.is_overfull:
             await self.flush(file.inode)
 
     async def flush(self, inode: int) -> None:
