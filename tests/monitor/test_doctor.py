@@ -157,3 +157,15 @@ def test_a_bundle_has_no_values_and_no_keys(cluster_folder: ClusterFolder, tmp_p
     content = json.loads(bundle.read_text())
     assert [(event["event"], event["total"]) for event in content["logs"]["log"]] == [("service-raised", "3")] * 2
     assert content["doctor"]["exit_code"] == 1
+
+
+@pytest.mark.parametrize("period", [None, "key_refresh_ms", "recovery_interval_ms"])
+@pytest.mark.parametrize("reason", ["Commit is not authentic", "malformed"])
+def test_what_is_refused_at_each_change_of_keys_accuses_nobody(cluster_folder, period, reason):
+    answers = answers_of(4)
+    for answer in answers[:2]:
+        answer["refused"] = [{"peer": "replica 3", "reason": reason, "count": 1000}]
+    for answer in answers:
+        answer["settings"] = {period: 5000} if period else {}
+    is_accused = "faulty or compromised" in str(denied(cluster_folder, answers))
+    assert is_accused == (period is None or reason == "malformed")

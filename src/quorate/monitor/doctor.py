@@ -252,9 +252,9 @@ def _certificates(case: _Case) -> Trial:
 
 
 def _refusals(case: _Case) -> Trial:
-    findings = []
+    findings, keys_change = [], _changes_keys(case)
     for accused in case.replicas:
-        counts = {replica["id"]: _refused_from(replica, accused["id"]) for replica in case.answering}
+        counts = {replica["id"]: _refused_from(replica, accused["id"], keys_change) for replica in case.answering}
         accusers = [replica_id for replica_id, count in counts.items() if count > REFUSALS_USUAL]
         text = f"many messages of replica {accused['id']} were refused by {name_replicas(accusers or [0])}"
         if len(accusers) >= case.quorums.weak:
@@ -264,8 +264,15 @@ def _refusals(case: _Case) -> Trial:
     return Trial(case.is_comparable, findings + _all("note", _incidents(case.answering)))
 
 
-def _refused_from(replica: Replica, sender: int) -> int:
-    return sum(refusal["count"] for refusal in replica["refused"] or () if refusal["peer"] == f"replica {sender}")
+def _changes_keys(case: _Case) -> bool:
+    """Whether a replica draws new session keys again and again. What is on its way then is not authentic (KEY-2)."""
+    told: list[Any] = [each.get("settings") for each in case.evidence.answers if not isinstance(each, NoAnswer)]
+    return any(each.get("key_refresh_ms") or each.get("recovery_interval_ms") for each in told if each)
+
+
+def _refused_from(replica: Replica, sender: int, keys_change: bool) -> int:
+    refusals = [refusal for refusal in replica["refused"] or () if refusal["peer"] == f"replica {sender}"]
+    return sum(each["count"] for each in refusals if not (keys_change and each["reason"].endswith("not authentic")))
 
 
 def _incidents(replicas: Sequence[Replica]) -> Iterator[str]:
