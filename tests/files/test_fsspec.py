@@ -286,6 +286,13 @@ def test_an_append_does_not_seek_and_no_writer_goes_before_the_start(fs):
     assert fs.cat("a") == b"one more more"
 
 
+@pytest.mark.parametrize("data", [b"", b"\n", b"a", b"a\n\nb\n"])
+def test_lines_are_those_of_a_local_file(fs, data):
+    fs.pipe_file("/lines", data)
+    with fs.open("/lines") as file:
+        assert (file.readlines(), file.readlines()) == (data.splitlines(keepends=True), [])
+
+
 def test_an_empty_list_removes_nothing(fs):
     fs.pipe("a", b"kept")
     fs.rm([], recursive=True)

@@ -43,6 +43,10 @@ class Reader(AbstractBufferedFile):  # type: ignore[misc]
             return line[:size]
         return line
 
+    def readlines(self) -> list[bytes]:
+        """fsspec's own finds an empty line at the end of a file."""
+        return list(self)
+
 
 class Writer(AbstractBufferedFile):  # type: ignore[misc]
     """After a failure it is closed, so that what was written until then cannot pass for the whole."""
