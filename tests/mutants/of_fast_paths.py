@@ -248,8 +248,8 @@ OF_SEPARATE_TRANSMISSION = [
     mutant(
         "of a session only the large request that waits is held",
         "core.waiting:LargeRequests.keep",
-        "if len(waiting.frame) > SEPARATE_BYTES and size <= self._bytes_per_client:",
-        "if False:",
+        "if len(waiting.frame) <= SEPARATE_BYTES or waiting.digest in self._by_digest:",
+        "if True:",
         "calm",
         budget=20,
         rule="SEP-2",
