@@ -15,7 +15,7 @@ import pytest
 from paper.test_protocol_tables import RULES
 
 SOURCES = Path(__file__).parents[2] / "src"
-ENTRY_POINTS = ("quorate.runtime.bootstrap.run_replica", "quorate.client.aio.connect")
+ENTRY_POINTS = ("quorate.runtime.bootstrap.run_replica", "quorate.client.aio.connect", "quorate.cli.backup._back_up")
 Definition = ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef
 
 
