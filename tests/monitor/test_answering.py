@@ -3,6 +3,9 @@
 import asyncio
 from types import SimpleNamespace
 
+import pytest
+
+from quorate.config import Settings
 from quorate.errors import RequestTimeout
 from quorate.monitor import answering
 
@@ -43,3 +46,13 @@ def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch,
     run(scenario())
     told = sorted((record.fields["peer"], record.message) for record in caplog.records)
     assert told == [(1, "replica-heard-again"), (1, "replica-not-heard"), (3, "replica-not-heard")]
+
+
+@pytest.mark.parametrize(
+    ("silences", "trouble", "expected"),
+    [([0, 0, 99], None, True), ([0, 99, 99], None, False), ([0], None, False), ([0, 0, 0], "it is full", False)],
+)
+def test_a_replica_that_cannot_write_or_hears_no_quorum_does_not_vote(silences, trouble, expected):
+    peers = {str(peer): {"silent_seconds": seconds, "brings_bytes": False} for peer, seconds in enumerate(silences)}
+    answer = {"status": "normal", "storage_trouble": trouble, "peers": peers}
+    assert answering.can_vote(answer, SimpleNamespace(replica_count=4, settings=Settings())) is expected

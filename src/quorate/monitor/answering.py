@@ -6,17 +6,20 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import Final
+from typing import Any, Final
 
 from quorate.client.aio import AsyncClient
+from quorate.config import ClusterConfiguration
+from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.monitor.health import NORMAL
+from quorate.runtime.hearing import is_silent
 
 ASK_SECONDS: Final = 10.0
 """A replica is asked so often, and has so long to answer."""
-_ANSWERS_OUT_OF_VIEW: Final = 2
+_HINDERED_ANSWERS: Final = 2
 _REMEDY: Final = "unless it is down, run `quorate doctor` on this machine: here one replica fewer may fail"
 
 log: Final = logging.getLogger("quorate")
@@ -28,8 +31,8 @@ class Answering:
     def __init__(self, client: AsyncClient) -> None:
         self._client = client
         self.silent: Final[set[int]] = set()
-        self.out_of_view: Final[Counter[int]] = Counter()
-        """By replica, how many answers in a row have said that it is not in a view."""
+        self.hindered: Final[Counter[int]] = Counter()
+        """By replica, how many answers in a row have said that it cannot vote."""
 
     @property
     def heard(self) -> set[int]:
@@ -39,7 +42,7 @@ class Answering:
     @property
     def voting(self) -> set[int]:
         """Those of them that vote. A single answer during a view change does not count against one."""
-        return {replica for replica in self.heard if self.out_of_view[replica] < _ANSWERS_OUT_OF_VIEW}
+        return {replica for replica in self.heard if self.hindered[replica] < _HINDERED_ANSWERS}
 
 
 @contextmanager
@@ -83,5 +86,16 @@ async def _answers(client: AsyncClient, replica_id: int, known: Answering) -> bo
         answer = await client.inspect(replica_id, ASK_SECONDS)
     except RequestFailed as error:
         return not isinstance(error, RequestTimeout) or client.link_progress[replica_id] != before
-    known.out_of_view[replica_id] = 0 if answer.get("status") == NORMAL else known.out_of_view[replica_id] + 1
+    known.hindered[replica_id] = 0 if can_vote(answer, client.configuration) else known.hindered[replica_id] + 1
     return True
+
+
+def can_vote(answer: Mapping[str, Any], configuration: ClusterConfiguration) -> bool:
+    """Whether a replica says that it is in a view, can write, and hears a quorum. An older one does not say whom."""
+    if answer.get("status") != NORMAL or answer.get("storage_trouble"):
+        return False
+    if (peers := answer.get("peers")) is None:
+        return True
+    interval = configuration.settings.status_interval_ms
+    heard = sum(peer["brings_bytes"] or not is_silent(peer["silent_seconds"], interval) for peer in peers.values())
+    return bool(1 + heard >= quorums_of(configuration.replica_count).quorum)

@@ -35,7 +35,7 @@ class GatewayFacts(NamedTuple):
     heard: Collection[int]
     """The replicas that are connected, and answer."""
     voting: Collection[int]
-    """Those of them that are in a view."""
+    """Those of them that can vote."""
     waiting_operations: int
     certificates: Sequence[CertificateFacts] = ()
 
