@@ -116,7 +116,8 @@ def command_line(rig, volume, command, *arguments):
 
 
 def names(fs, path="/"):
-    return [name.rpartition("/")[2] for name in fs.ls(path, detail=False)]
+    """With those of unfinished files, which `ls` leaves out."""
+    return sorted(os.fsdecode(child.name) for child in fs._locate(path).children())
 
 
 def noise(size):
@@ -291,6 +292,14 @@ def test_lines_are_those_of_a_local_file(fs, data):
     fs.pipe_file("/lines", data)
     with fs.open("/lines") as file:
         assert (file.readlines(), file.readlines()) == (data.splitlines(keepends=True), [])
+
+
+def test_no_listing_shows_a_file_that_is_still_being_written(fs):
+    with fs.open("/keys/large", "wb") as file:
+        file.write(noise(6 << 20))
+        eventually(lambda: names(fs, "/keys"), "the draft", SECONDS)
+        assert fs.ls("/keys") == fs.glob("/keys/*") == fs.find("/") == list(fs.get_mapper("/keys")) == []
+    assert fs.find("/") == ["/keys/large"]
 
 
 def test_an_empty_list_removes_nothing(fs):

@@ -23,6 +23,7 @@ from quorate.files.client import refusal
 from quorate.files.paths.connection import CALL_SECONDS, Connection
 from quorate.files.paths.local import Local, Stat, names_descriptor
 from quorate.files.paths.remote import Remote, Volume, umask
+from quorate.files.paths.streams import is_draft_name
 from quorate.files.protocol.operations import DEFAULT_VOLUME, FOUND, NOW, SetAttributes
 
 try:
@@ -131,12 +132,13 @@ class QuorateFileSystem(LiteralNames):
         return self._describe_link(place) if place.is_link else _describe(place)
 
     def ls(self, path: Path, detail: bool = True, **kwargs: Any) -> list[Any]:
-        """Sorted by name. A link to a directory has the type `other`, so that no walk leaves its tree or loops."""
+        """Sorted by name, without the files that are still being written. A link to a directory has the type `other`,
+        so that no walk leaves its tree or loops."""
         place = self._locate(path)
         if not place.is_directory:
             info = self.info(path)
             return [info if detail else info["name"]]
-        children = sorted(place.children(), key=lambda child: child.name)
+        children = sorted((one for one in place.children() if not is_draft_name(one.name)), key=lambda one: one.name)
         return [self._describe_child(child) if detail else _text(child.path) for child in children]
 
     def _describe_child(self, place: Remote) -> Info:

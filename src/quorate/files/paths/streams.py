@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 from collections import deque
 from collections.abc import Iterator
@@ -32,11 +33,17 @@ _READS_MAX: Final = 16
 _WRITES_MAX: Final = 4
 TIDYING_SECONDS: Final = 5
 """How long to wait for the removal of what a failure has left."""
+_DRAFT_NAME: Final = re.compile(rb"\.quorate-[0-9a-f]{16}\.part")
 
 
 def draft_name() -> bytes:
     """A name for a file until it is complete."""
     return b".quorate-%s.part" % secrets.token_hex(8).encode()
+
+
+def is_draft_name(name: bytes) -> bool:
+    """Whether `draft_name` could have made it."""
+    return _DRAFT_NAME.fullmatch(name) is not None
 
 
 def is_hole(block: bytes) -> bool:
