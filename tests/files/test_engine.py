@@ -267,6 +267,16 @@ def test_a_lease_survives_one_outage_of_the_cluster(machine):
     assert machine.refusal(op.RenewLease(10), lease=silent) == "ETIME"
 
 
+@pytest.mark.parametrize("seconds", range(1, 60, 2))
+def test_after_an_outage_of_any_length_there_is_time_to_renew(machine, seconds):
+    lease = machine.run(op.BeginLease(30)).number
+    machine.wait(5)
+    machine.time += seconds * SECOND
+    for _ in range(10):
+        machine.wait(1)
+    assert machine.refusal(op.RenewLease(30), lease=lease) is None
+
+
 def test_locks_agree_with_a_table_of_every_byte(machine):
     random, file, table = Random(2), machine.create(), {}
     leases = [machine.run(op.BeginLease()).number for _ in range(2)]

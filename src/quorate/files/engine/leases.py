@@ -21,6 +21,9 @@ from quorate.files.protocol.results import Attributes, Done, Lease
 _SECOND: Final = 1_000_000
 _OUTAGE: Final = 5 * _SECOND
 """A tick that comes so late shows that the cluster stood still, so that nobody could renew."""
+_WATCH: Final = 10 * _SECOND
+"""While there are leases, a tick comes after so long without a renewal. So an outage is noticed also if it ends just
+before a lease does, and leaves no time to renew."""
 _GRACE: Final = 30 * _SECOND
 _FILES_A_SLICE: Final = 64
 
@@ -129,5 +132,5 @@ def _grant(run: Execution, lease: int, seconds: int) -> Lease:
 
 def _store(tx: Transaction, terms: dict[int, _Term], next_slice: int) -> None:
     _TERMS.put(tx, terms)
-    due = [next_slice if term.ends is None else term.ends for term in terms.values()]
+    due = [next_slice if term.ends is None else min(term.ends, next_slice + _WATCH) for term in terms.values()]
     schedule.plan(tx, schedule.Chore.LEASES, min(due, default=None))
