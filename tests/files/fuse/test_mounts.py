@@ -28,7 +28,7 @@ from quorate import connect_sync
 from quorate.cli.main import cli
 from quorate.files.client import Files
 from quorate.files.fuse import device
-from quorate.files.protocol.operations import FOUND, ROOT, GetRoot, Lookup, Read, SetVolume
+from quorate.files.protocol.operations import FOUND, ROOT, GetRoot, Lookup, Read, SetQuota, SetVolume
 
 pytestmark = pytest.mark.processes
 
@@ -48,6 +48,25 @@ memory = mmap.mmap(file, 0)
 while True:
     memory[:] = os.urandom(len(memory))
     fcntl.flock(file, fcntl.LOCK_EX)
+"""
+STORE_THEN_CUT = """
+import mmap, os, sys
+memory = mmap.mmap(os.open(sys.argv[1], os.O_RDWR), 0)
+memory[:] = b"N" * len(memory)
+os.truncate(sys.argv[2], 100)
+memory.flush()
+"""
+STORE_TO_RESERVED_ROOM_AND_A_HOLE = """
+import mmap, os, sys
+file, reserved = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT), int(sys.argv[2])
+os.posix_fallocate(file, 0, reserved)
+os.ftruncate(file, 2 * reserved)
+memory = mmap.mmap(file, 0)
+memory[:reserved], memory[-1] = b"N" * reserved, 1
+try:
+    memory.flush()
+except OSError as error:
+    print(error.errno)
 """
 
 
@@ -320,6 +339,30 @@ def test_fallocate_reserves_room_and_keeps_what_others_have_written(a, b, flags)
             os.posix_fallocate(file.fileno(), 0, 1 << 60)
         assert os.fstat(file.fileno()).st_blocks * 512 >= size
     assert (b / name).read_bytes() == (b"D" * 9000).ljust(size, b"\0")
+
+
+def test_a_mapping_does_not_regrow_a_file_that_another_mount_has_cut_off(a, b):
+    (a / "cut").write_bytes(b"old" * 5000)
+    in_a_child(STORE_THEN_CUT, a / "cut", b / "cut")
+    assert (b / "cut").read_bytes() == b"N" * 100
+
+
+@pytest.mark.parametrize("limit", ["volume", "quota"])
+def test_stores_to_reserved_room_are_kept_when_those_to_a_hole_do_not_fit(rig, limit):
+    reserved, name = 200 << 10, f"tight-{limit}"
+    with connect_sync(rig.client, wait_seconds=SECONDS) as client:
+        files = Files(client)
+        files.run(SetVolume(name.encode(), reserved + 8192 if limit == "volume" else 1 << 30, 10))
+        if limit == "quota":
+            files.run(SetQuota(FOUND, os.getuid(), reserved + 8192, None), after=[GetRoot(name.encode())])
+    path = rig.mount(name, "--volume", name) / "mapped"
+    told = in_a_child(STORE_TO_RESERVED_ROOM_AND_A_HOLE, path, reserved)
+    assert int(told) == (errno.ENOSPC if limit == "volume" else errno.EDQUOT)
+    assert path.read_bytes() == (b"N" * reserved).ljust(2 * reserved, b"\0")
+
+
+def in_a_child(script, *arguments):
+    return subprocess.check_output([sys.executable, "-c", script, *map(str, arguments)], timeout=SECONDS)
 
 
 def test_an_open_fifo_outlives_its_name(a):

@@ -569,6 +569,7 @@ def test_a_full_server_refuses_nothing_that_nobody_would_repeat(run, monkeypatch
     async def scenario():
         client, volume = await opened_volume()
         kernel, opcodes = Kernel(client, volume), wire.Opcode
+        client.machine.run(op.Write(kernel.inode, 0, b"before"))
         assert await kernel.flock(1, op.LockKind.EXCLUSIVE) == 0
         monkeypatch.setattr(server, "JOBS_MAX", 0)
         assert await kernel.ask(2, opcodes.LOOKUP, wire.ROOT_NODE, b"name\0") == errno.ENOMEM
@@ -583,7 +584,7 @@ def test_a_full_server_refuses_nothing_that_nobody_would_repeat(run, monkeypatch
         assert await ask[final]() == 0
         await kernel.server.finish()
         await volume.open_files.flush_all()
-        assert client.machine.run(op.Read(kernel.inode)).data == (b"stores" if final == "write-back" else b"")
+        assert client.machine.run(op.Read(kernel.inode)).data == (b"stores" if final == "write-back" else b"before")
         assert bool(volume.lease.lockers(kernel.inode)) == (final in ("write-back", "close"))
 
     run(scenario())
@@ -601,6 +602,7 @@ def test_without_a_quorum_a_write_back_waits_only_if_no_more_can_be_gathered(run
 
         client, volume = await opened_volume()
         kernel = Kernel(client, volume)
+        client.machine.run(op.SetAttributes(kernel.inode, size=4 << 20))
         client.quorum.clear()
         assert [await write_back(number) for number in range(3)] == [0, 0, 0]
         last = write_back(3)
@@ -698,7 +700,7 @@ FILLED = b"x" * (PAGESIZE - 2)
         (["read", ("append", 2, b"cd"), "read", ("write back", 0, b"ab\0\0")], b"ab\0\0"),
         (["read", ("append", 2, FILLED), "read", ("write back", 0, bytes(PAGESIZE))], bytes(PAGESIZE)),
         (["read", ("write", 2, b"cd"), ("write back", 0, b"ab\0\0")], b"ab\0\0"),
-        (["read", ("write back", 0, b"abcd"), ("write back", 0, b"ab\0\0")], b"ab\0\0"),
+        (["read", "grow", ("write back", 0, b"abcd"), ("write back", 0, b"ab\0\0")], b"ab\0\0"),
         (["read", ("write", 2, b"cd"), ("write back", 0, b"ab"), ("write back", 0, b"ab\0\0")], b"ab\0\0"),
     ],
     ids=range(9),
@@ -709,6 +711,9 @@ def test_the_padding_of_a_mapped_page_does_not_replace_an_append(run, steps, exp
         kernel = Kernel(client, volume)
         client.machine.run(op.Write(kernel.inode, 0, b"ab"))
         for step in (*steps, "read"):
+            if step == "grow":
+                client.machine.run(op.SetAttributes(kernel.inode, size=4))
+                continue
             if step == "read":
                 opcode, body = wire.Opcode.READ, struct.pack("=QQII", kernel.handle, 0, 2 * PAGESIZE, 0)
             else:

@@ -15,6 +15,7 @@ from quorate.files.engine.permissions import READ, WRITE
 from quorate.files.engine.transaction import Transaction
 from quorate.files.protocol import limits, operations
 from quorate.files.protocol.errors import Errno, need
+from quorate.files.protocol.operations import Reach
 from quorate.files.protocol.results import Blocks, Change, Data, Digests, Written
 from quorate.store import Store
 
@@ -58,12 +59,16 @@ def write(run: Execution, operation: operations.Write) -> Written:
     inode, data = run.inode(operation.inode), operation.data
     _need_file(run, inode, WRITE, operation.opened)
     offset = inode.size if operation.offset is None else operation.offset
-    if not data:
-        return Written(inodes.change(inode, inode), offset)
     end = offset + len(data)
+    if operation.reach is not Reach.ALL:
+        end = min(end, inode.size)
+    if end <= offset:
+        return Written(inodes.change(inode, inode), offset)
     need(end <= limits.FILE_BYTES_MAX, Errno.EFBIG)
-    tree = inode.contents
-    for index, start, stop in _pieces(offset, end):
+    tree, pieces = inode.contents, _pieces(offset, end)
+    if operation.reach is Reach.ALLOCATED:
+        pieces = _allocated(run.tx, tree, pieces)
+    for index, start, stop in list(pieces):
         old = b"" if stop - start == _BLOCK else trees.read(run.tx, tree, index)
         at = index * _BLOCK - offset
         block = old[:start].ljust(start, b"\0") + data[at + start : at + stop] + old[stop:]
@@ -123,6 +128,13 @@ def _pieces(offset: int, end: int) -> Iterator[_Piece]:
         stop = min(_BLOCK, start + end - offset)
         yield index, start, stop
         offset += stop - start
+
+
+def _allocated(tx: Transaction, tree: trees.Tree, pieces: Iterator[_Piece]) -> Iterator[_Piece]:
+    """The parts of the pieces that the file has room for already."""
+    for index, start, stop in pieces:
+        if start < (room := trees.room_for(len(trees.read(tx, tree, index)))):
+            yield index, start, min(stop, room)
 
 
 def _cleared(tx: Transaction, tree: trees.Tree, offset: int, end: int) -> trees.Tree:

@@ -21,6 +21,11 @@ END: Final = 1 << 48
 """Comes after every index."""
 
 
+def room_for(size: int) -> int:
+    """The room that a block of so many bytes takes."""
+    return size + -size % UNIT_BYTES
+
+
 def read(tx: Transaction, tree: Tree, index: int) -> bytes:
     """A block; empty in a hole."""
     number = find(tx, tree, index)
@@ -81,7 +86,7 @@ def _write_below(tx: Transaction, tree: Tree, height: int, index: int, data: byt
     number = blocks.allocate(tx) if tree is None else tree.number
     if height == 0:
         tx.write_block(number, data)
-        return Pointer(number, 0, len(data) + -len(data) % UNIT_BYTES)
+        return Pointer(number, 0, room_for(len(data)))
     children = {} if tree is None else NODES.get(tx, number)
     slot, rest = divmod(index, _span(height - 1))
     child = _write_below(tx, children.get(slot), height - 1, rest, data)

@@ -170,7 +170,7 @@ async def _write_back(job: Job, handle: Handle, offset: int, data: bytes) -> Non
     if not await _has_room(job, handle, len(data)):
         await wait_for(job.open_files.flush_all())
     for piece in pieces:
-        await wait_for(job.open_files.write(handle.file, job.author, *piece))
+        await wait_for(job.open_files.write(handle.file, job.author, *piece, op.Reach.WITHIN_FILE))
 
 
 async def _write_for_program(job: Job, handle: Handle, offset: int, data: bytes, flags: int) -> None:
@@ -186,7 +186,7 @@ async def _write_for_program(job: Job, handle: Handle, offset: int, data: bytes,
 
 @asynccontextmanager
 async def _turn_to_grow(job: Job, size: int, *, has_room: bool) -> AsyncIterator[None]:
-    """The file's turn, for a change that is not gathered. That must not take the room of writes that have returned."""
+    """Take the file's turn for a change that is not gathered, and leave gathered writes their room."""
     with job.room.committing(size):
         if not has_room:
             await job.wait_for(lambda: asyncio.shield(job.open_files.flush_all()))
@@ -218,7 +218,7 @@ async def allocate(job: Job) -> bytes:
 
 
 async def _reserve(job: Job, handle: Handle, offset: int, end: int) -> None:
-    """One call after the other. If the room runs out, what is reserved stays, as on ext4."""
+    """Allocate a range, one call after the other. If the room runs out, what is reserved stays, as on ext4."""
     file, space = await job.ask(op.GetAttributes(job.inode)), await job.ask(op.GetSpace(job.inode))
     if end - offset > file.used + space.bytes_free:
         raise refusal(errno.ENOSPC)

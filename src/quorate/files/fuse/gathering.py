@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.limits import STEPS_MAX
+from quorate.files.protocol.operations import Reach
 
 
 class Author(NamedTuple):
@@ -22,6 +23,7 @@ class Batch:
     """The writes of one call. They stay in their order, so they may overlap."""
 
     author: Author
+    reach: Reach
     pieces: list[tuple[int, bytearray]] = field(default_factory=list)
     """The offset and the data of each."""
     size: int = 0
@@ -49,10 +51,10 @@ class Gathered:
         """Whether it is time to send."""
         return len(self._batches) > 1 or any(batch.size >= self._batch_bytes for batch in self._batches)
 
-    def add(self, author: Author, offset: int, data: bytes, time: int | None = None) -> bool:
+    def add(self, author: Author, offset: int, data: bytes, time: int | None = None, reach: Reach = Reach.ALL) -> bool:
         """Add a write after all others. Returns whether it begins a new piece."""
-        if not self._has_room(author, len(data)):
-            self._batches.append(Batch(author))
+        if not self._has_room(author, reach, len(data)):
+            self._batches.append(Batch(author, reach))
         batch, before = self._batches[-1], len(self._batches[-1].pieces)
         batch.add(offset, data)
         batch.time = time
@@ -63,8 +65,9 @@ class Gathered:
         batches, self._batches = self._batches, []
         return batches
 
-    def _has_room(self, author: Author, size: int) -> bool:
+    def _has_room(self, author: Author, reach: Reach, size: int) -> bool:
         if not self._batches:
             return False
         last = self._batches[-1]
-        return last.author == author and last.size + size <= self._batch_bytes and len(last.pieces) <= STEPS_MAX
+        is_alike = (last.author, last.reach) == (author, reach)
+        return is_alike and last.size + size <= self._batch_bytes and len(last.pieces) <= STEPS_MAX

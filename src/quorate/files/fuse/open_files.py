@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Final
@@ -19,7 +19,7 @@ from quorate.files.fuse.padding import Padding
 from quorate.files.fuse.reading import Cache, Extents
 from quorate.files.fuse.second_tries import SecondTries
 from quorate.files.fuse.special_files import SpecialFiles
-from quorate.files.protocol.operations import Opened, Write
+from quorate.files.protocol.operations import Opened, Reach, Write
 from quorate.files.protocol.results import Attributes
 
 HANDLES_MAX: Final = 65_536
@@ -186,9 +186,9 @@ class OpenFiles:
             file.may_be_stale = True
         return file if file.may_be_stale else None
 
-    async def write(self, file: OpenFile, author: Author, offset: int, data: bytes) -> None:
+    async def write(self, file: OpenFile, author: Author, offset: int, data: bytes, reach: Reach = Reach.ALL) -> None:
         """Gather a write. It waits for the cluster only if enough has been gathered."""
-        self.unwritten_pieces += file.gathered.add(author, offset, data, self._lease.clock.now())
+        self.unwritten_pieces += file.gathered.add(author, offset, data, self._lease.clock.now(), reach)
         self.unwritten[file.inode] = self.unwritten.get(file.inode, 0) + len(data)
         if file.gathered.is_full or self.is_overfull:
             await self.flush(file.inode)
@@ -222,18 +222,24 @@ class OpenFiles:
                 file.cache.doubt()
 
     async def _send(self, file: OpenFile, batch: Batch) -> None:
-        *first, last = (Write(file.inode, offset, bytes(data), Opened.YES, batch.time) for offset, data in batch.pieces)
         try:
-            await self._lease.change(last, batch.author, first)
+            await self._commit(file.inode, batch, batch.reach)
         except OSError as error:
             log.warning("write-failed", extra={"fields": {"inode": file.inode, "reason": error.strerror}})
             self.failed_bytes += batch.size
             self._keep_failure(file, error.errno or errno.EIO)
+            if error.errno in (errno.ENOSPC, errno.EDQUOT):  # `fallocate` has promised that its room can be written
+                with suppress(OSError):
+                    await self._commit(file.inode, batch, Reach.ALLOCATED)
         file.cache.doubt()  # reads may go on from here, though the turn is not over
         self.unwritten_pieces -= len(batch.pieces)
         self.unwritten[file.inode] -= batch.size
         if not self.unwritten[file.inode]:
             del self.unwritten[file.inode]
+
+    async def _commit(self, inode: int, batch: Batch, reach: Reach) -> None:
+        *first, last = (Write(inode, at, bytes(data), Opened.YES, batch.time, reach) for at, data in batch.pieces)
+        await self._lease.change(last, batch.author, first)
 
     def _keep_failure(self, file: OpenFile, failure: int) -> None:
         for handle in file.handles:

@@ -282,6 +282,16 @@ class ReadBlocks(Query[results.Blocks], frozen=True):
     opened: Opened = Opened.NO
 
 
+class Reach(IntEnum):
+    """Which bytes of a write are stored. The others are left out without an error."""
+
+    ALL = 0
+    WITHIN_FILE = 1
+    """Those before the end of the file. It is for the pages of a mapping, which cannot make a file grow."""
+    ALLOCATED = 2
+    """Of these, the ones that need no more room."""
+
+
 class Write(Operation[results.Written], frozen=True):
     """`pwrite`, of all bytes or none."""
 
@@ -293,6 +303,7 @@ class Write(Operation[results.Written], frozen=True):
     time: Time | None = None
     """When a program made the write, if the client has held it back. The mtime becomes that instead of the agreed time,
     but not a later one than that, and it does not go back behind another write."""
+    reach: Reach = Reach.ALL
 
 
 class Allocate(Operation[results.Change], frozen=True):
