@@ -1,8 +1,10 @@
-"""After a request of many operations, the next waits for the callers that come back one by one, but for no timer."""
+"""After a request of many operations, the next waits for the callers that come back one by one."""
 
 from __future__ import annotations
 
 import asyncio
+
+import pytest
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.keys import KeyPair
@@ -25,7 +27,7 @@ def _configuration(client: KeyPair) -> ClusterConfiguration:
 class _Cluster:
     """Answers every request at once, from a quorum of replicas; remembers how many operations each carried."""
 
-    def __init__(self) -> None:
+    def __init__(self, sessions: int = 1) -> None:
         key_pair = KeyPair(b"c" * 32)
         configuration = _configuration(key_pair)
         authenticator = ClientAuthenticator(key_pair, configuration)
@@ -36,7 +38,7 @@ class _Cluster:
             lambda: Session(authenticator, configuration, 1),
             self._send,
             configuration,
-            ClientLimits(sessions=1),
+            ClientLimits(sessions=sessions),
             lambda: Reach(4, 4, 2),
         )
 
@@ -51,7 +53,8 @@ class _Cluster:
         if request.operations and replica_id == 0:  # now and then a request goes to all
             self.sizes.append(len(request.operations))
         self.unanswered.append(request)
-        asyncio.get_running_loop().call_soon(self.answer)
+        if self.is_answering:
+            asyncio.get_running_loop().call_soon(self.answer)
         return True
 
     def answer(self) -> None:
@@ -89,3 +92,44 @@ def test_nobody_waits_for_callers_that_do_not_come_back() -> None:
         return cluster.sizes
 
     assert asyncio.run(run()) == [8, 1, 1]
+
+
+async def _behind_a_request_of_eight(count: int) -> tuple[_Cluster, list[asyncio.Future[bytes]]]:
+    cluster, futures = _Cluster(sessions=2), []
+    await cluster.submit(b"opens the session")
+    cluster.is_answering = False
+    for size in (8, count):
+        futures += [cluster.submit(b"x") for _ in range(size)]
+        for _ in range(5):
+            await asyncio.sleep(0)
+    return cluster, futures
+
+
+def _is_opening_a_second_session(cluster: _Cluster) -> bool:
+    return any(request.session == 0 for request in cluster.unanswered)
+
+
+@pytest.mark.parametrize(("count", "is_held"), [(1, True), (7, True), (8, False)])
+def test_only_fewer_operations_wait_for_a_request_that_is_under_way(monkeypatch, count, is_held):
+    monkeypatch.setattr("quorate.client.coalescer._HOLD_MICROSECONDS", 3_600_000_000)
+
+    async def run():
+        cluster, futures = await _behind_a_request_of_eight(count)
+        assert _is_opening_a_second_session(cluster) != is_held
+        if is_held:
+            cluster.is_answering = True
+            cluster.answer()
+            await asyncio.gather(*futures)
+            assert cluster.sizes == [1, 8, count]
+
+    asyncio.run(run())
+
+
+def test_they_do_not_wait_for_a_request_that_gets_no_answer():
+    async def run():
+        cluster, _ = await _behind_a_request_of_eight(1)
+        async with asyncio.timeout(30):
+            while not _is_opening_a_second_session(cluster):
+                await asyncio.sleep(0.01)
+
+    asyncio.run(run())

@@ -1,8 +1,8 @@
 """Many operations over few sessions: what waits while all sessions are busy goes into the next request together.
 
-No operation waits for a timer. When a session is free, what was submitted leaves with the next turn of the event
-loop. After a request of many operations it leaves with the first turn in which no more of them come back. Every
-queue is bounded. One timer keeps the time limits of all operations.
+When a session is free, what was submitted leaves with the next turn of the event loop. After a request of many
+operations it leaves with the first turn in which no more of them come back. A few operations wait a moment for a
+larger request that is under way. Every queue is bounded. One timer keeps the time limits of all operations.
 """
 
 from __future__ import annotations
@@ -40,6 +40,9 @@ _OPERATION_FAILED: Final = (
 _ONLY_READS: Final = "this client may only read, and the operation may change something: it was not executed"
 _STALLED_MICROSECONDS: Final = 100_000
 """If no request was begun or answered for so long, something is wrong."""
+_HOLD_MICROSECONDS: Final = 10_000
+"""So long a request is held back behind a larger one. A request costs the replicas as much as dozens of operations,
+and callers who were split unevenly once would stay so."""
 
 
 Launch = Callable[[tuple[int, int, int], int, bool, Sequence[Waiting]], bool]
@@ -49,13 +52,14 @@ Launch = Callable[[tuple[int, int, int], int, bool, Sequence[Waiting]], bool]
 class _Lane:
     """A session, and the callers whose operations its present request carries."""
 
-    __slots__ = ("carried", "number", "session", "writes")
+    __slots__ = ("begun_at", "carried", "number", "session", "writes")
 
     def __init__(self, session: Session) -> None:
         self.session = session
         self.number = 0
         """The session's number in the request that was sent last."""
         self.carried: Sequence[Waiting] = ()
+        self.begun_at = 0
         self.writes = False
         """Whether the present request may change something."""
 
@@ -255,14 +259,22 @@ class Coalescer:
         self._queue.shut()
         while self._queue:
             now = microseconds_now()
-            lane = self._free_lane(now)
+            lane = None if self._holds_back(now) else self._free_lane(now)
             if lane is None:
                 return
             lane.carried = self._queue.take()
             lane.writes, self._do_writes_wait = self._do_writes_wait, self._do_writes_wait and bool(self._queue)
             if lane.carried:
-                self._moved_at = now
+                self._moved_at = lane.begun_at = now
                 self._begin(lane, now)
+
+    def _holds_back(self, now: int) -> bool:
+        """Whether a request has just left with more operations than wait now. The alarm then ends the wait."""
+        larger = [lane.begun_at for lane in self._lanes if len(lane.carried) > len(self._queue)]
+        if not larger or now >= (until := max(larger) + _HOLD_MICROSECONDS):
+            return False
+        self._alarm.set(until)
+        return True
 
     def _begin(self, lane: _Lane, now: int) -> None:
         """Send the request that carries a lane's operations."""
@@ -381,6 +393,8 @@ class Coalescer:
             else:
                 self._alarm.set(deadline)
         self._alarm.set(self._expiry)
+        if self._queue:
+            self._schedule()
 
     def _sweep(self, now: int) -> None:
         """Time out operations whose time is up, and note when to look again."""
