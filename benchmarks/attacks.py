@@ -34,6 +34,7 @@ ALL: Final = tuple(name for name, attack in ATTACKS.items() if attack.kind is no
 LABORATORY: Final = Quorate("laboratory", "Quorate, 4 replicas of a laboratory", SYNC, is_laboratory=True)
 _SETTLE_SECONDS: Final = 4.0
 """From the begin of an attack to that of the measurement: at most f view changes are over then."""
+_WARM_UP_SECONDS: Final = 1.0
 _BEGIN_SECONDS: Final = 20.0
 _ATTACKER: Final = "attacker"
 WANTED_SHARE: Final = 0.7
@@ -75,7 +76,7 @@ def _measure_quiet(directory: Path, seconds: float, dead: int) -> Measured:
         for pid in running.roles["backup"][:dead]:
             processes.kill(pid)
         with in_one_view(running):
-            return _load(processes, running, seconds)
+            return _load(processes, running, seconds, _WARM_UP_SECONDS)
 
 
 def _measure_attack(directory: Path, attack: Attack, seconds: float) -> tuple[Measured, int]:
@@ -86,7 +87,7 @@ def _measure_attack(directory: Path, attack: Attack, seconds: float) -> tuple[Me
         words = ("benchmarks.attacker", str(running.cluster), attack.name, f"{2 * _SETTLE_SECONDS + 2 * seconds:g}")
         attacker = processes.start("attacker", python_module(*words))
         processes.wait_until(lambda: bool(processes.log_of("attacker").read_bytes()), _BEGIN_SECONDS, "attacking")
-        measured = _load(processes, running, seconds, {_ATTACKER: [attacker.pid]})
+        measured = _load(processes, running, seconds, _SETTLE_SECONDS, {_ATTACKER: [attacker.pid]})
         view = running.view()
         processes.end(attacker)
     return measured, view
@@ -106,12 +107,12 @@ def _outcome(attack: Attack, measured: Measured, views: int, without_faulty: flo
 
 
 def _load(
-    processes: Processes, running: Running, seconds: float, others: dict[str, list[int]] | None = None
+    processes: Processes, running: Running, seconds: float, warm_up: float, others: dict[str, list[int]] | None = None
 ) -> Measured:
     if running.load is None:
         raise MeasurementFailed("it has no load process")
     roles = {"replica": _alive(processes), **(others or {})}
-    order = Order(outstanding=C64.outstanding, seconds=seconds, warm_up=_SETTLE_SECONDS, roles=roles)
+    order = Order(outstanding=C64.outstanding, seconds=seconds, warm_up=warm_up, roles=roles)
     return running.load.measure(order)
 
 

@@ -6,6 +6,7 @@ import signal
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import reduce
 from pathlib import Path
 
 import click
@@ -13,10 +14,10 @@ import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
-from benchmarks import document, report
+from benchmarks import attacks, document, report
 from benchmarks.parts import PARTS, Form
 from benchmarks.processes import ROOT
-from benchmarks.results import Results
+from benchmarks.results import Results, joined
 from benchmarks.session import NAMES, OTHERS, Choice, Session, names_in
 
 _WIDTH_WITHOUT_TERMINAL = 200
@@ -30,6 +31,8 @@ Examples:
   python -m benchmarks --only default                        the default configuration, in six minutes
   python -m benchmarks --only default --only c64             one of its workloads
   python -m benchmarks --only full-load                      ten minutes each of 32 bytes, 4 KiB and 1 MiB
+  python -m benchmarks --full --only attacks                 all attacks, in twenty minutes
+  python -m benchmarks --only attacks --only mute            one of them
   python -m benchmarks --only quorate-macs --only etcd       these two, beside each other
   python -m benchmarks --only links --only switches          these parts
   python -m benchmarks --only quorate --only c64 --seconds 5
@@ -50,9 +53,10 @@ Exit codes: 0 all was measured; 1 something failed or is not installed; 2 an opt
 )
 @click.option(
     "--from",
-    "old_file",
+    "old_files",
+    multiple=True,
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
-    help="Measure nothing: take what --json wrote.",
+    help="Measure nothing: take what --json wrote. If it is repeated, later files add or replace parts.",
 )
 @click.option(
     "--output",
@@ -74,7 +78,7 @@ def main(
     names: tuple[str, ...],
     is_listing: bool,
     json_file: Path | None,
-    old_file: Path | None,
+    old_files: tuple[Path, ...],
     output: Path,
     repetitions: int | None,
     seconds: float | None,
@@ -90,13 +94,13 @@ def main(
         _list()
         return
     choice = Choice(Form.SHORT if is_short else Form.FULL, names, repetitions, seconds)
-    if old_file is None:
+    if not old_files:
         _check(choice)
     if json_file is not None and not json_file.absolute().parent.is_dir():
         raise click.BadParameter(
             f"there is no folder {json_file.absolute().parent}: make it first", param_hint="--json"
         )
-    results = _read(old_file) if old_file is not None else _run(choice, directory)
+    results = reduce(joined, map(_read, old_files)) if old_files else _run(choice, directory)
     if json_file is not None:
         json_file.write_bytes(msgspec.json.format(msgspec.json.encode(results), indent=1))
     report.print_tables(results, _console())
@@ -106,7 +110,7 @@ def main(
 
 
 def _check(choice: Choice) -> None:
-    known = set(NAMES).union(*map(names_in, PARTS))
+    known = set(NAMES).union(attacks.ALL, *map(names_in, PARTS))
     unknown = sorted(set(choice.names) - known)
     if unknown:
         raise click.BadParameter(
@@ -136,6 +140,8 @@ def _list() -> None:
             click.echo(f"  workload  {workload.name:28} {workload.title}")
     for name, title in OTHERS.items():
         click.echo(f"{name}: {title}")
+        if name == attacks.PART:
+            click.echo("\n".join(f"  attack    {attack}" for attack in attacks.ALL))
 
 
 def _run(choice: Choice, directory: Path) -> Results:

@@ -72,6 +72,8 @@ def notes(results: Results) -> list[str]:
         "time is for one operation: of all processes together, with the load's, and of one process of each role. "
         "`batch` is the mean number of operations in a batch of the log.",
     ]
+    for run in results.later_runs:
+        lines.append(f"Some parts were measured {run['date']} at commit {run['commit']} ({run['processor']}).")
     summaries = [summary for each in results.comparisons for summary in each.summaries]
     if any(summary.is_disturbed for summary in summaries):
         lines.append(

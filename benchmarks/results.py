@@ -205,6 +205,8 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     file_memory: FileMemory | None = None
     skipped: list[Skipped] = []
     """What of the rest could not be measured."""
+    later_runs: list[dict[str, str | int | float]] = []
+    """The `machine` of each run that was `joined` to this one."""
 
     def comparison(self, name: str) -> Comparison | None:
         """One part, if it was measured."""
@@ -214,6 +216,19 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     def all_skipped(self) -> list[Skipped]:
         """What could not be measured, in all parts."""
         return [*(skipped for each in self.comparisons for skipped in each.skipped), *self.skipped]
+
+
+def joined(first: Results, later: Results) -> Results:
+    """One page of two runs. A part that both have is taken from the later one, so no ratio spans two runs."""
+    parts = {name: value for name, value in msgspec.structs.asdict(later).items() if value}
+    parts |= {
+        "machine": first.machine,
+        "form": first.form,
+        "comparisons": list({each.name: each for each in (*first.comparisons, *later.comparisons)}.values()),
+        "skipped": [*first.skipped, *later.skipped],
+        "later_runs": [*first.later_runs, later.machine, *later.later_runs],
+    }
+    return msgspec.structs.replace(first, **parts)
 
 
 def text_of(value: Spread) -> str:

@@ -125,8 +125,8 @@ class Choice:
 
     @property
     def attacks(self) -> Sequence[str]:
-        """Which are tried."""
-        return _ATTACKS[self.form]
+        """Those that are named, or else those of the form."""
+        return [name for name in attacks.ALL if name in self.names] or _ATTACKS[self.form]
 
     @property
     def attack_seconds(self) -> float:

@@ -15,7 +15,7 @@ from benchmarks.figures import rows
 from benchmarks.latencies import histogram
 from benchmarks.measurement import FAILED, NOT_MEASURED, Measured, Measurement, MeasurementFailed, Skipped
 from benchmarks.outages import judge
-from benchmarks.parts import PARTS, Part
+from benchmarks.parts import PARTS, Form, Part
 from benchmarks.plan import Load, Workload
 from benchmarks.plots import CAPTIONS, plots
 from benchmarks.report import figures_table, markdown, tables
@@ -29,8 +29,9 @@ from benchmarks.results import (
     UnderAttack,
     all_ratios,
     all_summaries,
+    joined,
 )
-from benchmarks.session import OTHERS
+from benchmarks.session import OTHERS, Choice
 from benchmarks.switches import SWITCHES
 from benchmarks.systems.quorate import QUORATE, Quorate
 from benchmarks.systems.system import System
@@ -184,6 +185,25 @@ def test_some_attacks_are_not_all_attacks(good):
     (row,) = (each for each in rows(msgspec.structs.replace(good, attacks=some)) if "attack" in each.workload)
 
     assert row.result.endswith(f"3 of {len(attacks.ALL)} attacks were tried")
+
+
+def test_attacks_can_be_named():
+    choice = Choice(Form.FULL, ("attacks", "mute"), None, None)
+
+    assert (choice.attacks, choice.plans()) == (["mute"], [])
+
+
+def test_a_later_run_replaces_only_the_parts_that_it_has(good):
+    slow = whole_run(ours_last, share_under_attack=0.5)
+    later = Results(
+        machine=MACHINE | {"date": "tomorrow"}, form="full", comparisons=slow.comparisons[1:2], attacks=slow.attacks
+    )
+    both = joined(good, later)
+
+    assert both.comparisons == [good.comparisons[0], slow.comparisons[1], *good.comparisons[2:]]
+    assert (both.attacks, both.floors, both.outages) == (slow.attacks, good.floors, good.outages)
+    assert "Measured today" in markdown(both)
+    assert "measured tomorrow" in markdown(both)
 
 
 def test_a_long_run_that_was_cut_short_is_not_ten_million_operations(good):
