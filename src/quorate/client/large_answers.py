@@ -19,7 +19,7 @@ SECONDS_MAX: Final = 40.0
 
 
 class LargeAnswers:
-    """*received* tells how many bytes the link to a replica has brought."""
+    """The time limits of large answers. *received* tells how many bytes the link to a replica has brought."""
 
     def __init__(self, replica_count: int, received: Callable[[int], int]) -> None:
         self._faults = quorums_of(replica_count).faults

@@ -13,7 +13,7 @@ from typing import Final
 Addresses = list[tuple[str, int]]
 
 KNOWN_SECONDS: Final = 0.5
-"""So long a lookup may take before the addresses of the one before are used."""
+"""The time limit of a lookup whose name is known. After it, the addresses of the last lookup are used."""
 
 
 class HostName:

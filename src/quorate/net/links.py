@@ -59,7 +59,7 @@ _OTHERS: Final = "others"
 _RECONNECT_SECONDS: Final = 0.05
 _RECONNECT_SECONDS_MAX: Final = 2.0
 _OTHER_ADDRESS_SECONDS: Final = 1.0
-"""An address where the member was not found before gets at most so long, if there is another to try. `quorate status`
+"""The time limit for an address where the member was not found before, if there is another to try. `quorate status`
 waits only two seconds, and a member that was found before most likely only restarts."""
 _STEADY_SECONDS: Final = 1.0
 """A link that lived so long was a success. The next pause is the shortest again."""

@@ -94,8 +94,8 @@ async def serve(volume: Volume, wanted: Wanted, announce: Callable[[device.Optio
 
 
 async def _serve_until_cancelled(server: Server, volume: Volume, kernel: KernelCache) -> None:
-    """Then go on until the kernel has written back what programs have stored in mappings. Raises RequestFailed if it
-    has not in time."""
+    """Serve the kernel's requests. After the cancellation, go on until it has written back what programs have stored in
+    mappings. Raises RequestFailed if it has not in time."""
     serving = asyncio.create_task(server.serve())
     try:
         await asyncio.shield(serving)
