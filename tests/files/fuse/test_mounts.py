@@ -51,9 +51,12 @@ while True:
 """
 STORE_THEN_CUT = """
 import mmap, os, sys
-memory = mmap.mmap(os.open(sys.argv[1], os.O_RDWR), 0)
-memory[:] = b"N" * len(memory)
-os.truncate(sys.argv[2], 100)
+mapped, other, size, then = sys.argv[1:]
+file, appender = os.open(mapped, os.O_RDWR), os.open(mapped, os.O_WRONLY | os.O_APPEND)
+memory = mmap.mmap(file, 0)
+memory[:] = b"S" * len(memory)
+os.truncate(other, int(size))
+exec(then)
 memory.flush()
 """
 STORE_TO_RESERVED_ROOM_AND_A_HOLE = """
@@ -341,10 +344,21 @@ def test_fallocate_reserves_room_and_keeps_what_others_have_written(a, b, flags)
     assert (b / name).read_bytes() == (b"D" * 9000).ljust(size, b"\0")
 
 
-def test_a_mapping_does_not_regrow_a_file_that_another_mount_has_cut_off(a, b):
-    (a / "cut").write_bytes(b"old" * 5000)
-    in_a_child(STORE_THEN_CUT, a / "cut", b / "cut")
-    assert (b / "cut").read_bytes() == b"N" * 100
+@pytest.mark.parametrize("size", [0, 5000])
+@pytest.mark.parametrize(
+    "then",
+    [
+        "pass",
+        "os.write(appender, b'N' * 100); os.fsync(appender)",
+        "os.write(appender, b'N' * 100); memory[int(size) + 10] = 1",
+        "os.posix_fallocate(file, 0, 15_000)",
+    ],
+)
+def test_a_mapping_does_not_bring_back_what_another_mount_has_cut_off(a, b, tmp_path, size, then):
+    for mapped, other in ((tmp_path, tmp_path), (a, b)):
+        (mapped / "cut").write_bytes(b"old" * 5000)
+        in_a_child(STORE_THEN_CUT, mapped / "cut", other / "cut", size, then)
+    assert (b / "cut").read_bytes() == (tmp_path / "cut").read_bytes()
 
 
 @pytest.mark.parametrize("limit", ["volume", "quota"])

@@ -135,6 +135,8 @@ async def read(job: Job) -> bytes:
     if file.latest_write is not known:  # once is enough: a later write to these pages waits for this answer
         data = await read_after(file.latest_write)
     file.padding.note_read(offset, len(data))
+    if data:
+        file.cached_until = max(file.cached_until, offset + len(data))
     return data
 
 
@@ -149,13 +151,40 @@ async def write(job: Job) -> bytes:
     if is_write_back(job.request):
         await _write_back(job, handle, offset, data)
     else:
-        handle.file.padding.note_write(offset, len(data), is_cached=not origin & _AROUND_THE_CACHE)
-        answered = handle.file.latest_write = asyncio.Event()
+        file, is_cached = handle.file, not origin & _AROUND_THE_CACHE
+        file.padding.note_write(offset, len(data), is_cached=is_cached)
+        if is_cached:
+            file.cached_until = max(file.cached_until, offset + len(data))
+        answered = file.latest_write = asyncio.Event()
         try:
+            if flags & os.O_APPEND and not is_cached and await _is_cut_off(job, file):
+                answered.set()  # the drop waits for reads, and they wait for this
+                await _drop_pages(job, file)
+                answered = file.latest_write = asyncio.Event()
             await _write_for_program(job, handle, offset, data, flags)
         finally:
             answered.set()
     return wire.size(len(data))
+
+
+async def _is_cut_off(job: Job, file: OpenFile) -> bool:
+    """Whether the kernel may have pages behind the file's end, as another mount has truncated it. They have to go
+    before the file grows again, or a mapping would write them back over the new bytes."""
+    if not file.cached_until:
+        return False
+    await job.open_files.flush(job.inode)
+    return (await job.ask(op.GetAttributes(job.inode))).size < file.cached_until
+
+
+async def _drop_pages(job: Job, file: OpenFile) -> None:
+    """Have the kernel write the file's pages back, and drop them. That would wait for ever during a cached `write`,
+    which holds a page, and during `truncate`, which blocks write-backs."""
+    cached_until, file.cached_until = file.cached_until, 0
+    try:
+        await job.drop_pages()
+    except OSError:
+        file.cached_until = max(file.cached_until, cached_until)
+        raise refusal(errno.EIO) from None
 
 
 async def _write_back(job: Job, handle: Handle, offset: int, data: bytes) -> None:
@@ -219,6 +248,8 @@ async def allocate(job: Job) -> bytes:
 
 async def _reserve(job: Job, handle: Handle, offset: int, end: int) -> None:
     """Allocate a range, one call after the other. If the room runs out, what is reserved stays, as on ext4."""
+    if await _is_cut_off(job, handle.file):
+        await _drop_pages(job, handle.file)
     file, space = await job.ask(op.GetAttributes(job.inode)), await job.ask(op.GetSpace(job.inode))
     if end - offset > file.used + space.bytes_free:
         raise refusal(errno.ENOSPC)

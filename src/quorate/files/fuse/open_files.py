@@ -58,6 +58,8 @@ class OpenFile:
     renewing: asyncio.Lock = field(default_factory=asyncio.Lock)
     """That is done once for all who wait."""
     padding: Padding = field(default_factory=Padding)
+    cached_until: int = 0
+    """The end of the last bytes that the kernel may have in its pages."""
     latest_write: asyncio.Event | None = None
     """It is set once the latest `write` of a program is answered."""
 
