@@ -5,8 +5,8 @@ attack, which is held against the mean of the two: the pace of a shared machine 
 All replicas with nobody attacking are measured too: where there are more replicas than processors, what the f others
 compute takes from the correct ones, attack or not.
 
-All are measured on a laboratory's replicas (`quorate lab-replica`), in the default configuration. They trace all they
-do and are a little slower than others for that.
+All are measured on a laboratory's replicas (`quorate lab-replica`), in the default configuration. They take every
+message through Python, so they are slower than others, most of all under a flood.
 """
 
 from __future__ import annotations

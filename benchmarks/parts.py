@@ -222,10 +222,12 @@ _NARROW: Final = Links(megabits=NARROW_MEGABITS)
 def _variants(name: str, title: str, links: Links, about: Collection[str]) -> tuple[Quorate, ...]:
     """With everything on, and without each of these optimisations that can be switched."""
     whole = Quorate(name, title, all_on(), links=links)
+    # A primary that has to send every request to all may be too slow for TIMER-5, and so would the next one.
+    patient = {"slow_primary_factor": 0}
     without = [
-        Quorate(without_of(name, switch.name), f"{title}, without {switch.name}", all_but(switch), links=links)
-        for switch in SWITCHES
-        if switch.name in about
+        Quorate(without_of(name, each.name), f"{title}, without {each.name}", all_but(each) | patient, links=links)
+        for each in SWITCHES
+        if each.name in about
     ]
     return (whole, *without)
 
