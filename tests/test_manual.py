@@ -63,28 +63,28 @@ def test_a_search_finds_the_usual_words() -> None:
 
 
 @pytest.mark.parametrize(
-    ("page", "systems"),
+    ("page", "part", "systems"),
     [
-        (README, [DEFAULT, ETCD, f"{ETCD}, 64 puts a transaction"]),
-        (PERFORMANCE, [DEFAULT, MEMORY, ETCD, "PySyncObj at its best, 3 nodes"]),
+        (README, "the default configuration", [DEFAULT, ETCD, f"{ETCD}, 64 puts a transaction"]),
+        (PERFORMANCE, "beside its peers", [MEMORY, MACS, "PySyncObj at its best, 3 nodes"]),
     ],
     ids=["README", "performance"],
 )
-def test_tables_repeat_the_page_of_results(page: Path, systems: list[str]) -> None:
+def test_tables_repeat_the_page_of_results(page: Path, part: str, systems: list[str]) -> None:
     for count, workload in WORKLOADS.items():
-        figures = [measured(f"beside its peers: {workload}", system) for system in systems]
+        figures = [measured(f"{part}: {workload}", system) for system in systems]
         assert f"\n| {count} | {' | '.join(figures)} |\n" in page.read_text()
 
 
 def test_sentences_repeat_the_page_of_results() -> None:
-    alone, tool = "beside its peers: one at a time", "beside its peers: redis-benchmark, 50 connections"
-    state = "growth with the state: 64 concurrent"
-    clients = "64 clients with keys of their own, one operation each"
+    alone, tool = "beside its peers: one at a time", "the default configuration: redis-benchmark, 50 connections"
+    many, few = (f"the default configuration: 64 concurrent, {keys} keys" for keys in ("1,000,000", "1,000"))
+    clients = "the default configuration: 64 clients with keys of their own, one operation each"
     sentences = [
         f"gets {measured(tool, DEFAULT)} operations a second, and {measured(tool, 'redis-server')} from",
-        f"clients reach {measured(clients, MEMORY)} operations",
+        f"clients reach {measured(clients, DEFAULT)} operations",
         f"{measured(alone, MACS, 'p50 ms')} ms in place of {measured(alone, MEMORY, 'p50 ms')} ms",
-        f"{measured(f'{state}, 1,000,000 keys', MACS)} sets a second, and {measured(f'{state}, 1,000 keys', MACS)} ",
+        f"{measured(many, DEFAULT)} sets a second, and {measured(few, DEFAULT)} ",
     ]
     assert [sentence for sentence in sentences if sentence not in prose(PERFORMANCE)] == []
     [disk] = re.findall(r"`fdatasync` took ([\d.]+ ms)", README.read_text())
