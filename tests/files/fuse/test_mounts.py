@@ -59,6 +59,25 @@ os.truncate(other, int(size))
 exec(then)
 memory.flush()
 """
+CUT_AND_GROW_AT_RANDOM = """
+import mmap, os, random, sys
+mapped, other, seed = sys.argv[1:]
+file, appender = os.open(mapped, os.O_RDWR), os.open(mapped, os.O_WRONLY | os.O_APPEND)
+memory, draw = mmap.mmap(file, 0), random.Random(seed)
+size = len(memory)
+for step in range(1, 15):
+    os.truncate(other, size := draw.randint(1, size))
+    for _ in range(2):
+        if draw.random() < 0.5:
+            size += os.write(appender, bytes([step]) * draw.choice([10, 300, 5000]))
+        else:
+            os.posix_fallocate(file, 0, size := size + draw.choice([100, 9000]))
+        last = min(size, len(memory)) - 1
+        print(memory[draw.choice([0, last])])
+        if draw.random() < 0.5:
+            memory[last] = 255
+            memory.flush()
+"""
 STORE_TO_RESERVED_ROOM_AND_A_HOLE = """
 import mmap, os, sys
 file, reserved = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT), int(sys.argv[2])
@@ -359,6 +378,16 @@ def test_a_mapping_does_not_bring_back_what_another_mount_has_cut_off(a, b, tmp_
         (mapped / "cut").write_bytes(b"old" * 5000)
         in_a_child(STORE_THEN_CUT, mapped / "cut", other / "cut", size, then)
     assert (b / "cut").read_bytes() == (tmp_path / "cut").read_bytes()
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_mapping_follows_appends_and_fallocate_after_each_cut(a, b, tmp_path, seed):
+    seen = []
+    for mapped, other in ((tmp_path, tmp_path), (a, b)):
+        (mapped / "cuts").write_bytes(b"old" * 20_000)
+        loads = in_a_child(CUT_AND_GROW_AT_RANDOM, mapped / "cuts", other / "cuts", seed)
+        seen.append((loads, (other / "cuts").read_bytes()))
+    assert seen[1] == seen[0]
 
 
 @pytest.mark.parametrize("limit", ["volume", "quota"])

@@ -7,6 +7,7 @@ import errno
 import os
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager, suppress
+from mmap import PAGESIZE
 from stat import S_IMODE, S_IRUSR, S_ISREG, S_IWUSR
 from struct import Struct
 from typing import Final
@@ -135,8 +136,8 @@ async def read(job: Job) -> bytes:
     if file.latest_write is not known:  # once is enough: a later write to these pages waits for this answer
         data = await read_after(file.latest_write)
     file.padding.note_read(offset, len(data))
-    if data:
-        file.cached_until = max(file.cached_until, offset + len(data))
+    # What the answer lacks is cached as zeros, even in whole pages behind the end.
+    file.cached_until = max(file.cached_until, offset + len(data), offset + count - PAGESIZE + 1)
     return data
 
 
@@ -157,7 +158,7 @@ async def write(job: Job) -> bytes:
             file.cached_until = max(file.cached_until, offset + len(data))
         answered = file.latest_write = asyncio.Event()
         try:
-            if flags & os.O_APPEND and not is_cached and await _is_cut_off(job, file):
+            if flags & os.O_APPEND and not is_cached and await _is_cut_off(job, file, offset):
                 answered.set()  # the drop waits for reads, and they wait for this
                 await _drop_pages(job, file)
                 answered = file.latest_write = asyncio.Event()
@@ -167,13 +168,14 @@ async def write(job: Job) -> bytes:
     return wire.size(len(data))
 
 
-async def _is_cut_off(job: Job, file: OpenFile) -> bool:
+async def _is_cut_off(job: Job, file: OpenFile, known_size: int = 0) -> bool:
     """Whether the kernel may have pages behind the file's end, as another mount has truncated it. They have to go
-    before the file grows again, or a mapping would write them back over the new bytes."""
+    before the file grows again, or a mapping would write them back over the new bytes. *known_size* is where the
+    kernel takes the file to end."""
     if not file.cached_until:
         return False
     await job.open_files.flush(job.inode)
-    return (await job.ask(op.GetAttributes(job.inode))).size < file.cached_until
+    return (await job.ask(op.GetAttributes(job.inode))).size < max(file.cached_until, known_size)
 
 
 async def _drop_pages(job: Job, file: OpenFile) -> None:
