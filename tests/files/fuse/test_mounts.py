@@ -50,9 +50,10 @@ while True:
     fcntl.flock(file, fcntl.LOCK_EX)
 """
 STORE_THEN_CUT = """
-import mmap, os, sys
+import fcntl, mmap, os, sys
 mapped, other, size, then = sys.argv[1:]
 file, appender = os.open(mapped, os.O_RDWR), os.open(mapped, os.O_WRONLY | os.O_APPEND)
+fcntl.fcntl(late_appender := os.open(mapped, os.O_WRONLY), fcntl.F_SETFL, os.O_APPEND)
 memory = mmap.mmap(file, 0)
 memory[:] = b"S" * len(memory)
 os.truncate(other, int(size))
@@ -60,16 +61,21 @@ exec(then)
 memory.flush()
 """
 CUT_AND_GROW_AT_RANDOM = """
-import mmap, os, random, sys
+import fcntl, mmap, os, random, sys
 mapped, other, seed = sys.argv[1:]
 file, appender = os.open(mapped, os.O_RDWR), os.open(mapped, os.O_WRONLY | os.O_APPEND)
+fcntl.fcntl(late_appender := os.open(mapped, os.O_WRONLY), fcntl.F_SETFL, os.O_APPEND)
+other_appender = os.open(other, os.O_WRONLY | os.O_APPEND)
 memory, draw = mmap.mmap(file, 0), random.Random(seed)
 size = len(memory)
 for step in range(1, 15):
     os.truncate(other, size := draw.randint(1, size))
     for _ in range(2):
-        if draw.random() < 0.5:
-            size += os.write(appender, bytes([step]) * draw.choice([10, 300, 5000]))
+        if draw.random() < 0.2:
+            size += os.write(other_appender, b"other")
+            size += os.write(late_appender, bytes([step]) * 20)
+        elif draw.random() < 0.6:
+            size += os.write(draw.choice([appender, late_appender]), bytes([step]) * draw.choice([10, 300, 5000]))
         else:
             os.posix_fallocate(file, 0, size := size + draw.choice([100, 9000]))
         last = min(size, len(memory)) - 1
@@ -363,13 +369,15 @@ def test_fallocate_reserves_room_and_keeps_what_others_have_written(a, b, flags)
     assert (b / name).read_bytes() == (b"D" * 9000).ljust(size, b"\0")
 
 
-@pytest.mark.parametrize("size", [0, 5000])
+@pytest.mark.parametrize("size", [0, 5000, 14_000])
 @pytest.mark.parametrize(
     "then",
     [
         "pass",
         "os.write(appender, b'N' * 100); os.fsync(appender)",
         "os.write(appender, b'N' * 100); memory[int(size) + 10] = 1",
+        "os.write(late_appender, b'N' * 100); os.fsync(late_appender)",
+        "os.write(late_appender, b'N' * 9000); memory[int(size) + 10] = 1",
         "os.posix_fallocate(file, 0, 15_000)",
     ],
 )

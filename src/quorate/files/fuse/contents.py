@@ -135,9 +135,7 @@ async def read(job: Job) -> bytes:
     data = await read_after(known := file.latest_write)
     if file.latest_write is not known:  # once is enough: a later write to these pages waits for this answer
         data = await read_after(file.latest_write)
-    file.padding.note_read(offset, len(data))
-    # What the answer lacks is cached as zeros, even in whole pages behind the end.
-    file.cached_until = max(file.cached_until, offset + len(data), offset + count - PAGESIZE + 1)
+    file.pages.note_read(offset, count, len(data))
     return data
 
 
@@ -153,39 +151,51 @@ async def write(job: Job) -> bytes:
         await _write_back(job, handle, offset, data)
     else:
         file, is_cached = handle.file, not origin & _AROUND_THE_CACHE
-        file.padding.note_write(offset, len(data), is_cached=is_cached)
-        if is_cached:
-            file.cached_until = max(file.cached_until, offset + len(data))
         answered = file.latest_write = asyncio.Event()
         try:
-            if flags & os.O_APPEND and not is_cached and await _is_cut_off(job, file, offset):
+            if flags & os.O_APPEND and await _are_pages_in_the_way(job, file, offset, is_cached=is_cached):
                 answered.set()  # the drop waits for reads, and they wait for this
-                await _drop_pages(job, file)
-                answered = file.latest_write = asyncio.Event()
+                await _drop_pages(job, file, _held_page(offset, len(data)) if is_cached else None)
+                answered, is_cached = asyncio.Event(), False
+                file.latest_write = answered
+            file.pages.note_write(offset, len(data), is_cached=is_cached)
             await _write_for_program(job, handle, offset, data, flags)
         finally:
             answered.set()
     return wire.size(len(data))
 
 
-async def _is_cut_off(job: Job, file: OpenFile, known_size: int = 0) -> bool:
-    """Whether the kernel may have pages behind the file's end, as another mount has truncated it. They have to go
-    before the file grows again, or a mapping would write them back over the new bytes. *known_size* is where the
-    kernel takes the file to end."""
-    if not file.cached_until:
+async def _are_pages_in_the_way(job: Job, file: OpenFile, offset: int, *, is_cached: bool) -> bool:
+    """Whether cached pages have to go before an append, or a mapping would write them back over it. These are pages
+    behind the file's end, and any into which the kernel has copied the bytes at another *offset* than they will get.
+    It makes that copy if `O_APPEND` was set after `open`."""
+    if not file.pages.until and not is_cached:
         return False
     await job.open_files.flush(job.inode)
-    return (await job.ask(op.GetAttributes(job.inode))).size < max(file.cached_until, known_size)
+    size = (await job.ask(op.GetAttributes(job.inode))).size
+    return size < max(file.pages.until, offset) or (is_cached and size != offset)
 
 
-async def _drop_pages(job: Job, file: OpenFile) -> None:
-    """Have the kernel write the file's pages back, and drop them. That would wait for ever during a cached `write`,
-    which holds a page, and during `truncate`, which blocks write-backs."""
-    cached_until, file.cached_until = file.cached_until, 0
+def _held_page(offset: int, size: int) -> int | None:
+    """The offset of the page that the kernel may keep locked during a cached write: the last, if only a part of it is
+    written and it was not cached before."""
+    last = (offset + size - 1) // PAGESIZE * PAGESIZE
+    return None if offset <= last and last + PAGESIZE == offset + size else last
+
+
+async def _drop_pages(job: Job, file: OpenFile, held_page: int | None = None) -> None:
+    """Have the kernel write the file's pages back, and drop them. That would wait for ever during `truncate`, which
+    blocks write-backs, and at a locked page. But such a page is none that a mapping can use, so it may stay."""
+    read_until = file.pages.read_until
     try:
-        await job.drop_pages()
+        with file.pages.dropping():
+            if held_page != 0:
+                await job.drop_pages(0, held_page or 0)
+            if held_page is not None:
+                await job.drop_pages(held_page + PAGESIZE)
+                if held_page < read_until:
+                    await job.kernel.try_to_drop_page(job.request.node, held_page)
     except OSError:
-        file.cached_until = max(file.cached_until, cached_until)
         raise refusal(errno.EIO) from None
 
 
@@ -197,7 +207,7 @@ async def _write_back(job: Job, handle: Handle, offset: int, data: bytes) -> Non
         patience = None if job.open_files.is_overfull else _WRITE_BACK_SECONDS
         await asyncio.wait([asyncio.shield(work)], timeout=patience)
 
-    pieces = handle.file.padding.strip(offset, data)
+    pieces = handle.file.pages.strip(offset, data)
     if not await _has_room(job, handle, len(data)):
         await wait_for(job.open_files.flush_all())
     for piece in pieces:
@@ -250,9 +260,10 @@ async def allocate(job: Job) -> bytes:
 
 async def _reserve(job: Job, handle: Handle, offset: int, end: int) -> None:
     """Allocate a range, one call after the other. If the room runs out, what is reserved stays, as on ext4."""
-    if await _is_cut_off(job, handle.file):
-        await _drop_pages(job, handle.file)
+    await job.open_files.flush(job.inode)
     file, space = await job.ask(op.GetAttributes(job.inode)), await job.ask(op.GetSpace(job.inode))
+    if file.size < handle.file.pages.until:  # or a mapping would bring back what another mount has truncated
+        await _drop_pages(job, handle.file)
     if end - offset > file.used + space.bytes_free:
         raise refusal(errno.ENOSPC)
     step = ALLOCATION_BYTES_MAX

@@ -118,10 +118,10 @@ class Job:
             if file.size_since < ctime and file.has_writers:
                 raise refusal(errno.ENOLCK)
 
-    async def drop_pages(self) -> None:
+    async def drop_pages(self, offset: int = 0, size: int = 0) -> None:
         """Let the kernel drop the file's pages. Meanwhile it may wait for reads and writes, so the loop has to go on,
         and the caller must not have the file's turn."""
-        await self.kernel.drop_pages(self.request.node)
+        await self.kernel.drop_pages(self.request.node, offset, size)
 
     def abandon(self) -> None:
         """End a query. A change goes on: it may be executed anyway, and later ones must not overtake it."""

@@ -16,13 +16,15 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from quorate.files.client import refusal
 from quorate.files.fuse import device, notifier, wire
 
 _NOTIFIERS_MAX: Final = 4
 """More than one, so that a large mapping that is written back does not hold up the locks of other files."""
+_LOCKED_PAGE_SECONDS: Final = 1.5
+"""A page that is not dropped in this time is taken for locked. Writing it back takes less."""
 _ENDING_SECONDS: Final = 5
 _MOUNTS: Final = "/proc/self/mountinfo"
 _PYTHON: Final = os.path.realpath(sys.executable)
@@ -78,6 +80,7 @@ class KernelCache:
         self._idle: list[_Notifier] = []
         self._busy: dict[int, _Notifier] = {}
         """By process id."""
+        self._dropping: set[asyncio.Future[Any]] = set()
         self._room = asyncio.Semaphore(_NOTIFIERS_MAX)
         self._is_closed = False
 
@@ -86,9 +89,15 @@ class KernelCache:
         places = [place for one, place in notifier.mounts_of(_MOUNTS) if one == self._device]
         return Path(os.fsdecode(self._folder if self._folder in places or not places else places[0]))
 
-    async def drop_pages(self, node: int) -> None:
-        """Changed pages are written back first."""
-        await self._order(notifier.NOTIFY + wire.encode_expiry(node, with_pages=True), bool)
+    async def drop_pages(self, node: int, offset: int = 0, size: int = 0) -> None:
+        """Drop the pages of a range; size 0: to the end. Changed pages are written back first."""
+        await self._order(notifier.NOTIFY + wire.encode_expiry(node, offset, size), bool)
+
+    async def try_to_drop_page(self, node: int, offset: int) -> None:
+        """Drop a page, unless it is locked until the caller's request is answered. Only waiting tells which."""
+        self._dropping.add(task := asyncio.gather(self.drop_pages(node, offset, 1), return_exceptions=True))
+        task.add_done_callback(self._dropping.discard)
+        await asyncio.wait([task], timeout=_LOCKED_PAGE_SECONDS)
 
     async def renew_size(self, node: int, pid: int, is_abandoned: Callable[[], bool]) -> bool:
         """Make the kernel take the present size of a file that the program *pid* uses. False: no path leads to it.

@@ -15,7 +15,7 @@ from quorate.files.fuse.cluster import log
 from quorate.files.fuse.gathering import Author, Batch, Gathered
 from quorate.files.fuse.lease import Lease
 from quorate.files.fuse.moves import Moves
-from quorate.files.fuse.padding import Padding
+from quorate.files.fuse.pages import CachedPages
 from quorate.files.fuse.reading import Cache, Extents
 from quorate.files.fuse.second_tries import SecondTries
 from quorate.files.fuse.special_files import SpecialFiles
@@ -57,9 +57,7 @@ class OpenFile:
     """Its ctime when the kernel was last made to learn its size."""
     renewing: asyncio.Lock = field(default_factory=asyncio.Lock)
     """That is done once for all who wait."""
-    padding: Padding = field(default_factory=Padding)
-    cached_until: int = 0
-    """The end of the last bytes that the kernel may have in its pages."""
+    pages: CachedPages = field(default_factory=CachedPages)
     latest_write: asyncio.Event | None = None
     """It is set once the latest `write` of a program is answered."""
 

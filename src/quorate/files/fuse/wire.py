@@ -134,12 +134,12 @@ def encode_reply(unique: int, outcome: bytes | int) -> bytes:
     return _OUT_HEADER.pack(_OUT_HEADER.size + len(body), -error, unique) + body
 
 
-def encode_expiry(node: int, *, with_pages: bool = False) -> bytes:
-    """The notice that a file's cached attributes are out of date.
+def encode_expiry(node: int, pages_from: int = -1, pages_size: int = 0) -> bytes:
+    """The notice that a file's cached attributes are out of date, and its pages from an offset on; size 0: all.
 
     For the cached pages the kernel waits, unkillably, for reads that the mount has yet to answer. If they are spared,
     they go with the next `read`, if the new attributes show a change."""
-    body = _INVALIDATE_INODE.pack(node, 0 if with_pages else -1, 0)
+    body = _INVALIDATE_INODE.pack(node, pages_from, pages_size)
     return _OUT_HEADER.pack(_OUT_HEADER.size + len(body), _NOTIFY_INVALIDATE_INODE, 0) + body
 
 

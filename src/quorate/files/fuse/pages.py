@@ -1,0 +1,85 @@
+"""What the kernel may have in the cached pages of a file. Pure.
+
+A mapping writes whole pages back, so bytes that the kernel only believes to be in the file could replace real ones:
+
+- Padding: the zeros with which it fills a page up where it takes the file to end. An append goes around the cache, so
+  the file may grow while such a page stays. The padding is left out of write-backs.
+- Pages behind the end, after another mount has truncated the file. They are dropped before it grows (`contents`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from mmap import PAGESIZE
+from typing import Final
+
+PAGES_MAX: Final = 64
+"""Of so many pages of a file the padding is remembered: those in which it has ended last."""
+
+
+class CachedPages:
+    """How far the cached pages of one file reach, and where their padding begins."""
+
+    def __init__(self) -> None:
+        self.until = 0
+        """The size that the file needs to have, or else some cached bytes or whole pages are behind its end."""
+        self.read_until = 0
+        """The end of the last page that the kernel has read. Behind it are only pages that programs have written."""
+        self._starts: dict[int, int] = {}
+        """Of the padding, by the end of each page that has some."""
+        self._is_bypassed = False
+        """Whether the last write of a program went around the cache."""
+
+    def note_read(self, offset: int, count: int, size: int) -> None:
+        """The kernel has asked for *count* bytes to fill pages with, and has got *size*. It takes zeros for the rest,
+        even in whole pages behind the end."""
+        self.until = max(self.until, offset + size, offset + count - PAGESIZE + 1)
+        self.read_until = max(self.read_until, offset + count)
+        self._starts = {end: start for end, start in self._starts.items() if not offset < end <= offset + size}
+        self._begin_at(offset + size)
+
+    def note_write(self, offset: int, size: int, *, is_cached: bool) -> None:
+        """A program writes so many bytes."""
+        self._is_bypassed = not is_cached
+        if is_cached:
+            self.until = max(self.until, offset + size)
+            for end, start in self._starts.items():
+                if offset < end and start < offset + size:
+                    self._starts[end] = min(end, offset + size)
+
+    @contextmanager
+    def dropping(self) -> Iterator[None]:
+        """The kernel drops them all, unless that fails. What it reads meanwhile counts as cached."""
+        until, read_until = self.until, self.read_until
+        self.until = self.read_until = 0
+        try:
+            yield
+        except OSError:
+            self.until, self.read_until = max(self.until, until), max(self.read_until, read_until)
+            raise
+
+    def strip(self, offset: int, data: bytes) -> list[tuple[int, bytes]]:
+        """The pieces of pages that are written back, with their offsets, and without their padding."""
+        pieces, position, stop = [], offset, offset + len(data)
+        for end, start in sorted(self._starts.items()):
+            if offset <= start < min(end, stop):
+                stored = data[start - offset : end - offset].rstrip(b"\0")
+                self._starts[end] = start + len(stored)
+                pieces.append((position, data[position - offset : start - offset] + stored))
+                position = end
+        pieces.append((position, data[position - offset :]))
+        if self._is_bypassed:  # the kernel clears the rest of the page, and may not know the new size yet
+            self._begin_at(min(stop, self._starts.get(_end_of_page(stop), stop)))
+        return [piece for piece in pieces if piece[1]]
+
+    def _begin_at(self, start: int) -> None:
+        if start % PAGESIZE:
+            self._starts.pop(_end_of_page(start), None)
+            self._starts[_end_of_page(start)] = start
+        if len(self._starts) > PAGES_MAX:
+            del self._starts[next(iter(self._starts))]
+
+
+def _end_of_page(position: int) -> int:
+    return position + -position % PAGESIZE
