@@ -1,5 +1,6 @@
-"""`python -m benchmarks.attacker FOLDER ATTACK SECONDS`: f replicas of a laboratory attack for a while, and so does a
-client, while another client floods the cluster. Prints a line once it has begun.
+"""`python -m benchmarks.attacker FOLDER ATTACK SECONDS [PID]`: f replicas of a laboratory attack for a while, or a
+client does, while another client floods the cluster. Prints a line once it has begun. PID is the correct replica that
+has to be paused for the attack to come into play.
 
 A process of its own: what the attackers' side of the lies takes is not the load's.
 """
@@ -7,6 +8,8 @@ A process of its own: what the attackers' side of the lies takes is not the load
 from __future__ import annotations
 
 import asyncio
+import os
+import signal
 import sys
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -27,14 +30,19 @@ FLOOD: Final = "flood"
 _SEED: Final = 1
 
 
-async def attack_for(laboratory: Laboratory, attack: Attack, seconds: float) -> None:
+def roles_in(attack: Attack, count: int) -> tuple[tuple[int, ...], int | None]:
+    """The traitors among *count* replicas, and the correct replica that is paused. Further traitors suit the roles of
+    the views that follow."""
+    faults = 0 if attack.kind is Kind.CLIENT else quorums_of(count).faults
+    traitors = tuple((choose_traitor(attack, 0, count) + ahead) % count for ahead in range(faults))
+    return traitors, choose_paused(attack, 0, count, traitors)
+
+
+async def attack_for(laboratory: Laboratory, attack: Attack, seconds: float, paused_pid: int | None = None) -> None:
     """Begin, go on for so long, and end."""
     configuration = laboratory.configuration
     count = configuration.replica_count
-    traitors: list[int] = []
-    for _ in range(quorums_of(count).faults if attack.kind is not Kind.CLIENT else 0):
-        ahead = len(traitors)  # the next ones suit the roles of the views that follow
-        traitors.append((choose_traitor(attack, 0, count) + ahead) % count)
+    traitors, _ = roles_in(attack, count)
     folder = laboratory.cluster.replica
     hands = Hands(folder, count, LabCutter(folder, count))
     liars: list[tuple[KeyPair, tuple[str, ...]]] = [(laboratory.callers[1], (FLOOD,))]
@@ -47,18 +55,25 @@ async def attack_for(laboratory: Laboratory, attack: Attack, seconds: float) -> 
             stack.push_async_callback(liar.stop)
         await hands.begin(attack, traitors, _SEED)
         print("begun", flush=True)
-        paused = choose_paused(attack, 0, count, traitors)
         await asyncio.sleep(NUDGE_AFTER_SECONDS)
-        if paused is not None:
-            await hands.pause_for(paused, NUDGE_TIMEOUTS * configuration.settings.view_change_timeout_ms / 1000)
+        if paused_pid is not None:
+            await _pause(paused_pid, NUDGE_TIMEOUTS * configuration.settings.view_change_timeout_ms / 1000)
         await asyncio.sleep(seconds)
         await hands.end(attack, traitors)
 
 
+async def _pause(pid: int, seconds: float) -> None:
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        await asyncio.sleep(seconds)
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
 def main() -> None:
     """Attack, and end."""
-    _, folder, name, seconds = sys.argv
-    uvloop.run(attack_for(load_laboratory(Path(folder)), find_attack(name), float(seconds)))
+    _, folder, name, seconds, *paused = sys.argv
+    uvloop.run(attack_for(load_laboratory(Path(folder)), find_attack(name), float(seconds), *map(int, paused)))
 
 
 if __name__ == "__main__":

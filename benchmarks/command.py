@@ -116,6 +116,8 @@ def _check(choice: Choice) -> None:
         raise click.BadParameter(
             f"{unknown[0]!r} is no part, system or workload; --list shows them", param_hint="--only"
         )
+    if not choice.steps and set(choice.names) <= set(attacks.ALL):
+        raise click.BadParameter(f"{choice.names[0]!r} is an attack; add --only {attacks.PART}", param_hint="--only")
     if not choice.steps:
         raise click.BadParameter(
             f"no part has all of {', '.join(choice.names)}; --list shows them", param_hint="--only"

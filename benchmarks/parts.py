@@ -221,9 +221,9 @@ _NARROW: Final = Links(megabits=NARROW_MEGABITS)
 
 def _variants(name: str, title: str, links: Links, about: Collection[str]) -> tuple[Quorate, ...]:
     """With everything on, and without each of these optimisations that can be switched."""
-    whole = Quorate(name, title, all_on(), links=links)
     # A primary that has to send every request to all may be too slow for TIMER-5, and so would the next one.
     patient = {"slow_primary_factor": 0}
+    whole = Quorate(name, title, all_on() | patient, links=links)
     without = [
         Quorate(without_of(name, each.name), f"{title}, without {each.name}", all_but(each) | patient, links=links)
         for each in SWITCHES

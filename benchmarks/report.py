@@ -202,7 +202,7 @@ def _outages(results: Results) -> Table:
 def _attacks(results: Results) -> Table:
     attacks = results.attacks
     columns = ["attack", "row", "operations/s", "n - f replicas alone", "share of that", f"at least {WANTED_SHARE:.0%}"]
-    columns += ["p50 ms", "p99 ms", "view in the end", "processors used by the attacker"]
+    columns += ["p50 ms", "p99 ms", "view in the end", "processors that the attackers leave"]
     rows = []
     for each in attacks.outcomes if attacks else []:
         rows.append(
@@ -216,7 +216,7 @@ def _attacks(results: Results) -> Table:
                 _milliseconds(each.latency.get("p50")),
                 _milliseconds(each.latency.get("p99")),
                 str(each.views),
-                f"{each.attacker_share:.0%}",
+                f"{1 - each.attacker_share:.0%}",
             ]
         )
     quiet = f" (all n, when nobody attacks: {attacks.without_attack:,.0f} a second)" if attacks else ""

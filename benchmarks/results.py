@@ -99,7 +99,7 @@ class UnderAttack(msgspec.Struct, frozen=True, kw_only=True):
     views: int
     """By how many views the cluster went on."""
     attacker_share: float
-    """The share of the machine's processors that the lying and flooding clients' own process used."""
+    """The share of the machine's processors that the traitors and the lying and flooding clients used."""
     others_share: float
 
     @property
@@ -225,10 +225,15 @@ def joined(first: Results, later: Results) -> Results:
         "machine": first.machine,
         "form": first.form,
         "comparisons": list({each.name: each for each in (*first.comparisons, *later.comparisons)}.values()),
-        "skipped": [*first.skipped, *later.skipped],
+        "skipped": [*(each for each in first.skipped if each.system not in _parts_of(later)), *later.skipped],
         "later_runs": [*first.later_runs, later.machine, *later.later_runs],
     }
     return msgspec.structs.replace(first, **parts)
+
+
+def _parts_of(results: Results) -> set[str]:
+    """The names of the comparisons, and of the attacks if they were measured."""
+    return {each.name for each in results.comparisons} | ({"attacks"} if results.attacks else set())
 
 
 def text_of(value: Spread) -> str:

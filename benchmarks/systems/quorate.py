@@ -42,8 +42,8 @@ class Quorate:
     """What differs from the default settings."""
     replicas: int = 4
     links: Links = LOOPBACK_LINKS
-    is_laboratory: bool = False
-    """Whether its replicas can be turned into traitors."""
+    traitors: tuple[int, ...] | None = None
+    """In a laboratory: the replicas that can be turned into traitors. The others are ordinary ones."""
     service: str = "redis"
     is_compiled: bool = True
     """Whether replicas and clients use the compiled parts, if they are installed."""
@@ -60,9 +60,9 @@ class Quorate:
         identities = IDENTITIES if load is Load.IDENTITIES else 1
         cluster = make_cluster(processes, Settings(**self.changes), self.replicas, place, identities, self.service)
         environment = None if self.is_compiled else {**os.environ, "QUORATE_NATIVE": "0"}
-        if self.is_laboratory:
+        if self.traitors is not None:
             make_laboratory(cluster)
-        _start(processes, cluster, place, "lab-replica" if self.is_laboratory else "replica", environment)
+        _start(processes, cluster, place, self.traitors or (), environment)
         folder = cluster.path
         roles = roles_of(folder, place)
         batches = (lambda: None) if place.outside() else lambda: _batches(folder)
@@ -79,7 +79,7 @@ def start_replicas(processes: Processes, settings: Settings) -> Path:
     """Make the folder of a cluster of four, and start its replicas."""
     place = Place()
     cluster = make_cluster(processes, settings, 4, place)
-    _start(processes, cluster, place, "replica")
+    _start(processes, cluster, place)
     return cluster.path
 
 
@@ -104,10 +104,11 @@ def _start(
     processes: Processes,
     cluster: ClusterFolder,
     place: Place,
-    command: str,
+    traitors: tuple[int, ...] = (),
     environment: Mapping[str, str] | None = None,
 ) -> None:
     for replica, folder in enumerate(cluster.replicas()):
+        command = "lab-replica" if replica in traitors else "replica"
         processes.start(folder.name, place.module(replica, "quorate", command, str(folder)), environment)
     processes.wait_until(lambda: _is_healthy(cluster.path, place), _START_SECONDS, "starting the replicas")
 
