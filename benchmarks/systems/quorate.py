@@ -178,14 +178,14 @@ def status_of(folder: Path, place: Place | None = None) -> dict[str, Any]:
     prefix = place.outside() if place else None
     if prefix is None:
         _, configuration = load_client(folder)
-        return assess(configuration, asyncio.run(_ask(folder, configuration.replica_count)))
+        return assess(configuration, asyncio.run(_ask(folder)))
     status: dict[str, Any] = json.loads(_command([*prefix, *python_module("quorate", "status", str(folder), "--json")]))
     return status
 
 
-async def _ask(folder: Path, replica_count: int) -> list[Any]:
+async def _ask(folder: Path) -> list[Any]:
     async with connect(folder, wait_seconds=0) as client:
-        return list(await ask_all(client, replica_count, _ANSWER_SECONDS))
+        return list(await ask_all(client, _ANSWER_SECONDS))
 
 
 def _command(words: list[str]) -> bytes:

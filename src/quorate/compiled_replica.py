@@ -45,7 +45,7 @@ class Keyring(Authenticator, Protocol):
 
     @property
     def domain(self) -> bytes:
-        """What stands before everything that is signed in this cluster."""
+        """What stands before a request that is signed."""
 
     @property
     def requests_have_macs(self) -> bool:
@@ -119,6 +119,11 @@ class CompiledReplica(Replica):
         """A link to another replica opened."""
         self.rules.give_back()
         super().greet(replica)
+
+    def move(self, configuration: ClusterConfiguration) -> None:
+        """A later configuration was proved to the caller."""
+        self.rules.give_back()
+        super().move(configuration)
 
     def step_down(self, now: int, wall: int) -> None:
         """This replica is about to stop."""

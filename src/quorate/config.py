@@ -3,11 +3,12 @@ checked when it is read."""
 
 from __future__ import annotations
 
+from hashlib import sha256
 from typing import Annotated, Final, Literal
 
-from msgspec import Meta, Struct, json, structs
+from msgspec import Meta, Struct, ValidationError, convert, json, structs
 
-from quorate.errors import ConfigurationError
+from quorate.errors import ConfigurationError, MalformedMessage
 from quorate.messages.access import (
     ACCESS_BYTES_MAX,
     CLIENTS_MAX,
@@ -18,14 +19,18 @@ from quorate.messages.access import (
     Grant,
     encode_access,
 )
+from quorate.messages.members import CHAIN_BYTES_MAX, Membership, Transition, decode_members, encode_members
+from quorate.messages.members import HexKey as HexKey
+from quorate.messages.members import Member as Member
 from quorate.messages.protocol import REPLICAS_MAX, WINDOW_MAX
 
 FORMAT: Final = 2
-"""The version of the configuration file. A newer one is refused. Format 1 has no `state_format`."""
+"""The version of the configuration file of a new cluster. Format 1 has no `state_format`."""
+NEWEST_FORMAT: Final = 3
+"""The version from the first change of members or settings on. It has names and a chain. A newer one is refused."""
 
 KEY_PREFIX_MAX: Final = 128
 KeyPrefix = Annotated[str, Meta(min_length=1, max_length=KEY_PREFIX_MAX)]
-HexKey = Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")]
 
 
 REFRESH_INTERVALS: Final = 10
@@ -195,12 +200,33 @@ def stated_settings(settings: Settings) -> dict[str, object]:
     return {name: value for name, value in structs.asdict(settings).items() if newer.get(name) != value}
 
 
-class Member(Struct, frozen=True, forbid_unknown_fields=True):
-    """One replica: its address and its public key."""
+def check_settings(settings: Settings) -> None:
+    """Raise ConfigurationError if settings contradict each other."""
+    if settings.batch_bytes_max < settings.request_bytes_max:
+        raise ConfigurationError("batch_bytes_max must be at least request_bytes_max")
+    if settings.waiting_bytes_per_client_max < settings.request_bytes_max:
+        raise ConfigurationError("waiting_bytes_per_client_max must be at least request_bytes_max")
+    if settings.view_change_timeout_max_ms < settings.view_change_timeout_ms:
+        raise ConfigurationError("view_change_timeout_max_ms must be at least view_change_timeout_ms")
+    if 0 < settings.key_refresh_ms < REFRESH_INTERVALS * settings.status_interval_ms:
+        raise ConfigurationError(
+            f"key_refresh_ms must be 0, or at least {REFRESH_INTERVALS} times status_interval_ms: what is lost is "
+            "repeated in that time, under the same keys"
+        )
 
-    host: str
-    port: Annotated[int, Meta(ge=1, le=65535)]
-    public_key: HexKey
+
+NEVER_LIVE: Final = ("durability", "transport")
+"""The settings that a new configuration leaves as they are. They need other files in a member's folder."""
+
+
+def settings_in(membership: Membership) -> Settings:
+    """The settings of a configuration. Raises ConfigurationError, with the same words at all replicas."""
+    try:
+        settings = convert(membership.settings, Settings)
+    except ValidationError as error:
+        raise ConfigurationError("a setting is unknown, or has a wrong value") from error
+    check_settings(settings)
+    return settings
 
 
 class ClientEntry(Struct, frozen=True, forbid_unknown_fields=True):
@@ -237,12 +263,14 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     state_format: Annotated[int, Meta(ge=1)] = STATE_FORMAT
     """The format of the replicated state with which this incarnation begins. An administrator can raise it later."""
     format: int = FORMAT
+    chain: tuple[bytes, ...] = ()
+    """The transitions that have led to it, the oldest first. Members hand them to those who know an older one."""
 
     def __post_init__(self) -> None:
-        if not 1 <= self.format <= FORMAT:
+        if not 1 <= self.format <= NEWEST_FORMAT:
             raise ConfigurationError(
-                f"the configuration has format {self.format}; this version of Quorate reads formats 1 to {FORMAT}: "
-                "use the version that wrote it"
+                f"the configuration has format {self.format}; this version of Quorate reads formats 1 to "
+                f"{NEWEST_FORMAT}: use the version that wrote it"
             )
         if self.state_format > STATE_FORMAT:
             raise ConfigurationError(
@@ -257,18 +285,66 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         table = encode_access(tuple(map(AccessRow, self.grants())))
         if len(self.clients) > CLIENTS_MAX or len(table) > ACCESS_BYTES_MAX:
             raise ConfigurationError(f"there are up to {CLIENTS_MAX} clients, their rows with {ACCESS_BYTES_MAX} bytes")
-        settings = self.settings
-        if settings.batch_bytes_max < settings.request_bytes_max:
-            raise ConfigurationError("batch_bytes_max must be at least request_bytes_max")
-        if settings.waiting_bytes_per_client_max < settings.request_bytes_max:
-            raise ConfigurationError("waiting_bytes_per_client_max must be at least request_bytes_max")
-        if settings.view_change_timeout_max_ms < settings.view_change_timeout_ms:
-            raise ConfigurationError("view_change_timeout_max_ms must be at least view_change_timeout_ms")
-        if 0 < settings.key_refresh_ms < REFRESH_INTERVALS * settings.status_interval_ms:
+        check_settings(self.settings)
+        if self.chain:
+            self._check_chain()
+
+    def _check_chain(self) -> None:
+        try:
+            membership = self.membership
+        except MalformedMessage:
+            membership = None
+        if membership is None or [one.public_key for one in membership.replicas] != self._keys():
             raise ConfigurationError(
-                f"key_refresh_ms must be 0, or at least {REFRESH_INTERVALS} times status_interval_ms: what is lost is "
-                "repeated in that time, under the same keys"
+                "its chain is damaged, or names other replicas: copy the file from another member. "
+                "`quorate member` changes the replicas"
             )
+
+    def _keys(self) -> list[str]:
+        return [member.public_key for member in self.replicas]
+
+    @property
+    def transition(self) -> Transition | None:
+        """What this configuration began with. None: it is the first of its incarnation."""
+        return decode_members(self.chain[-1], Transition) if self.chain else None
+
+    @property
+    def membership(self) -> Membership | None:
+        """This configuration as it was ordered."""
+        return None if (transition := self.transition) is None else decode_members(transition.membership, Membership)
+
+    @property
+    def number(self) -> int:
+        """How many changes of members or settings have led to it."""
+        return 0 if (membership := self.membership) is None else membership.number
+
+    @property
+    def first_view(self) -> int:
+        """The view in which it begins."""
+        return 0 if (membership := self.membership) is None else membership.view
+
+    def id_of(self, public_key: bytes) -> int:
+        """The id of the replica with this key; n if it is no member."""
+        return [*self._keys(), public_key.hex()].index(public_key.hex())
+
+    def name_of(self, replica_id: int) -> str:
+        """The name of a replica, which is that of its folder too."""
+        return self.replicas[replica_id].name or f"replica-{replica_id}"
+
+    def after(self, transition: Transition) -> ClusterConfiguration:
+        """The next configuration. The caller has checked the transition (`auth.chain`)."""
+        membership = decode_members(transition.membership, Membership)
+        kept = {name: getattr(self.settings, name) for name in NEVER_LIVE}
+        chain = [*self.chain, encode_members(transition)]
+        while sum(map(len, chain)) > CHAIN_BYTES_MAX:
+            del chain[0]
+        settings = structs.replace(settings_in(membership), **kept)
+        known = {member.public_key: member for member in self.replicas}
+        replicas = tuple(
+            new if at in membership.moved else structs.replace(known.get(new.public_key, new), name=new.name)
+            for at, new in enumerate(membership.replicas)
+        )
+        return structs.replace(self, format=NEWEST_FORMAT, replicas=replicas, settings=settings, chain=tuple(chain))
 
     @property
     def replica_count(self) -> int:
@@ -285,8 +361,20 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
 
     def as_json(self) -> bytes:
         """What a backup holds of it."""
-        return json.encode(structs.asdict(self) | {"settings": stated_settings(self.settings)})
+        fields = structs.asdict(self) | {"settings": stated_settings(self.settings)}
+        return json.encode({name: value for name, value in fields.items() if name != "chain" or value})
 
     def domain(self) -> bytes:
-        """The cluster and its incarnation. Every signature and session key covers them."""
+        """The cluster and its incarnation. The signature of a request covers them, so it holds in every
+        configuration."""
         return bytes.fromhex(self.cluster_id) + bytes.fromhex(self.incarnation)
+
+    def voting_domain(self) -> bytes:
+        """MEMBER-5: what session keys and the signatures of replicas cover. Nothing of one configuration counts in
+        another, and nobody can sign for one before the state is known with which it begins."""
+        return self.domain() + (b"" if (transition := self.transition) is None else transition.digest())
+
+    def identity(self) -> bytes:
+        """The digest by which the next configuration names this one."""
+        keys = bytes.fromhex("".join(self._keys()))
+        return sha256(b"quorate members" + sha256(self.voting_domain()).digest() + keys).digest()

@@ -9,12 +9,14 @@ With TLS also, in each:  tls.pem, authority.pem; and in DIR/authority the key th
 
 from __future__ import annotations
 
+import base64
 import os
 import re
 import secrets
 import stat
 import tomllib
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -28,6 +30,7 @@ from quorate.auth.keyfile import PassphraseSource, new_salt, read_seed, render_k
 from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.config import (
     FORMAT,
+    NEWEST_FORMAT,
     SETTING_COMMENTS,
     ClientEntry,
     ClusterConfiguration,
@@ -41,16 +44,27 @@ from quorate.messages.protocol import REPLICAS_MAX, ReplicaId
 CLUSTER_FILE: Final = "cluster.toml"
 REPLICA_FILE: Final = "replica.toml"
 KEY_FILE: Final = "private.key"
+MEMBER_FILE: Final = "member.toml"
+LEFT_FILE: Final = "left"
 CLIENT_FOLDER: Final = "client"
 AUTHORITY_FOLDER: Final = "authority"
 DEFAULT_DURABILITY: Final = "sync"
 """Of a `cluster.toml` that names none. Only who asks for `memory` may lose data at a restart."""
 
 
+class HasLeft(ConfigurationError):
+    """The replica is no member any more."""
+
+
+LEFT: Final = 4
+"""The exit code of such a replica."""
+
+
 class ReplicaSettings(Struct, frozen=True, forbid_unknown_fields=True):
     """What `replica.toml` holds: the part of the configuration that differs from replica to replica."""
 
-    replica_id: ReplicaId
+    replica_id: ReplicaId | None = None
+    """It counts until the first change of members. None: the replica has a `member.toml`."""
     listen_host: str | None = None
     """The address to bind, where it is not the host that the others know this replica by."""
     format: int = FORMAT
@@ -66,8 +80,32 @@ class ReplicaFolder(NamedTuple):
 
     @property
     def replica_id(self) -> int:
-        """Which replica this is."""
+        """Which replica this is; n if it is no member."""
+        if self.settings.replica_id is None or self.configuration.format >= NEWEST_FORMAT:
+            return self.configuration.id_of(self.key_pair.public_key)
         return self.settings.replica_id
+
+    @property
+    def is_member(self) -> bool:
+        """Otherwise it is a newcomer, or has left."""
+        return self.replica_id < self.configuration.replica_count
+
+    @property
+    def has_left(self) -> bool:
+        """Whether it was a member, and is none any more."""
+        return not self.is_member and (self.path / LEFT_FILE).exists()
+
+    @property
+    def member(self) -> Member:
+        """Its address, key and name. Raises ConfigurationError."""
+        if self.is_member:
+            return self.configuration.replicas[self.replica_id]
+        return load_member(self.path / (LEFT_FILE if self.has_left else MEMBER_FILE))
+
+    @property
+    def listens_at(self) -> tuple[str, int]:
+        """The address to bind."""
+        return self.settings.listen_host or self.member.host, self.member.port
 
 
 class ClusterFolder(NamedTuple):
@@ -78,7 +116,7 @@ class ClusterFolder(NamedTuple):
 
     def replica(self, replica_id: int) -> Path:
         """The folder of one replica."""
-        return self.path / f"replica-{replica_id}"
+        return self.path / self.configuration.name_of(replica_id)
 
     def replicas(self) -> list[Path]:
         """The folders of all replicas, in the order of their ids."""
@@ -215,6 +253,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         tomli_w.dumps({"cluster_id": configuration.cluster_id, "incarnation": configuration.incarnation}),
         tomli_w.dumps({"restored": configuration.restored}),
         *_render_state_format(configuration),
+        *_render_chain(configuration),
         '\n# What is replicated: "redis", "counter", "quorate.files", or "module:Class".',
         tomli_w.dumps({"service": configuration.service}),
         "\n# One value for the whole cluster. docs/reference/settings.md says how each can be changed.",
@@ -226,7 +265,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         lines.append(tomli_w.dumps({name: value}).rstrip() + comment)
     for replica_id, member in enumerate(configuration.replicas):
         lines.append(f"\n[[replicas]]  # replica {replica_id}\n")
-        lines.append(tomli_w.dumps(msgspec.structs.asdict(member)))
+        lines.append(tomli_w.dumps(msgspec.to_builtins(member)))
     for client in configuration.clients:
         lines.append("\n[[clients]]  # from the beginning; who is let in later stands in the replicated access table\n")
         lines.append(tomli_w.dumps(msgspec.structs.asdict(client)))
@@ -243,6 +282,16 @@ def _render_state_format(configuration: ClusterConfiguration) -> list[str]:
     ]
 
 
+def _render_chain(configuration: ClusterConfiguration) -> list[str]:
+    if not configuration.chain:
+        return []
+    return [
+        f"\n# The signed changes up to configuration {configuration.number}. Each member writes this file anew",
+        "# after a change of members or settings. The signatures may differ from member to member.",
+        tomli_w.dumps({"chain": [base64.b64encode(transition).decode() for transition in configuration.chain]}),
+    ]
+
+
 def _render_replica_settings(replica_id: int) -> str:
     return (
         f"# What this replica alone has.\nformat = {FORMAT}\nreplica_id = {replica_id}\n"
@@ -252,18 +301,23 @@ def _render_replica_settings(replica_id: int) -> str:
 
 def renew_incarnation(cluster: ClusterFolder, restored: str | None = None) -> ClusterFolder:
     """Start a new history: rewrite the incarnation in every member's `cluster.toml` and leave the rest as it is. It
-    starts empty, or is *restored*, an incarnation that the replicas' storage holds a backup for.
+    starts empty, or is *restored*, an incarnation that the replicas' storage holds a backup for. It begins with
+    the present members, and without the chain that has led to them.
 
     All replicas have to be stopped. A failure half way leaves files that differ; doing it again mends them.
     """
     incarnation = restored or secrets.token_hex(16)
     lines = rf'\g<1>"{incarnation}"' + f"\nrestored = {'true' if restored else 'false'}"
+    begun = msgspec.structs.replace(
+        cluster.configuration, incarnation=incarnation, restored=restored is not None, chain=()
+    )
     for folder in [*cluster.replicas(), cluster.client()]:
         path = folder / CLUSTER_FILE
+        before = render_configuration(begun) if begun.format >= NEWEST_FORMAT else _read_text(path)
         text, replaced = re.subn(
             r'^(\s*incarnation\s*=\s*)(["\'])[0-9a-f]{32}\2',
             lines,
-            re.sub(r"^\s*restored\s*=.*\n", "", _read_text(path), flags=re.MULTILINE),
+            re.sub(r"^\s*restored\s*=.*\n", "", before, flags=re.MULTILINE),
             flags=re.MULTILINE,
         )
         if replaced != 1:
@@ -274,14 +328,13 @@ def renew_incarnation(cluster: ClusterFolder, restored: str | None = None) -> Cl
             raise ConfigurationError(
                 f"{path} cannot be written: {error.strerror}; a new start of the cluster rewrites it in every folder"
             ) from error
-    begun = msgspec.structs.replace(cluster.configuration, incarnation=incarnation, restored=restored is not None)
     return cluster._replace(configuration=begun)
 
 
 # ----------------------------------------------------------------------------------------------- reading
 
 _COPY_REMEDY: Final = "correct it, or copy the file from another member: all have the same"
-_Loaded = TypeVar("_Loaded", ClusterConfiguration, ReplicaSettings)
+_Loaded = TypeVar("_Loaded", ClusterConfiguration, ReplicaSettings, Member)
 
 
 def client_folder_of(path: str | os.PathLike[str]) -> Path:
@@ -316,6 +369,10 @@ def load_replica(path: str | os.PathLike[str], passphrase_of: PassphraseSource |
         )
     configuration = load_configuration(folder)
     settings = _load(folder / REPLICA_FILE, ReplicaSettings, "correct it")
+    if (folder / LEFT_FILE).exists() and not (folder / KEY_FILE).exists():
+        raise HasLeft(f"{folder} has left the cluster, and has destroyed its key: the folder can be removed")
+    if settings.replica_id is None or configuration.format >= NEWEST_FORMAT:
+        return _with_its_key(ReplicaFolder(folder, settings, load_key(folder / KEY_FILE, passphrase_of), configuration))
     if settings.replica_id >= configuration.replica_count:
         raise ConfigurationError(
             f"{folder / REPLICA_FILE}: replica_id is {settings.replica_id}, but the cluster has the replicas "
@@ -330,21 +387,60 @@ def load_replica(path: str | os.PathLike[str], passphrase_of: PassphraseSource |
     return ReplicaFolder(folder, settings, key_pair, configuration)
 
 
+def _with_its_key(replica: ReplicaFolder) -> ReplicaFolder:
+    """A replica that is known by its key alone: a member, a newcomer, or one that is leaving."""
+    has_own_file = any((replica.path / name).exists() for name in (MEMBER_FILE, LEFT_FILE))
+    if not (replica.is_member or has_own_file) or replica.member.public_key != replica.key_pair.public_key.hex():
+        raise ConfigurationError(
+            f"{replica.path / KEY_FILE} is not the key of a replica in {replica.path / CLUSTER_FILE}: restore its own "
+            "files; `quorate member prepare` makes the folder of a new replica"
+        )
+    return replica
+
+
+def load_member(path: Path) -> Member:
+    """What a replica's public file says. *path* may be its folder."""
+    path = path / MEMBER_FILE if path.is_dir() else path
+    if not path.exists():
+        raise ConfigurationError(f"{path} does not exist; `quorate member prepare` makes such a file")
+    return _load(path, Member, "have it sent again")
+
+
 def load_cluster(path: str | os.PathLike[str], passphrase_of: PassphraseSource | None = None) -> ClusterFolder:
-    """A folder with all members of a cluster in it. Their configurations are equal, but for the incarnation."""
+    """A folder with all members of a cluster in it. Their configurations are equal, but for the incarnation, and for
+    those that have yet to hear of the latest change."""
     directory = Path(path)
     _, configuration = load_client(directory / CLIENT_FOLDER, passphrase_of)
-    cluster = ClusterFolder(directory, configuration)
+    cluster = ClusterFolder(directory, latest_configuration(directory, configuration))
     for replica_id, folder in enumerate(cluster.replicas()):
         replica = load_replica(folder, passphrase_of)
+        if is_behind(replica.configuration, cluster.configuration):
+            replica = replica._replace(configuration=cluster.configuration)
         if replica.replica_id != replica_id:
             raise ConfigurationError(f"{folder / REPLICA_FILE} is that of replica {replica.replica_id}; restore it")
-        own = msgspec.structs.replace(configuration, incarnation="0" * 32, restored=False)
-        if msgspec.structs.replace(replica.configuration, incarnation="0" * 32, restored=False) != own:
+        if _without_history(replica.configuration) != _without_history(cluster.configuration):
             raise ConfigurationError(
                 f"{folder / CLUSTER_FILE} and {cluster.client() / CLUSTER_FILE} differ; {_COPY_REMEDY}"
             )
     return cluster
+
+
+def is_behind(own: ClusterConfiguration, other: ClusterConfiguration) -> bool:
+    """Whether the other is a later configuration of the same incarnation."""
+    return own.domain() == other.domain() and own.number < other.number
+
+
+def latest_configuration(directory: Path, known: ClusterConfiguration) -> ClusterConfiguration:
+    """The latest configuration that a replica in a cluster's folder has written down, from a known one on."""
+    for path in sorted(directory.glob(f"*/{REPLICA_FILE}")):
+        with suppress(ConfigurationError):  # whoever needs that folder will say so
+            if is_behind(known, found := load_configuration(path.parent)):
+                known = msgspec.structs.replace(found, clients=known.clients)
+    return known
+
+
+def _without_history(configuration: ClusterConfiguration) -> ClusterConfiguration:
+    return msgspec.structs.replace(configuration, incarnation="0" * 32, restored=False, chain=())
 
 
 def load_configuration(folder: Path) -> ClusterConfiguration:
@@ -360,9 +456,10 @@ def _load(path: Path, kind: type[_Loaded], remedy: str) -> _Loaded:
     except (RecursionError, ValueError) as error:  # lists in lists without end, a number of thousands of digits
         raise ConfigurationError(f"{path} cannot be read: {error}; {remedy}") from None
     written = content.get("format")
-    if isinstance(written, int) and written > FORMAT:
+    if isinstance(written, int) and written > NEWEST_FORMAT:
         raise ConfigurationError(
-            f"{path} has format {written}; this version of Quorate reads formats 1 to {FORMAT}: use a newer version"
+            f"{path} has format {written}; this version of Quorate reads formats 1 to {NEWEST_FORMAT}: "
+            "use a newer version"
         )
     if kind is ClusterConfiguration and written == 1:
         content.setdefault("state_format", 1)

@@ -83,6 +83,7 @@ impl Replica {
     fn is_calm(&self, py: Python<'_>) -> PyResult<bool> {
         let (core, guard) = (self.python.objects.core.bind(py), self.python.objects.guard.bind(py));
         Ok(get!(core, mode).is(&self.python.members.normal)
+            && !get!(core, is_changing_members).is_truthy()?
             && get!(core, transfer).is_none()
             && get!(core, diverged_at).is_none()
             && dict!(core, missing).is_empty()

@@ -1,7 +1,8 @@
 """Seals and opens frames. The cluster's settings say which messages are signed and which have MACs (architecture).
 
-A MAC is keyed BLAKE2b over the message's bytes. Its key belongs to one cluster, incarnation, sender and receiver,
-and the bytes name the message's type. So nothing can be replayed in another place. A signature covers the same.
+A MAC is keyed BLAKE2b over the message's bytes. Its key belongs to one cluster, incarnation, configuration, sender and
+receiver, and the bytes name the message's type. So nothing can be replayed in another place. A signature covers the
+same; that of a request leaves the configuration out.
 
 A request has one of these forms of authentication (REQ-6). The odd length and the last byte tell them apart:
 
@@ -38,6 +39,7 @@ from quorate.messages.protocol import (
     Inspect,
     Inspection,
     Message,
+    NewConfiguration,
     NewKey,
     NewView,
     Prepare,
@@ -112,6 +114,7 @@ def policy_of(configuration: ClusterConfiguration) -> dict[type, Scheme]:
         ViewChange: Scheme.SIGNATURE,
         NewView: Scheme.SIGNATURE,
         NewKey: Scheme.SIGNATURE,
+        NewConfiguration: Scheme.SIGNATURE,
         Inspect: Scheme.SINGLE,
         Inspection: Scheme.SINGLE,
         FetchBackup: Scheme.SINGLE,
@@ -148,7 +151,8 @@ class _Keys:
 
     def __init__(self, key_pair: KeyPair, configuration: ClusterConfiguration) -> None:
         self.key_pair = key_pair
-        self.domain = configuration.domain()
+        self.domain = configuration.voting_domain()
+        self.request_domain = configuration.domain()
         self.replica_keys = [bytes.fromhex(member.public_key) for member in configuration.replicas]
         self.replica_verifiers = [key_pair.verifier(key) for key in self.replica_keys]
         own = key_pair.public_key
@@ -272,8 +276,13 @@ class ReplicaAuthenticator:
 
     @property
     def domain(self) -> bytes:
-        """What stands before everything that is signed in this cluster."""
-        return self._keys.domain
+        """What stands before a request that is signed."""
+        return self._keys.request_domain
+
+    @property
+    def public_key(self) -> bytes:
+        """This replica's."""
+        return self._keys.key_pair.public_key
 
     @property
     def requests_have_macs(self) -> bool:
@@ -286,7 +295,8 @@ class ReplicaAuthenticator:
         scheme = self._policy[type(message)]
         if scheme is Scheme.SIGNATURE or isinstance(message, Request):
             mark = _SIGNED if scheme is Scheme.VECTOR else b""
-            authentication = self._keys.key_pair.sign(self._keys.domain + payload) + mark
+            domain = self._keys.request_domain if isinstance(message, Request) else self._keys.domain
+            authentication = self._keys.key_pair.sign(domain + payload) + mark
         elif scheme is Scheme.VECTOR:
             return _seal_for_all(payload, self._keys.to_replicas, attachments)
         elif isinstance(message, _TO_CLIENTS):
@@ -373,7 +383,7 @@ class ReplicaAuthenticator:
         return is_signed
 
     def _verifies(self, message: Any, covered: bytes, signature: bytes) -> bool:
-        return self._keys.client_verifier(message.client).verify(self._keys.domain + covered, signature)
+        return self._keys.client_verifier(message.client).verify(self._keys.request_domain + covered, signature)
 
     def _has_marked_signature(self, message: Any, envelope: Envelope) -> bool:
         signature, mark = envelope.authentication[:SIGNATURE_BYTES], envelope.authentication[SIGNATURE_BYTES:]
@@ -438,7 +448,7 @@ class RequestForms:
             if is_large and self.when_costly is not None:
                 self.when_costly()
         if is_signed or not self._has_macs:
-            return self._keys.key_pair.sign(self._keys.domain + covered) + marks[0]
+            return self._keys.key_pair.sign(self._keys.request_domain + covered) + marks[0]
         return decode_envelope(_seal_for_all(covered, self._keys.to_replicas)).authentication + marks[1]
 
 
@@ -447,9 +457,15 @@ class ClientAuthenticator:
 
     def __init__(self, key_pair: KeyPair, configuration: ClusterConfiguration) -> None:
         self.client_id = key_pair.public_key
-        self._keys = _Keys(key_pair, configuration)
+        self._key_pair = key_pair
+        self.follow(configuration)
+
+    def follow(self, configuration: ClusterConfiguration) -> None:
+        """Use the keys of this configuration from now on. A mailbox has to be made anew."""
+        self._keys = _Keys(self._key_pair, configuration)
         self._policy = policy_of(configuration)
-        self.forms: Final = RequestForms(self._keys, self._policy[Request] is Scheme.VECTOR, configuration.state_format)
+        state_format = FIRST_FORMAT_WITH_DIGESTS if configuration.chain else configuration.state_format
+        self.forms = RequestForms(self._keys, self._policy[Request] is Scheme.VECTOR, state_format)
         """Authenticates requests. It is apart from this object, so that the native mailbox can hold it without a cycle
         of references, which the garbage collector would miss."""
         self._mailbox: Mailbox | None = None

@@ -94,6 +94,11 @@ def read_seed(path: Path, passphrase_of: PassphraseSource | None = None) -> byte
         ) from None
 
 
+def is_encrypted(path: Path) -> bool:
+    """Whether a key file needs a passphrase."""
+    return _is_encrypted(_read_text(path))
+
+
 def refuse_open_file(path: Path) -> None:
     """Refuse a file with a secret if its group or everybody may open it."""
     try:

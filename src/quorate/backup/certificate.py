@@ -40,7 +40,7 @@ class Voucher:
 
     def __init__(self, configuration: ClusterConfiguration) -> None:
         self.quorum: Final = quorums_of(configuration.replica_count).quorum
-        self._domain = configuration.domain()
+        self._domain = configuration.voting_domain()
         self._keys: list[PublicKey | None] = [_key(member.public_key) for member in configuration.replicas]
 
     def signer(self, target: Target, epochs: Epochs, frame: bytes) -> int | None:
@@ -97,4 +97,6 @@ def public_part(configuration: ClusterConfiguration) -> ClusterConfiguration:
 def fingerprint(configuration: ClusterConfiguration) -> str:
     """What names a cluster, its keys and its settings in one line that can be written down; the incarnation apart."""
     part = msgspec.structs.replace(public_part(configuration), incarnation=_NO_INCARNATION, restored=False)
-    return sha256(b"quorate cluster" + part.as_json()).hexdigest()
+    transition = configuration.transition
+    begun = b"" if transition is None else transition.digest()  # members may have other signatures of it
+    return sha256(b"quorate cluster" + msgspec.structs.replace(part, chain=()).as_json() + begun).hexdigest()

@@ -107,7 +107,7 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
     when none of them has a whole state."""
     remarks: list[str] = []
     replicas = _load_all(folders, passphrase_of, remarks)
-    _refuse_strangers(replicas)
+    _refuse_strangers(replicas := _of_one_configuration(replicas, remarks))
     with ExitStack() as stack:
         for folder in folders:
             if (folder / LOCK_FILE).exists() or any(replica.path == folder for replica in replicas):
@@ -141,6 +141,27 @@ def _load_all(folders: Sequence[FilePath], passphrase_of: PassphraseSource, rema
     if not replicas:
         raise ConfigurationError("; ".join(remarks))
     return replicas
+
+
+def _of_one_configuration(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> list[ReplicaFolder]:
+    """The members of the latest configuration of which a folder has the state. Votes count in their own alone."""
+    members = [replica for replica in replicas if replica.is_member]
+    if not members:
+        raise ConfigurationError("these replicas are newcomers, or have left: name the folders of members")
+    numbers = [replica.configuration.number for replica in members if _has_joined(replica)]
+    latest = max(numbers, default=min(replica.configuration.number for replica in members))
+    chosen = [replica for replica in members if replica.configuration.number == latest]
+    remarks += (f"{one.path}: it has not taken part in configuration {latest}" for one in replicas if one not in chosen)
+    return chosen
+
+
+def _has_joined(replica: ReplicaFolder) -> bool:
+    if (transition := replica.configuration.transition) is None:
+        return True
+    journal = FileJournal(storage_of(replica), owner_of(replica))
+    with suppress(StorageDamaged, ConfigurationError, OSError):
+        journal.load()
+    return any(record.sequence_number >= transition.border for record in of_kind(StableRecord, journal.records()))
 
 
 def _refuse_strangers(replicas: Sequence[ReplicaFolder]) -> None:

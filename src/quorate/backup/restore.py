@@ -26,6 +26,7 @@ from quorate.backup.file import BackupReader, canonical_tables
 from quorate.backup.replay import Difference, Executor, State
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration, Settings
+from quorate.core.members import for_new_incarnation
 from quorate.core.replica import Replica
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
@@ -169,7 +170,7 @@ class Restorer:
                 stack.enter_context(hold_folder(folder))
             _refuse_unfit(cluster, self._reader.configuration.service, may_replace)
             summary, state = self.state(stack.enter_context(stored.filling(self._anchor.configuration, directory)))
-            configuration = replace(cluster.configuration, incarnation=secrets.token_hex(16), restored=True)
+            configuration = replace(cluster.configuration, incarnation=secrets.token_hex(16), restored=True, chain=())
             try:
                 restored = self._begin(cluster, configuration, summary, state)
                 has_new_authority = trust.believe_too(cluster, self._authorities())
@@ -319,7 +320,7 @@ def _authenticator(replica: ReplicaFolder) -> ReplicaAuthenticator:
 def _let_in(tables: TablesSnapshot, client: bytes) -> tuple[TablesSnapshot, str | None]:
     """The tables in which the client of the restored folder is an administrator, and its new name; no name when it may
     use the cluster anyway. In the new incarnation nobody has recovered yet."""
-    tables = replace(tables, recoveries=b"")
+    tables = replace(tables, recoveries=b"", members=for_new_incarnation(tables.members))
     rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
     present = rows.get(client)
     if present is not None and present.revoked_at:

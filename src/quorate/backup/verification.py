@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from quorate.auth.chain import follow
 from quorate.backup import classes
 from quorate.backup.certificate import Epochs, Voucher, fingerprint, is_signed
 from quorate.backup.file import BackupReader
@@ -22,6 +23,7 @@ from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
 from quorate.folder import CLUSTER_FILE, client_folder_of, load_configuration
 from quorate.messages.access import AccessRow, decode_rows
+from quorate.messages.members import Membership, Transition, decode_members
 from quorate.messages.tree import Path
 from quorate.services.registry import describe
 from quorate.services.upgrades import versions_named_in
@@ -143,10 +145,19 @@ def _compare(reader: BackupReader, configuration: ClusterConfiguration, keys: Fi
     theirs = reader.configuration
     if theirs.cluster_id != configuration.cluster_id:
         raise reader.refused(f"it is of the cluster {theirs.cluster_id}; {keys} is of {configuration.cluster_id}")
-    if [one.public_key for one in theirs.replicas] != [one.public_key for one in configuration.replicas]:
+    if not _vouches_for(configuration, theirs):
         raise reader.refused(f"its replicas have other public keys than those in {keys}")
     if theirs.service != configuration.service:
         raise reader.refused(f"it is of the service {theirs.service}; {keys} says {configuration.service}")
+
+
+def _vouches_for(known: ClusterConfiguration, other: ClusterConfiguration) -> bool:
+    """Whether a configuration has the same replicas, or a chain leads from one of the two to the other."""
+    if [one.public_key for one in other.replicas] == [one.public_key for one in known.replicas]:
+        return True
+    transitions = (decode_members(encoded, Transition) for encoded in known.chain)
+    earlier = {decode_members(transition.membership, Membership).previous for transition in transitions}
+    return other.identity() in {*earlier, follow(known, other.chain).identity()}
 
 
 @contextmanager
@@ -167,7 +178,8 @@ def verify(
 
     Raises BackupRefused."""
     theirs = reader.configuration
-    believed = replace(anchor.configuration, incarnation=theirs.incarnation)  # which the signatures cover
+    believed = theirs if _vouches_for(anchor.configuration, theirs) else anchor.configuration
+    believed = replace(believed, cluster_id=anchor.configuration.cluster_id, incarnation=theirs.incarnation)
     clients, sessions, epochs = _tables_of(reader)
     voucher, description = Voucher(believed), reader.description
     try:

@@ -250,7 +250,7 @@ async def _until_up(client_folder: Path) -> None:
     """Until every replica answers and is connected to all others."""
     async with connect(client_folder, wait_seconds=0) as client:
         while True:
-            answers = await ask_all(client, REPLICAS, _ANSWER_SECONDS)
+            answers = await ask_all(client, _ANSWER_SECONDS)
             reports = [answer for answer in answers if isinstance(answer, dict)]
             links = [set(report["links"].values()) for report in reports if report["status"] == NORMAL]
             if len(links) == REPLICAS and all(states == {CONNECTED} for states in links):

@@ -116,7 +116,9 @@ def add(
     wanted = ClientEntry(name, _NO_KEY, admin, read_only, _checked(prefixes))
     is_new = not (out / KEY_FILE).exists()
     if is_new:
-        certify = None if configuration.settings.transport == "tcp" else _certifier(directory, authority, name)
+        certify = (
+            None if configuration.settings.transport == "tcp" else certifier(directory, authority, f"client {name}")
+        )
         passphrase = choose_passphrase() if encrypt_keys else None
         entry = create_client(out, configuration, wanted, passphrase, certify)
     else:
@@ -149,14 +151,16 @@ def _authority_of(directory: Path, named: Path | None) -> Path:
     return named or client_folder_of(directory).parent / AUTHORITY_FOLDER
 
 
-def _certifier(directory: Path, authority: Path | None, name: str) -> Callable[[Path, KeyPair], None]:
-    """Makes the certificate of the new client, and says which authorities the administrator believes."""
+def certifier(
+    directory: Path, authority: Path | None, name: str, host: str | None = None
+) -> Callable[[Path, KeyPair], None]:
+    """Makes the certificate of a new client or replica, and says which authorities the administrator believes."""
     administrator = client_folder_of(directory)
     place = _authority_of(directory, authority)
     if not (place / KEY_FILE).exists():
         raise ConfigurationError(
             f"{place / KEY_FILE} does not exist: this cluster uses TLS; name with --authority the folder `authority` "
-            "that `quorate init` made, whose key signs the new client's certificate"
+            "that `quorate init` made, whose key signs the new certificate"
         )
     signs = open_authority(place, read_seed(place / KEY_FILE, ask_passphrase))
     signs.refuse_unless_believed(administrator / AUTHORITY_FILE)
@@ -164,7 +168,7 @@ def _certifier(directory: Path, authority: Path | None, name: str) -> Callable[[
 
     def certify(folder: Path, key_pair: KeyPair) -> None:
         write_new(folder / AUTHORITY_FILE, believed, 0o644)
-        renew_certificate(folder, signs, f"client {name}", None, key_pair)
+        renew_certificate(folder, signs, name, host, key_pair)
 
     return certify
 

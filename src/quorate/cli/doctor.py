@@ -22,6 +22,7 @@ from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.status import own_certificate
 from quorate.client.aio import AsyncClient, connect
+from quorate.config import ClusterConfiguration
 from quorate.errors import BackupRefused, ConfigurationError, RequestFailed
 from quorate.folder import load_client
 from quorate.monitor.bundle import events_in
@@ -106,30 +107,36 @@ def _gather(directory: Path, backup: Path | None, timeout: float) -> Evidence:
     restorable = _try_backup(backup, directory)
     own = key_pair.public_key.hex()
     is_administrator = any(client.administrator for client in configuration.clients if client.public_key == own)
-    answers, ordering = asyncio.run(_ask(directory, is_administrator, timeout))
+    configuration, answers, ordering = asyncio.run(_ask(directory, is_administrator, timeout))
     folders = {
         replica_id: look_into(folder, configuration, ask_passphrase)
         for replica_id, answer in enumerate(answers)
-        if isinstance(answer, NoAnswer) and (folder := directory / f"replica-{replica_id}").is_dir()
+        if isinstance(answer, NoAnswer) and (folder := directory / configuration.name_of(replica_id)).is_dir()
     }
     ending = own_certificate(directory, key_pair, configuration)
     return Evidence(configuration, answers, ordering, restorable, folders, ending)
 
 
-async def _ask(directory: Path, is_administrator: bool, timeout: float) -> tuple[list[Answer | NoAnswer], Trial]:
+async def _ask(
+    directory: Path, is_administrator: bool, timeout: float
+) -> tuple[ClusterConfiguration, list[Answer | NoAnswer], Trial]:
     async with connect(directory, wait_seconds=0) as client:
         answers = await survey(client, timeout)
-    report: Mapping[str, Any] = assess(client.configuration, answers)
+    report = assess(client.configuration, answers)
+    return client.configuration, answers, await _try_if_possible(directory, report, is_administrator, timeout)
+
+
+async def _try_if_possible(directory: Path, report: Mapping[str, Any], is_administrator: bool, timeout: float) -> Trial:
     if report["faults_left"] < 0:
-        return answers, Trial(False, [Finding("note", "not tried, as no quorum is in sight")])
+        return Trial(False, [Finding("note", "not tried, as no quorum is in sight")])
     if not is_administrator:
-        return answers, Trial(False, [Finding("note", "not tried: that takes an administrator's folder")])
+        return Trial(False, [Finding("note", "not tried: that takes an administrator's folder")])
     # Backups send no replies by a link that has only asked how they are, so the first client would have to repeat.
     async with connect(directory, wait_seconds=0) as client:
         end = time.monotonic() + timeout
         while not set(report["voting"]) <= set(client.connected) and time.monotonic() < end:
             await asyncio.sleep(_POLL_SECONDS)
-        return answers, await _try_ordering(client, timeout)
+        return await _try_ordering(client, timeout)
 
 
 async def _try_ordering(client: AsyncClient, timeout: float) -> Trial:

@@ -19,7 +19,7 @@ from quorate.config import Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folder import ClusterFolder, create_cluster
-from quorate.local.addresses import PORT_MAX
+from quorate.local.addresses import PORT_MAX, parse_address
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.services.loading import load_service, service_named
 from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
@@ -168,6 +168,14 @@ def addresses_of(replicas: int, hosts: tuple[str, ...], port_base: int) -> list[
             raise ConfigurationError(f"--host {host!r}: expected a machine's name or address, {_advice_on(host)}")
     each = hosts * replicas if len(hosts) == 1 else hosts
     return [(host, port_base + replica_id) for replica_id, host in enumerate(each)]
+
+
+def address_of(text: str, option: str) -> tuple[str, int]:
+    """The address of one replica, from HOST:PORT."""
+    host, port = parse_address(text, option)
+    if not _is_host(host):
+        raise ConfigurationError(f"{option} {text}: expected a machine's name or address, {_advice_on(host)}")
+    return host, port
 
 
 def _is_host(text: str) -> bool:

@@ -61,6 +61,8 @@ GROUPS: Final = {
         "doctor": _Command("quorate.cli.doctor:doctor", "Examine links, disks, clocks and backups; pack a bug report."),
         "rolling": _Command("quorate.cli.rolling:rolling", "Restart the replicas one at a time, without downtime."),
         "client": _Command("quorate.cli.client:client", "Access control: add, list and revoke clients."),
+        "member": _Command("quorate.cli.member:member", "Add, remove, replace and move replicas while it runs."),
+        "settings": _Command("quorate.cli.settings:settings", "Show the settings, or change them while it runs."),
         "stage": _Command("quorate.cli.versions:stage", "Stage a new version of replicated classes."),
         "upgrade": _Command("quorate.cli.upgrade:upgrade", "Switch to staged classes, or finish a rolling upgrade."),
         "recover": _Command("quorate.cli.recover:recover", "Recover a replica that was compromised or lost its disk."),

@@ -69,8 +69,11 @@ def gateway_metrics(
     metrics = GatewayMetrics(client.configuration, protocol)
     certificates = watch_certificates(folders, listening)
     with answering(client) as replicas:
-        metrics.pulse.start(
-            lambda: GatewayFacts(traffic(), replicas.heard, replicas.voting, client.waiting_operations, certificates())
-        )
+
+        def facts() -> GatewayFacts:
+            waiting, count = client.waiting_operations, client.configuration.replica_count
+            return GatewayFacts(traffic(), replicas.heard, replicas.voting, waiting, certificates(), count)
+
+        metrics.pulse.start(facts)
         with serving(metrics, *address):
             yield

@@ -16,9 +16,10 @@ from quorate import native
 from quorate.cli.metrics import Address, metrics_option, replica_metrics
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option
+from quorate.cli.output import printable
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError, UnknownStateFormat
-from quorate.folder import load_replica
+from quorate.folder import LEFT, HasLeft, load_replica
 from quorate.messages.records import RecoveryRecord
 from quorate.monitor.pulse import Pulse
 from quorate.monitor.service_manager import keep_informed, notify
@@ -61,9 +62,18 @@ def replica(folder: Path, log_format: LogFormat, log_level: str, metrics: Addres
     Example:  quorate replica quorate-data/replica-0 --log-format json --metrics 127.0.0.1:9710
 
     Exit codes: 0 stopped by a signal; 2 the folder is wrong, its replica runs already, its port is taken, or this
-    version of Quorate is older than the cluster's state; 3 stopped because of a defect or because its storage failed.
+    version of Quorate is older than the cluster's state; 3 stopped because of a defect or because its storage failed;
+    4 it was removed or replaced, and has destroyed its key.
     """
     configure_logging(log_format, log_level)
+    try:
+        _run(folder, metrics)
+    except HasLeft as left:
+        click.echo(printable(str(left)), err=True)
+        sys.exit(LEFT)
+
+
+def _run(folder: Path, metrics: Address | None) -> None:
     loaded = load_replica(folder, ask_passphrase)
     use_common_hash_seed(loaded.configuration.service)
     log_if_native_is_missing()

@@ -63,7 +63,7 @@ def rolling(
     """Restart the replicas one at a time, backups first, and stop at the first doubt.
 
     DIRECTORY is the cluster's folder, a client's or a monitor's. COMMAND restarts one replica and returns. In its
-    words {n} stands for the replica's id, and {host} for its host. No shell reads it.
+    words {n} stands for the replica's id, {name} for its name, and {host} for its host. No shell reads it.
 
     The next replica is restarted only when the last one has really restarted and caught up, and `quorate status`
     finds the cluster healthy.
@@ -109,8 +109,9 @@ def _check(configuration: ClusterConfiguration, command: Sequence[str], chosen: 
 
 
 def _words(command: Sequence[str], configuration: ClusterConfiguration, replica_id: int) -> tuple[str, ...]:
-    host = configuration.replicas[replica_id].host
-    return tuple(word.replace("{n}", str(replica_id)).replace("{host}", host) for word in command)
+    host, name = configuration.replicas[replica_id].host, configuration.name_of(replica_id)
+    words = (word.replace("{n}", str(replica_id)) for word in command)
+    return tuple(word.replace("{host}", host).replace("{name}", name) for word in words)
 
 
 class _Restart:
@@ -125,10 +126,12 @@ class _Restart:
         self._patience = patience
         self._timeout = timeout
         self._tell = tell
+        self._configuration = 0
 
     async def run(self, directory: Path) -> None:
         """Raises _Doubt."""
         async with connect(directory, wait_seconds=0) as client:
+            self._configuration = client.configuration.number
             report = await self._until_calm(client, lambda now, _: doubt(now), min(self._patience, _FIRST_SECONDS))
             while self._left:
                 report = await self._restart(client, next_of(report, self._left))
@@ -155,7 +158,10 @@ class _Restart:
         calm_since: float | None = None
         while True:
             asked = time.monotonic()
-            report = assess(client.configuration, await survey(client, self._timeout))
+            answers = await survey(client, self._timeout)
+            if client.configuration.number != self._configuration:
+                raise _Doubt("the members have changed, and so may their ids have: run this command anew")
+            report = assess(client.configuration, answers)
             if (reason := judge(report, asked)) is not None:
                 calm_since = None
                 if time.monotonic() >= end:

@@ -15,6 +15,7 @@ from rich.progress import Progress
 from quorate.cli.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.lab.run_file.recorder import record_run
+from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.explore import Campaign, SeedReport, Totals, names_in, run_seeds
 from quorate.lab.sim.introduction import introduce, liars_in
 from quorate.lab.sim.life import Life
@@ -24,7 +25,7 @@ from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
 from quorate.lab.sim.shrink import shrink
 from quorate.lab.sim.switches import OFF
 from quorate.lab.sim.trace import Tracer
-from quorate.lab.sim.world import Outcome, World
+from quorate.lab.sim.world import Outcome
 from quorate.services.loading import service_named
 from quorate.services.registry import SHORT_NAMES
 from quorate.wording import counted
@@ -178,7 +179,7 @@ def _run_one(plan: Plan, view: _View, command: str) -> NoReturn:
     outcome = None if view.record is None else _recorded(plan, Path(view.record))
     if view.has_trace and not view.as_json:
         outcome = _traced(plan, view)
-    outcome = outcome or World(plan).run()
+    outcome = outcome or world_of(plan).run()
     if view.as_json:
         print_json({"plan": msgspec.to_builtins(plan), "outcome": msgspec.to_builtins(outcome._asdict())})
     else:
@@ -207,9 +208,9 @@ def _traced(plan: Plan, view: _View) -> Outcome:
     for line in introduce(plan):
         say(line)
     if view.number is None:
-        return World(plan, Tracer(plan.replicas, say, liars)).run()
+        return world_of(plan, Tracer(plan.replicas, say, liars)).run()
     life = Life(view.number, plan.replicas, liars, view.all_of_it)
-    outcome = World(plan, life).run()
+    outcome = world_of(plan, life).run()
     if not life.tell(say):
         say(f"sequence number {view.number} was never used: the highest one that was executed is {outcome.executed}")
     return outcome

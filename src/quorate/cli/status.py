@@ -84,8 +84,9 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     Exit codes: 0 all replicas are healthy; 1 one is unreachable or unhealthy, or the cluster does not work; 2 DIRECTORY
     is no client's folder.
     """
-    key_pair, configuration = load_client(directory, ask_passphrase)
-    report = assess(configuration, asyncio.run(_ask(directory, timeout)))
+    key_pair, _ = load_client(directory, ask_passphrase)
+    configuration, answers = asyncio.run(_ask(directory, timeout))
+    report = assess(configuration, answers)
     report["notes"] = [*cast(list[str], report["notes"]), *own_certificate(directory, key_pair, configuration)]
     report["laboratory"] = asyncio.run(_ask_laboratory(directory, configuration, timeout))
     if as_json:
@@ -104,9 +105,10 @@ def own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterCo
     )
 
 
-async def _ask(directory: Path, timeout: float) -> list[Answer | NoAnswer]:
+async def _ask(directory: Path, timeout: float) -> tuple[ClusterConfiguration, list[Answer | NoAnswer]]:
     async with connect(directory, wait_seconds=0) as client:
-        return await survey(client, timeout)
+        answers = await survey(client, timeout)
+        return client.configuration, answers
 
 
 async def _ask_laboratory(
@@ -115,7 +117,7 @@ async def _ask_laboratory(
     """What was done to the replicas of a laboratory, from their own sockets. None: it is no laboratory."""
     if not is_laboratory(directory):
         return None
-    folders = [directory / f"replica-{replica_id}" for replica_id in range(configuration.replica_count)]
+    folders = [directory / configuration.name_of(replica_id) for replica_id in range(configuration.replica_count)]
     told = await asyncio.gather(*(tell(folder, timeout) for folder in folders))
     return [
         {

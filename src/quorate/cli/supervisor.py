@@ -11,12 +11,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from quorate.cli.changing import Standing, standing_of
 from quorate.cli.output import own_name, printable, say
 from quorate.cli.versions import switch
 from quorate.client.aio import AsyncClient, connect
-from quorate.core.quorum import primary_of, quorums_of
+from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
-from quorate.folder import ClusterFolder
+from quorate.folder import LEFT, REPLICA_FILE, ClusterFolder
+from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
 from quorate.monitor.survey import ask_all
@@ -67,13 +69,19 @@ class Supervisor:
         self._listener = listener
         self._log_level = log_level
         self._is_laboratory = is_laboratory
-        self._quorums = quorums_of(cluster.configuration.replica_count)
         self._children = Children()
-        self._replicas: dict[int, Child] = {}
+        self._replicas: dict[str, Child] = {}
+        """By the name of its folder each replica that was started."""
+        self._newcomers: dict[str, int] = {}
+        """By name the sequence number at which its change was accepted."""
         self._gateway: Child | None = None
         self._end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._is_starting = True
         self._primary = 0
+
+    @property
+    def _quorums(self) -> Quorums:
+        return quorums_of(self._cluster.configuration.replica_count)
 
     def ask_to_stop(self) -> None:
         """Ctrl-C or SIGTERM has come."""
@@ -112,13 +120,9 @@ class Supervisor:
     # ------------------------------------------------------------------------------------------- starting
 
     async def _start(self, client: AsyncClient) -> None:
-        command = LAB_COMMAND if self._is_laboratory else REPLICA_COMMAND
         os.environ |= environment_for(self._service)  # else each replica would start twice
         for replica_id, folder in enumerate(self._cluster.replicas()):
-            arguments = [command, str(folder), "--log-level", self._log_level, *self._metrics_option(replica_id)]
-            self._replicas[replica_id] = await self._children.start(
-                f"replica {replica_id}", arguments, self._replica_ended
-            )
+            await self._start_replica(folder, f"replica {replica_id}", self._metrics_option(replica_id))
         await self._await_replicas(client)
         await self._use_present_classes(client)
         if self._listener is not None:
@@ -128,29 +132,62 @@ class Supervisor:
         if self._metrics:
             say(f"/metrics, /livez and /readyz are at {', '.join(f'http://{each}' for each in self._metrics)}")
 
+    async def _start_replica(self, folder: Path, title: str, metrics: list[str]) -> None:
+        command = LAB_COMMAND if self._is_laboratory else REPLICA_COMMAND
+        arguments = [command, str(folder), "--log-level", self._log_level, *metrics]
+        self._replicas[folder.name] = await self._children.start(title, arguments, self._replica_ended)
+
+    async def _look(self, client: AsyncClient) -> Standing:
+        """Ask the replicas, and follow a change of members: start its newcomers, and end those of a cancelled one."""
+        standing = await standing_of(client, _ANSWER_SECONDS)
+        self._cluster, change = self._cluster._replace(configuration=standing.configuration), standing.change
+        members = {folder.name for folder in self._cluster.replicas()}
+        named = members | ({member.name for member in change.membership.replicas} if change else set())
+        for name in sorted(named - self._replicas.keys()):
+            if (self._cluster.path / name / REPLICA_FILE).exists():
+                address = [f"{LOOPBACK}:{free_ports(1)[0]}"] if self._metrics else []
+                await self._start_replica(self._cluster.path / name, name, ["--metrics", *address] if address else [])
+                say(
+                    f"{name} is started: pid {self._replicas[name].pid}" + "".join(f", http://{one}" for one in address)
+                )
+        if change is not None:
+            self._newcomers |= dict.fromkeys(named - members, change.since)
+        for name, since in list(self._newcomers.items()):
+            if name in members:
+                del self._newcomers[name]
+            elif standing.has_given_up(since):
+                del self._newcomers[name]
+                self._replicas.pop(name).end()
+        return standing
+
     def _metrics_option(self, place: int) -> list[str]:
         return ["--metrics", self._metrics[place]] if self._metrics else []
 
     async def _await_replicas(self, client: AsyncClient) -> None:
         """Report each replica that is up: it answers, and is connected to all others. There is no time limit, since a
         replica reads a large state from its disk first. If a replica exits, the start has failed."""
-        waiting = set(self._replicas)
+        up: set[str] = set()
         began = said = time.monotonic()
-        while waiting:
-            answers = await ask_all(client, self._quorums.replica_count, _ANSWER_SECONDS)
-            for replica_id in sorted(waiting):
-                answer = answers[replica_id]
-                are_enough_up = len(self._replicas) - len(waiting) >= self._quorums.quorum
-                if not isinstance(answer, NoAnswer) and self._is_up(replica_id, answer, are_enough_up):
-                    waiting.discard(replica_id)
+        while True:
+            standing = await self._look(client)
+            names = [folder.name for folder in self._cluster.replicas()]
+            for replica_id, (name, answer) in enumerate(zip(names, standing.answers, strict=True)):
+                are_enough_up = len(up) >= self._quorums.quorum
+                if (
+                    name not in up
+                    and not isinstance(answer, NoAnswer)
+                    and self._is_up(replica_id, answer, are_enough_up)
+                ):
+                    up.add(name)
                     self._primary = replica_id if _role(answer) == "primary" else self._primary
                     say(f"replica {replica_id} is up: {_role(answer)}, {answer['address']}, pid {answer['pid']}")
-            now = time.monotonic()
-            if waiting and now >= said + PROGRESS_SECONDS:
+            waiting, now = {replica_id for replica_id, name in enumerate(names) if name not in up}, time.monotonic()
+            if not waiting:
+                return
+            if now >= said + PROGRESS_SECONDS:
                 said = now
                 say(f"waiting for {self._describe_waiting(waiting)} since {now - began:.0f} seconds")
-            if waiting:
-                await asyncio.sleep(_POLL_SECONDS)
+            await asyncio.sleep(_POLL_SECONDS)
 
     async def _use_present_classes(self, client: AsyncClient) -> None:
         """If the file with the replicated classes has changed since the last start, switch the cluster to it."""
@@ -160,7 +197,7 @@ class Supervisor:
         try:
             switched = await switch(client, service, _SWITCH_SECONDS)
         except QuorateError as error:
-            answers = await ask_all(client, self._quorums.replica_count, _ANSWER_SECONDS)
+            answers = await ask_all(client, _ANSWER_SECONDS)
             say(describe_failed_switch(assess(client.configuration, answers), error))
             return
         if switched.is_new:
@@ -184,7 +221,7 @@ class Supervisor:
         )
 
     def _pid(self, replica_id: int) -> int:
-        return self._replicas[replica_id].pid
+        return self._replicas[self._cluster.replica(replica_id).name].pid
 
     async def _start_gateway(self, listener: Listener) -> None:
         arguments = ["gateway", gateway_name(self._service), str(self._cluster.client()), "--listen", str(listener)]
@@ -237,13 +274,15 @@ class Supervisor:
             say(words.removesuffix("\n"))
 
     async def _watch_views(self, client: AsyncClient) -> None:
-        """Report when the replicas have elected a new primary."""
-        configuration = self._cluster.configuration
-        view = 0
+        """Report when the replicas have elected a new primary, and when they have a new configuration."""
+        number, view = self._cluster.configuration.number, self._cluster.configuration.first_view
         while True:
             await asyncio.sleep(_WATCH_SECONDS)
-            report = assess(configuration, await ask_all(client, configuration.replica_count, _ANSWER_SECONDS))
-            now = entered_view(report)
+            standing = await self._look(client)
+            configuration, now = standing.configuration, entered_view(standing.report)
+            if configuration.number > number:
+                number, view = configuration.number, configuration.first_view
+                say(f"configuration {number}: {', '.join(folder.name for folder in self._cluster.replicas())}")
             if now is not None and now > view:
                 view = now
                 say(f"view {view}: replica {primary_of(view, configuration.replica_count)} is the primary")
@@ -251,11 +290,18 @@ class Supervisor:
     # --------------------------------------------------------------------------------------------- endings
 
     def _replica_ended(self, child: Child) -> None:
+        members = [self._replicas.get(folder.name) for folder in self._cluster.replicas()]
+        if child.process.returncode == LEFT or child not in members:
+            say(
+                f"{child.name} "
+                + ("has left" if child.process.returncode == LEFT else f"exited ({child.how_it_ended()})")
+            )
+            return
         if self._is_starting:
             self._give_up(child)
             return
         total = self._quorums.replica_count
-        running = sum(1 for replica in self._replicas.values() if replica.is_running)
+        running = sum(1 for replica in members if replica is not None and replica.is_running)
         spare = running - self._quorums.quorum
         if spare >= 0:
             meaning = f"the cluster tolerates {spare} more"

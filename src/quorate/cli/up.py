@@ -22,6 +22,7 @@ from quorate.cli.output import printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.renewal import start_new_history
 from quorate.cli.supervisor import Listener, Supervisor
+from quorate.client.following import write_down
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
@@ -273,6 +274,7 @@ def _prepare(cluster: ClusterFolder, fresh: bool, listener: Listener | None) -> 
             )
     why = "--fresh asks for it" if fresh else _why_empty(cluster)
     if why is None:
+        write_down(cluster.client(), cluster.configuration)
         return cluster
     say(f"starting {cluster.path} empty: {why}")
     return start_new_history(cluster)
@@ -282,7 +284,8 @@ def _why_empty(cluster: ClusterFolder) -> str | None:
     """Why the cluster cannot go on from what it kept; None: it can. Raises ConfigurationError if a setting was changed
     on which its storage depends."""
     replicas = [load_replica(folder) for folder in cluster.replicas()]
-    if any(replica.configuration != cluster.configuration for replica in replicas):
+    configurations = (cluster.configuration, *(replica.configuration for replica in replicas))
+    if len({(one.incarnation, one.restored) for one in configurations}) > 1:
         _refuse_to_choose_an_incarnation(cluster)
         return "that was begun before, and not ended"
     for replica in replicas:

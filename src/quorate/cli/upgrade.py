@@ -80,8 +80,8 @@ async def _upgrade(directory: Path, timeout: float) -> int | None:
     """Switch to the newest format of the state. Returns the sequence number from which on it is used. None: it was used
     before."""
     async with connect(directory) as client:
-        configuration = client.configuration
-        report = assess(configuration, await ask_all(client, configuration.replica_count, timeout))
+        answers = await ask_all(client, timeout)
+        report = assess(client.configuration, answers)
         if report["state_format"] == STATE_FORMAT:
             return None
         lacking = list(who_lacks_format(cast(list[Replica], report["replicas"]), STATE_FORMAT))

@@ -85,7 +85,7 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
         async with asyncio.timeout(timeout):
             if await _ask(client, VERSION) == version:
                 return Switched(module, version, is_new=False)
-            answers = await ask_all(client, client.configuration.replica_count, timeout / 2)
+            answers = await ask_all(client, timeout / 2)
             lacking = [
                 f"replica {number}"
                 for number, answer in enumerate(answers)

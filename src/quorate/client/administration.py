@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable
 
 from quorate.client.session import Completed, Failed, SendRequest, Session
+from quorate.config import ClusterConfiguration
 from quorate.errors import PermissionDenied, RequestFailed
 from quorate.messages.access import (
     Accepted,
@@ -13,6 +14,8 @@ from quorate.messages.access import (
     AccessResult,
     AccessRow,
     AddClient,
+    CancelChange,
+    ChangeMembers,
     Grant,
     ListClients,
     Listed,
@@ -23,6 +26,7 @@ from quorate.messages.access import (
     decode_result,
     encode_access,
 )
+from quorate.messages.members import Membership, encode_members
 from quorate.messages.protocol import Reply
 from quorate.net.alarm import MICROSECONDS, microseconds_now
 
@@ -62,6 +66,17 @@ class Administration:
         with the reason why not."""
         return _accepted(await self._execute(RaiseStateFormat(state_format)))
 
+    async def change_members(self, membership: Membership) -> int:
+        """Have the cluster go on with other replicas or settings, as soon as the newcomers are ready. Returns the
+        sequence number at which that was accepted. `client.changes` makes a membership, and checks it.
+
+        Raises PermissionDenied with the reason why not."""
+        return _accepted(await self._execute(ChangeMembers(encode_members(membership))))
+
+    async def cancel_change(self, since: int) -> int:
+        """Give up the change that was accepted at this sequence number. Raises PermissionDenied."""
+        return _accepted(await self._execute(CancelChange(since)))
+
     async def rows(self) -> list[AccessRow]:
         """The access table, in the order of the keys."""
         rows: list[AccessRow] = []
@@ -72,6 +87,12 @@ class Administration:
             if not listed.rows:
                 return rows
             rows += listed.rows
+
+    def follow(self, configuration: ClusterConfiguration) -> None:
+        """Send the present operation to the replicas of a later configuration."""
+        if self._session is not None:
+            self._session.follow(configuration, microseconds_now())
+            self._replied.set()
 
     def awaits(self, reply: Reply) -> bool:
         """Whether a reply, not verified yet, would be of use."""

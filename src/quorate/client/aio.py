@@ -7,10 +7,12 @@ import os
 import secrets
 import sys
 import time
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar, overload
+
+from msgspec.structs import replace
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.keys import KeyPair
@@ -18,6 +20,7 @@ from quorate.client.administration import Administration
 from quorate.client.awaits import Awaits
 from quorate.client.backups import BackupQuestions, Pieces
 from quorate.client.coalescer import Coalescer
+from quorate.client.following import look_when_cut_off, write_down
 from quorate.client.inspection import Inspections
 from quorate.client.large_answers import LargeAnswers
 from quorate.client.openings import CHANCE_BITS, OPENING_TICKS, opening_timestamp
@@ -37,10 +40,12 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, MalformedMessage, RequestRefused, RequestTimeout
 from quorate.errors import ClusterUnreachable as ClusterUnreachable
+from quorate.folder import client_folder_of, is_behind, load_client
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import SEPARATE_BYTES, BackupPieces, Inspection, Reply
 from quorate.messages.reads import ReadReply
 from quorate.messages.tree import Path
+from quorate.net.alarm import microseconds_now
 from quorate.net.links import LinkLimits
 from quorate.net.switchboard import FRAMES_MAX
 from quorate.net.tls import Credentials, credentials_of
@@ -78,22 +83,16 @@ class AsyncClient:
     ) -> None:
         if limits.sessions < 1:
             raise ValueError(f"a client has at least one session, not {limits.sessions}")
-        self.configuration: Final = configuration
-        """The cluster's configuration, as the client folder has it."""
+        self.configuration = configuration
+        """The cluster's configuration. After a change of members or settings the client learns the next by itself."""
+        self.when_moved: Callable[[ClusterConfiguration], None] = lambda configuration: None
+        self._has_moved, self._is_closed = asyncio.Event(), False
         self._loop = asyncio.get_running_loop()
         self._asks_directly = configuration.settings.read_only_path
-        self._made_of = (key_pair, configuration, limits, link_limits, credentials)
+        self._made_of = (key_pair, limits, link_limits, credentials)
         self._authenticator = ClientAuthenticator(key_pair, configuration)
-        self._replicas = Replicas(
-            key_pair,
-            configuration,
-            self._authenticator,
-            link_limits,
-            self._receive,
-            self._link_changed,
-            credentials,
-            self._refused,
-        )
+        hearers = (self._receive, self._link_changed, credentials, self._refused, self.follow)
+        self._replicas = Replicas(key_pair, configuration, self._authenticator, link_limits, *hearers)
         self._pacing = Pacing(configuration, self._replicas.progress)
         self._inspections = Inspections(self._authenticator, self._replicas)
         self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self._inspections.ask)
@@ -242,18 +241,46 @@ class AsyncClient:
 
     async def wait_connected(self, timeout: float = CONNECT_SECONDS) -> None:
         """Wait until enough replicas are connected for a result to be trusted. Raises ClusterUnreachable."""
-        needed = self._reach().needed
         try:
             async with asyncio.timeout(timeout):
-                await self._replicas.until(lambda connected: len(connected) >= needed)
+                await self._replicas.until(lambda _: not self.is_cut_off)
         except TimeoutError:
-            if len(self.connected) >= needed:  # the last one came in the moment in which the time was up
+            if not self.is_cut_off:  # the last one came in the moment in which the time was up
                 return
             reach = self._reach()
             raise ClusterUnreachable(
-                f"{reach.connected} of the {needed} replicas that are needed could be reached within {timeout:g} "
-                f"seconds ({reach.failures}); {reach.remedy or START_THEM}"
+                f"{reach.connected} of the {reach.needed} replicas that are needed could be reached within "
+                f"{timeout:g} seconds ({reach.failures}); {reach.remedy or START_THEM}"
             ) from None
+
+    async def next_configuration(self) -> None:
+        """Wait until `configuration` is a later one."""
+        await self._has_moved.wait()
+
+    def follow(self, configuration: ClusterConfiguration) -> None:
+        """Go on in a configuration that is proved or trusted, if it is a later one. Operations that are in progress go
+        along, and each is still executed once."""
+        present = self.configuration
+        if self._is_closed or not is_behind(present, configuration):
+            return
+        self._coalescer.recall()
+        self._queries.recall(microseconds_now())
+        self._upgrade.close()
+        configuration = self.configuration = replace(configuration, clients=present.clients)
+        self._asks_directly = configuration.settings.read_only_path
+        self._authenticator.follow(configuration)
+        self._replicas.connect(configuration)
+        self._mailbox = self._make_mailbox()
+        self._let_mailbox_send()
+        self._pacing.follow(configuration)
+        self._coalescer.follow(configuration, self._mailbox)
+        self._queries.follow(configuration, self._mailbox)
+        self._awaits.follow(configuration.replica_count)
+        self.access.follow(configuration)
+        vars(self).pop("large_answers", None)
+        self.when_moved(configuration)
+        self._has_moved.set()
+        self._has_moved = asyncio.Event()
 
     @property
     def connected(self) -> list[int]:
@@ -282,6 +309,7 @@ class AsyncClient:
 
     def close(self) -> None:
         """Close the links. Operations that are in progress fail with RequestFailed."""
+        self._is_closed = True
         self._upgrade.close()
         self._awaits.close()
         self._queries.close()
@@ -295,7 +323,8 @@ class AsyncClient:
     @asynccontextmanager
     async def again(self) -> AsyncIterator[AsyncClient]:
         """Another client with the same key and limits, for another event loop. It does not wait for links."""
-        client = AsyncClient(*self._made_of)
+        key_pair, limits, link_limits, credentials = self._made_of
+        client = AsyncClient(key_pair, self.configuration, limits, link_limits, credentials)
         try:
             yield client
         finally:
@@ -312,6 +341,11 @@ class AsyncClient:
         failures, remedy = self._replicas.describe_unreachable(), self._replicas.remedy()
         return Reach(len(self.connected), quorums.replica_count, needed, failures, remedy)
 
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether too few replicas are connected for a result to be trusted."""
+        return len(self.connected) < self._reach().needed
+
     def _make_mailbox(self) -> Mailbox | None:
         """What sends requests and counts the replies, if it is compiled."""
         settings, quorums = self.configuration.settings, quorums_of(self.configuration.replica_count)
@@ -322,9 +356,7 @@ class AsyncClient:
     def _let_mailbox_send(self) -> None:
         """If all links are compiled, the mailbox reads and writes them itself."""
         switchboard = self._replicas.switchboard
-        if self._mailbox is None or switchboard is None:
-            return
-        if switchboard.has_strays:
+        if self._mailbox is None or switchboard is None or switchboard.has_strays:
             self._coalescer.launch = self._queries.ask = None
         else:
             switchboard.receive = self._receive_from_links
@@ -431,16 +463,18 @@ async def connect(
     `QUORATE_PASSPHRASE`.
 
     Example: `async with quorate.connect("quorate-data/client") as cluster: ...`"""
-    from quorate.folder import client_folder_of, load_client
-
     connecting()
     key_pair, configuration = load_client(path, None if passphrase is None else lambda _: passphrase)
     credentials = credentials_of(client_folder_of(path), key_pair, configuration)
     client = AsyncClient(key_pair, configuration, _LIMITS._replace(sessions=sessions), credentials=credentials)
+    folder = client_folder_of(path).absolute()
+    client.when_moved = partial(write_down, folder)
+    looking = asyncio.create_task(look_when_cut_off(folder, lambda: client.is_cut_off, client.follow))
     try:
         if wait_seconds > 0:
             await client.wait_connected(wait_seconds)
         yield client
     finally:
+        looking.cancel()
         client.close()
         await client.wait_closed()

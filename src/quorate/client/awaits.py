@@ -46,7 +46,7 @@ class _Room:
     """Finds out whether a quorum of replicas has room for many AWAITs, once that matters."""
 
     def __init__(self, replica_count: int, inspect: Callable[[int], Awaitable[dict[str, object]]]) -> None:
-        self._quorums = quorums_of(replica_count)
+        self.quorums = quorums_of(replica_count)
         self._inspect = inspect
         self._asked: dict[int, asyncio.Task[None]] = {}
         self._with_room: set[int] = set()
@@ -59,7 +59,7 @@ class _Room:
         """True as soon as there is room. False when it is time to poll: for all at once, so they share READs."""
         if self._is_enough.is_set():
             return True
-        for replica in range(self._quorums.replica_count):
+        for replica in range(self.quorums.replica_count):
             if replica not in self._asked:
                 self._asked[replica] = asyncio.create_task(self._ask(replica))
         now = asyncio.get_running_loop().time()
@@ -73,7 +73,7 @@ class _Room:
         if replica in self._asked:
             self._asked.pop(replica).cancel()
         self._with_room.discard(replica)
-        if len(self._with_room) < self._quorums.quorum:
+        if len(self._with_room) < self.quorums.quorum:
             self._is_enough.clear()
 
     async def _ask(self, replica: int) -> None:
@@ -81,7 +81,7 @@ class _Room:
             newest = (await self._inspect(replica)).get("newest_state_format")
             if isinstance(newest, int) and newest >= _FIRST_FORMAT_WITH_ROOM:
                 self._with_room.add(replica)
-        if len(self._with_room) >= self._quorums.quorum:
+        if len(self._with_room) >= self.quorums.quorum:
             self._is_enough.set()
 
 
@@ -127,8 +127,14 @@ class Awaits:
             if replica not in awaited.answered:
                 self._send(replica, awaited.frame)
 
+    def follow(self, replica_count: int) -> None:
+        """Wait for the replicas of a later configuration from now on."""
+        self.close()
+        self._quorums = quorums_of(replica_count)
+        self._room.quorums = self._quorums
+
     def close(self) -> None:
-        """Let those who wait ask again, and so learn that the client is closed."""
+        """Let those who wait ask again, and so learn that the client is closed, or has moved."""
         for replica in range(self._quorums.replica_count):
             self._room.forget(replica)
         for awaited in self._awaited.values():

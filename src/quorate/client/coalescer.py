@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from quorate.client.gathering import Gathering
-from quorate.client.operation_queue import offer, queue_of
+from quorate.client.operation_queue import append_if_it_fits, moved_to, offer, queue_of
 from quorate.client.session import Completed, Failed, SendRequest, Session
 from quorate.client.silence import NO_ANSWER, Reach, explain
 from quorate.client.votes import Ballot
@@ -41,7 +41,7 @@ _ONLY_READS: Final = "this client may only read, and the operation may change so
 _STALLED_MICROSECONDS: Final = 100_000
 """If no request was begun or answered for so long, something is wrong."""
 _HOLD_MICROSECONDS: Final = 10_000
-"""So long a request is held back behind a larger one. A request costs the replicas as much as dozens of operations,
+"""The longest wait of a request behind a larger one. A request costs the replicas as much as dozens of operations,
 and callers who were split unevenly once would stay so."""
 
 
@@ -90,13 +90,13 @@ class Coalescer:
         """Opens and counts the replies to requests; None: they all come here."""
         self.launch: Launch | None = None
         """Sends ordinary requests, and tells the callers their results; None: that is done here."""
-        self._sessions_max = limits.sessions
+        self._limits = limits
         self._reach = reach
         """Says which replicas are connected, for the text of a timeout."""
         self._loop = asyncio.get_running_loop()
         self._lanes: list[_Lane] = []
         self._queue = queue_of(configuration, limits)
-        self.put: Final = self._queue.put
+        self.put = self._queue.put
         """Takes an operation that may change something, if others were submitted in the same turn of the event loop.
         Returns False if it is for `submit`."""
         self._dispatch_handle: asyncio.Handle | None = None
@@ -133,7 +133,7 @@ class Coalescer:
             fail_all(submitted, PermissionDenied(self._refusal))
             return
         for waiting in submitted:
-            self._queue.append(waiting)
+            append_if_it_fits(self._queue, waiting)
         self._expect(submitted)
 
     def _expect(self, submitted: Sequence[Waiting]) -> None:
@@ -215,7 +215,7 @@ class Coalescer:
         if replies:
             self.receive(*replies)
 
-    def _recall(self) -> None:
+    def recall(self) -> None:
         """Go on with all requests here, and with the replies that have come."""
         for lane in self._lanes:
             lane.take_back()
@@ -226,10 +226,20 @@ class Coalescer:
         """The link to a replica was opened or lost. A request that waits for that replica goes to all (decisions)."""
         if self._is_closed:
             return
-        self._recall()
+        self.recall()
         now = microseconds_now()
         for lane in self._lanes:
             lane.session.link_changed(replica_id, now)
+            self._settle(lane, now)
+
+    def follow(self, configuration: ClusterConfiguration, mailbox: Mailbox | None) -> None:
+        """Go on in a later configuration. `recall` comes before, with the keys of the earlier one."""
+        self._mailbox, self._refusal = mailbox, None
+        self._queue = moved_to(queue_of(configuration, self._limits), self._queue)
+        self.put = self._queue.put
+        now = microseconds_now()
+        for lane in self._lanes:
+            lane.session.follow(configuration, now)
             self._settle(lane, now)
 
     def refuse(self, reason: str | None) -> None:
@@ -259,7 +269,11 @@ class Coalescer:
         self._queue.shut()
         while self._queue:
             now = microseconds_now()
-            lane = None if self._holds_back(now) else self._free_lane(now)
+            held_until = self._held_until()
+            if now < held_until:
+                self._alarm.set(held_until)
+                return
+            lane = self._free_lane(now)
             if lane is None:
                 return
             lane.carried = self._queue.take()
@@ -268,13 +282,10 @@ class Coalescer:
                 self._moved_at = lane.begun_at = now
                 self._begin(lane, now)
 
-    def _holds_back(self, now: int) -> bool:
-        """Whether a request has just left with more operations than wait now. The alarm then ends the wait."""
+    def _held_until(self) -> int:
+        """Until when what waits is held back, as a request has just left with more operations."""
         larger = [lane.begun_at for lane in self._lanes if len(lane.carried) > len(self._queue)]
-        if not larger or now >= (until := max(larger) + _HOLD_MICROSECONDS):
-            return False
-        self._alarm.set(until)
-        return True
+        return max(larger) + _HOLD_MICROSECONDS if larger else 0
 
     def _begin(self, lane: _Lane, now: int) -> None:
         """Send the request that carries a lane's operations."""
@@ -298,7 +309,7 @@ class Coalescer:
         ready = next((lane for lane in free if not lane.session.needs_opening(now)), None)
         if ready is not None or any(lane.session.is_opening for lane in self._lanes):
             return ready
-        if not free and len(self._lanes) < self._sessions_max:
+        if not free and len(self._lanes) < self._limits.sessions:
             free.append(_Lane(self._make_session()))
             self._lanes += free
         return free[0] if free else None
@@ -381,7 +392,7 @@ class Coalescer:
         now = microseconds_now()
         deadlines = [self._expiry, *(lane.session.next_deadline() for lane in self._lanes)]
         if any(deadline is not None and now >= deadline for deadline in deadlines):
-            self._recall()
+            self.recall()
         if self._expiry is not None and now >= self._expiry:
             self._sweep(now)
         for lane in self._lanes:

@@ -57,6 +57,13 @@ class _Disk(Struct):
     waiting_seconds: _Seconds
 
 
+class _Change(Struct):
+    since: Natural
+    membership: str
+    unready: list[str]
+    border: Natural
+
+
 class _Report(Struct):
     """The fields of a report that this version knows. Other versions may have fewer or more. A field that is there
     with another type is refused."""
@@ -110,6 +117,8 @@ class _Report(Struct):
     not_ready: str | None = None
     disk: _Disk | None = None
     conditions: list[str] | None = None
+    configuration: Natural | None = None
+    change: _Change | None = None
 
 
 class Inspections:

@@ -47,10 +47,10 @@ class Openings:
 class Views:
     """The view that the replicas are in, as far as their replies say so."""
 
-    def __init__(self, replica_count: int) -> None:
+    def __init__(self, replica_count: int, first: int = 0) -> None:
         self._faults = quorums_of(replica_count).faults
-        self._latest = [0] * replica_count
-        self.believed = 0
+        self._latest = [first] * replica_count
+        self.believed = first
         """The (f + 1)-th largest of the replicas' latest views. At least one correct replica has got that far,
         whatever f liars say (B13). It never goes back, as no correct replica does."""
 

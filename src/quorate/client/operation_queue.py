@@ -106,6 +106,23 @@ def queue_of(
     return _Queue((operations_max, message_bytes_max, limits.waiting_operations_max, limits.waiting_bytes_max))
 
 
+def moved_to(queue: OperationQueue, old: OperationQueue) -> OperationQueue:
+    """A queue with other limits, and with the operations of an old one."""
+    old.shut()
+    for waiting in old:
+        append_if_it_fits(queue, waiting)
+    old.clear()
+    return queue
+
+
+def append_if_it_fits(queue: OperationQueue, waiting: Waiting) -> None:
+    """Take an operation that has waited elsewhere, unless a new configuration has no message that is large enough."""
+    if len(waiting.operation) + OPERATION_HEADER_BYTES <= queue.limits[1]:
+        queue.append(waiting)
+    else:
+        fail_all([waiting], RequestRefused(_why_no_room(queue, waiting.operation)))
+
+
 def offer(queue: OperationQueue, submitted: Iterable[Waiting]) -> None:
     """Take operations to the end of a queue, and refuse those for which there is no room."""
     for waiting in submitted:

@@ -51,11 +51,16 @@ class FixedPacing:
     """Fixed times, as in the paper, for whoever measures nothing. Times are monotonic microseconds."""
 
     def __init__(self, configuration: ClusterConfiguration) -> None:
-        self._first_interval = first_interval_of(configuration)
-        self._has_samples = configuration.settings.slow_primary_factor > 0
+        self.follow(configuration)
         self._next_sample = 0
         self.progress: Callable[[], Sequence[int]] = tuple
         """By replica, a number that changes while its link carries a large frame, and is 0 otherwise."""
+
+    def follow(self, configuration: ClusterConfiguration) -> None:
+        """Use the settings of this configuration."""
+        self._first_interval = first_interval_of(configuration)
+        self._has_samples = configuration.settings.slow_primary_factor > 0
+        self._reply_bytes_max = configuration.settings.reply_bytes_max
 
     @property
     def is_far(self) -> bool:
@@ -88,7 +93,6 @@ class Pacing(FixedPacing):
         super().__init__(configuration)
         self.progress = progress
         self._estimator = Estimator(configuration.settings.view_change_timeout_ms * _MILLISECOND)
-        self._reply_bytes_max = configuration.settings.reply_bytes_max
         self._view = 0
         self._usual = 0
         """The round trip that answers have to double to be news."""

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from quorate.client.coalescer import Coalescer
 from quorate.client.gathering import Gathering
-from quorate.client.operation_queue import offer, queue_of
+from quorate.client.operation_queue import moved_to, offer, queue_of
 from quorate.client.read_pauses import ReadPause
 from quorate.client.reads import Answered, Reads, ToBeOrdered
 from quorate.client.session import SendRequest
@@ -89,9 +89,10 @@ class Queries:
         """Says which replicas are connected, for the text of a timeout."""
         self._send = send
         self._coalescer = coalescer
+        self._limits = limits
         self._loop = asyncio.get_running_loop()
         self._queue = queue_of(configuration, limits, READ_OPERATIONS_MAX)
-        self.put: Final = self._queue.put
+        self.put = self._queue.put
         """Takes an operation that only reads, if others were submitted in the same turn of the event loop. Returns
         False if it is for `submit`."""
         self._carried: dict[int, _Carried] = {}
@@ -167,12 +168,20 @@ class Queries:
             carried.is_lent = False
             self._reads.take_back(nonce, len(carried.waiting), carried.sent)
 
-    def _recall(self, now: int) -> None:
+    def recall(self, now: int) -> None:
         """Go on with all READs here, and with the answers that have come."""
         for nonce in self._carried:
             self._take_back(nonce)
         for reply in [] if self._mailbox is None else self._mailbox.release_reads():
             self._reads.receive(reply, now)
+
+    def follow(self, configuration: ClusterConfiguration, mailbox: Mailbox | None) -> None:
+        """Go on in a later configuration. `recall` comes before, with the keys of the earlier one."""
+        self._mailbox = mailbox
+        self._queue = moved_to(queue_of(configuration, self._limits, READ_OPERATIONS_MAX), self._queue)
+        self.put = self._queue.put
+        self._reads.follow(configuration)
+        self._settle()
 
     def _schedule(self) -> None:
         if self._dispatch_handle is None and len(self._carried) < READS_MAX:
@@ -242,7 +251,7 @@ class Queries:
         is_late = any(now >= carried.sent + self._reads.patience for carried in self._carried.values())
         is_up = self._expiry is not None and now >= self._expiry
         if is_late or is_up:
-            self._recall(now)
+            self.recall(now)
         if is_up:
             self._sweep(now)
         self._settle()

@@ -138,6 +138,13 @@ class Reads:
         self._effects.append(SendRequest(self._everyone, frame))
         return nonce
 
+    def follow(self, configuration: ClusterConfiguration) -> None:
+        """Ask the replicas of a later configuration from now on. What is in progress is ordered."""
+        self._effects += [ToBeOrdered(nonce, tuple(reading.open)) for nonce, reading in self._readings.items()]
+        self._readings.clear()
+        self._quorums = quorums_of(configuration.replica_count)
+        self._everyone = tuple(range(configuration.replica_count))
+
     def lend(self) -> int:
         """The nonce of a READ that somebody else sends."""
         self._next_nonce += 1

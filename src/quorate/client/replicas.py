@@ -10,13 +10,14 @@ from functools import partial
 from typing import Final
 
 from quorate.auth.authenticator import ClientAuthenticator
+from quorate.auth.chain import follow
 from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed
 from quorate.net.handshake import NO_HALF, HandshakeRefused, Refusal
-from quorate.net.links import Dialer, Identity, Link, LinkLimits
-from quorate.net.switchboard import switchboard_if_compiled
+from quorate.net.links import Dialer, Identity, Link, LinkHandler, LinkLimits
+from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials
 
 _OTHER_TRANSPORT: Final = (
@@ -49,6 +50,26 @@ _UNKNOWN: Final = str(HandshakeRefused(Refusal.UNKNOWN_KEY, is_theirs=True))
 _KEY_BYTES: Final = 32
 
 
+class _Present:
+    """Passes on what happens to links, as long as their configuration is the present one."""
+
+    def __init__(self, handler: LinkHandler, is_present: Callable[[], bool]) -> None:
+        self._handler = handler
+        self._is_present = is_present
+
+    def link_opened(self, link: Link) -> None:
+        if self._is_present():
+            self._handler.link_opened(link)
+
+    def frames_received(self, link: Link, frames: list[bytes]) -> None:
+        if self._is_present():
+            self._handler.frames_received(link, frames)
+
+    def link_closed(self, link: Link, reason: str) -> None:
+        if self._is_present():
+            self._handler.link_closed(link, reason)
+
+
 class Replicas:
     """Connects to all replicas, and keeps the links open. Made inside a running event loop."""
 
@@ -62,34 +83,53 @@ class Replicas:
         on_change: Callable[[int], None],
         credentials: Credentials | None = None,
         on_refusal: Callable[[str | None], None] = lambda reason: None,
+        on_moved: Callable[[ClusterConfiguration], None] = lambda configuration: None,
     ) -> None:
         """KEY-5: *authenticator* has a replica's session key only while there is a link whose handshake named it.
         Otherwise a thief of an old key could answer in that replica's name, by the link of another one.
 
         *on_refusal* is told why this client may not use the cluster, as soon as a quorum says so, and None when that
         has changed. If a quorum refuses, the others are too few for any answer to be believed. If fewer refuse, they
-        may not have heard yet that an administrator added the client."""
+        may not have heard yet that an administrator added the client.
+
+        *on_moved* is told of a later configuration. It has to call `connect`."""
         self.counters: Final[dict[str, int]] = {}
         """What happened to the links, by reason."""
         self._on_frames = on_frames
         self._on_change = on_change
         self._on_refusal = on_refusal
         self._authenticator = authenticator
-        self._forget_keys(*range(configuration.replica_count))
+        self._on_moved = on_moved
+        self._made_of = (key_pair, limits, credentials)
         self._opened = asyncio.Event()
+        self._dialers: list[Dialer] = []
+        self._closing: list[Dialer] = []
+        """Those of the configuration before."""
         self._refusing: set[int] = set()
         """The replicas that did not know this client when it connected last."""
-        self._enough = quorums_of(configuration.replica_count).quorum
-        identity = Identity(key_pair, configuration)
-        self.switchboard: Final = switchboard_if_compiled()
+        self.switchboard: Switchboard | None = None
         """The links, if they are compiled."""
+        self.connect(configuration)
+
+    def connect(self, configuration: ClusterConfiguration) -> None:
+        """Connect to the replicas of a configuration. Nothing is heard any more of the links to earlier ones."""
+        key_pair, limits, credentials = self._made_of
+        self.close()
+        self._closing, self._configuration, self._latest = self._dialers, configuration, configuration
+        if self.switchboard is not None:
+            self.switchboard.disown()
+        self.switchboard = switchboard_if_compiled()
+        self._forget_keys(*range(configuration.replica_count))
+        self._refusing.clear()
+        self._enough = quorums_of(configuration.replica_count).quorum
+        identity = Identity(key_pair, configuration, on_chain=self._hear_of)
         self._dialers = [
             Dialer(
                 identity,
                 member.host,
                 member.port,
                 bytes.fromhex(member.public_key),
-                self,
+                _Present(self, lambda: self._configuration is configuration),
                 limits,
                 self.counters,
                 credentials=credentials,
@@ -98,6 +138,17 @@ class Replicas:
             )
             for replica_id, member in enumerate(configuration.replicas)
         ]
+
+    def _hear_of(self, chain: tuple[bytes, ...]) -> None:
+        self._latest = follow(self._latest, chain)
+        asyncio.get_running_loop().call_soon(self._move_if_left_behind)
+
+    def _move_if_left_behind(self) -> None:
+        """MEMBER-7: follow a chain only when no quorum is left in the present configuration. Signatures that a thief
+        has gathered from one replica after the other must not lead a client away from a cluster that works."""
+        gone = sum(dialer.link is None and dialer.has_failed for dialer in self._dialers)
+        if self._latest is not self._configuration and len(self._dialers) - gone < self._enough:
+            self._on_moved(self._latest)
 
     @property
     def connected(self) -> list[int]:
@@ -110,15 +161,18 @@ class Replicas:
 
     def received(self, replica_id: int) -> int:
         """How many bytes the present link to a replica has brought."""
-        link = self._dialers[replica_id].link
+        link = self._dialers[replica_id].link if replica_id < len(self._dialers) else None
         return 0 if link is None else link.bytes_received
 
     def send(self, replica_id: int, frame: bytes) -> bool:
         """Send a frame to one replica. Returns False if it was dropped."""
-        return self._dialers[replica_id].send(frame, at_once=True)  # a client seldom sends more in one turn
+        # A client seldom sends more in one turn. A caller may know an id from an earlier configuration.
+        return replica_id < len(self._dialers) and self._dialers[replica_id].send(frame, at_once=True)
 
     def describe(self, replica_id: int) -> str:
         """Where a replica is, and why it cannot be reached."""
+        if replica_id >= len(self._dialers):
+            return f"replica {replica_id}, which has left"
         dialer = self._dialers[replica_id]
         return f"replica {replica_id} at {dialer.address}" + ("" if dialer.link is not None else f": {dialer.failure}")
 
@@ -129,7 +183,8 @@ class Replicas:
 
     def remedy(self, *replica_ids: int) -> str:
         """What to do if replicas refuse this client; empty if none does."""
-        asked = [self._dialers[replica_id] for replica_id in replica_ids] or self._dialers
+        asked = [self._dialers[replica_id] for replica_id in replica_ids if replica_id < len(self._dialers)]
+        asked = asked or self._dialers
         failures = [dialer.failure for dialer in asked if dialer.link is None]
         strangers = sum(dialer.link is None and Refusal.CLUSTER.text in dialer.failure for dialer in self._dialers)
         if len(self.connected) > strangers and any(Refusal.CLUSTER.text in failure for failure in failures):
@@ -155,7 +210,7 @@ class Replicas:
 
     async def wait_closed(self) -> None:
         """Wait until, after `close`, all links are gone."""
-        for dialer in self._dialers:
+        for dialer in (*self._dialers, *self._closing):
             await dialer.wait_closed()
 
     # --------------------------------------------------------------------------------------- as the handler
@@ -180,6 +235,8 @@ class Replicas:
         """A replica is lost."""
         if link.peer.replica_id is not None:
             self._forget_keys(link.peer.replica_id)
+        if self._latest is not self._configuration:
+            asyncio.get_running_loop().call_soon(self._move_if_left_behind)
         self._changed(link)
 
     def _forget_keys(self, *replica_ids: int) -> None:

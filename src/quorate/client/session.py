@@ -109,12 +109,8 @@ class Session:
         pacing: FixedPacing | None = None,
     ) -> None:
         self._authenticator = authenticator
-        self._configuration = configuration
-        self._quorums = quorums_of(configuration.replica_count)
-        self._everyone = tuple(range(configuration.replica_count))
-        self._longest_interval = _BACK_OFF_MAX * first_interval_of(configuration)
         self._pacing = pacing or FixedPacing(configuration)
-        self._views = Views(configuration.replica_count)
+        self._use(configuration)
         self._openings = Openings(first_open_timestamp, 1 + (first_timestamp - 1) % _SPREAD, ticks)
         self._next_timestamp = first_timestamp
         self._session: int | None = None
@@ -133,6 +129,13 @@ class Session:
         """Until when the results of that request have to come, now that enough replicas agree on their digest."""
         self._unreliable: set[int] = set()
         """Replicas that did not send the results when it was their turn last. Nobody waits for them (DIG-4)."""
+
+    def _use(self, configuration: ClusterConfiguration) -> None:
+        self._configuration = configuration
+        self._quorums = quorums_of(configuration.replica_count)
+        self._everyone = tuple(range(configuration.replica_count))
+        self._longest_interval = _BACK_OFF_MAX * first_interval_of(configuration)
+        self._views = Views(configuration.replica_count, configuration.first_view)
 
     # ------------------------------------------------------------------------------------------- questions
 
@@ -241,6 +244,23 @@ class Session:
         SEP-4). Of a very large one that all have, one backup's copy is enough."""
         if self._outstanding is not None:
             self._outstanding.deadline, self._outstanding.has_lost_primary = now, True
+
+    def follow(self, configuration: ClusterConfiguration, now: int) -> None:
+        """Go on in a later configuration, after the authenticator has. The session stays open, as the client table
+        crosses the border. The present request goes to the new replicas, and no earlier reply counts for it."""
+        self._use(configuration)
+        self._pacing.follow(configuration)
+        self._unreliable.clear()
+        self._rest = None
+        if (sent := self._outstanding) is None:
+            return
+        frame = self._authenticator.seal(sent.request, True)
+        if len(frame) > configuration.settings.request_bytes_max:
+            self._outstanding = None
+            self._fail("request_bytes_max was lowered while the request was on its way: outcome unknown")
+            return
+        self._wait_for(sent.step, sent.request, frame, True, now)
+        self._effects.append(SendRequest(self._everyone, frame))
 
     def abandon(self) -> None:
         """Give up the present request. It may still be executed; it is never sent again."""

@@ -16,10 +16,13 @@ from quorate.messages.access import (
     ACCESS_BYTES_MAX,
     CLIENTS_MAX,
     LISTED_MAX,
+    NO_OPERATION,
     Accepted,
     AccessResult,
     AccessRow,
     AddClient,
+    CancelChange,
+    ChangeMembers,
     Grant,
     ListClients,
     Listed,
@@ -47,6 +50,10 @@ class AccessTable:
         row = self._rows.get(client)
         return None if row is None or row.revoked_at else row.grant
 
+    def knows(self, key: bytes) -> bool:
+        """Whether a key is or was a client's."""
+        return key in self._rows
+
     def revoked(self) -> set[bytes]:
         """The keys that were revoked."""
         return {client for client, row in self._rows.items() if row.revoked_at}
@@ -70,6 +77,8 @@ class AccessTable:
                 return Accepted(sequence_number)
             case RaiseStateFormat():
                 return Refused("the format of the state is not part of the access table")
+            case ChangeMembers() | CancelChange():
+                return Refused(NO_OPERATION)
             case ListClients(after):
                 return Listed(tuple(self._rows[key] for key in sorted(self._rows) if key > after)[:LISTED_MAX])
 

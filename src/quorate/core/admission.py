@@ -10,6 +10,7 @@ from typing import Final
 
 from quorate.core.context import Core
 from quorate.core.log import OpenBatch, Slim
+from quorate.core.members import SAID_BEFORE
 from quorate.core.new_view import refuted
 from quorate.core.ports import Opened
 from quorate.core.quorum import primary_of
@@ -24,6 +25,7 @@ from quorate.messages.protocol import (
     Decided,
     FetchBatches,
     FromReplica,
+    NewConfiguration,
     NewView,
     Prepare,
     PreparedClaim,
@@ -58,13 +60,13 @@ BATCHES_AHEAD: Final = 16
 """As many of the largest batches may be held that cannot be executed yet."""
 SMALL_PART: Final = 16
 """Batches smaller than this part of the largest are not counted: a window full of them is no more."""
-_PAST: Final = {LEFT, DONE, KNOWN, OLDER, OUTDATED, RECOVERED}
+_PAST: Final = {LEFT, DONE, KNOWN, OLDER, OUTDATED, RECOVERED, SAID_BEFORE}
 ORDINARY: Final = LAGS | _PAST | {FAR_AHEAD, UNWANTED, NOT_HELD, OWN, TOO_MUCH, UNSIGNED, NEW_FORM}
 """Refusals that an honest network brings about. All others are incidents: somebody is wrong, or lies."""
 
 CARRIERS: Final = frozenset({PrePrepare, NewView, Batches, StatePieces})
 """Messages beside which something travels."""
-FIXED: Final = frozenset({PrePrepare, Prepare, Commit, Checkpoint})
+FIXED: Final = frozenset({PrePrepare, Prepare, Commit, Checkpoint, NewConfiguration})
 """Messages without lists, which certificates and NEW-VIEWs pass on."""
 FIXED_BYTES_MAX: Final = 128
 ENVELOPE_BYTES_MAX: Final = 16
@@ -136,11 +138,14 @@ def may_wait(core: Core, message: Request, frame: bytes) -> Reason:
     - by the access table as it is executed here its client is known and not revoked, and is an administrator where it
       changes the table (ACCESS-3). Execution judges again, for good; but as grants never change, a client that is no
       administrator never was one, and is told so at once. A replica may ask to recover, and for nothing else (REC-1).
+      A newcomer may say that it is ready (MEMBER-2).
     """
     if message.client in core.doubted and not core.auth.is_signed_request(frame):
         return UNSIGNED
     if core.tables.recoveries.replica_of(message.client) is not None:
         return core.tables.recoveries.doubt_request(message)
+    if core.tables.members.readiness(message.client) is not None:
+        return core.tables.members.doubt_request(message)
     if not core.tables.may_use(message.client):
         return "of an unknown client"
     if message.session == 0 and message.operations and not core.tables.may_administer(message.client):

@@ -22,13 +22,12 @@ PACE_MAX: Final = 8
 before the last checkpoint is hashed."""
 
 
-def hold(core: Core, sequence_number: int) -> HeldCheckpoint:
-    """Freeze the present state under a sequence number, and hash it at once."""
-    snapshot = core.tables.snapshot()
+def hold(core: Core, sequence_number: int, tables: TablesSnapshot) -> HeldCheckpoint:
+    """Freeze the present state under a sequence number, and hash it at once. The core has begun with these tables."""
     service_digest = core.service.checkpoint(sequence_number)
     while service_digest is None:
         service_digest = core.service.digest(sequence_number)
-    return keep(core, sequence_number, Frozen(snapshot, core.tables.digest()), service_digest)
+    return keep(core, sequence_number, Frozen(tables, tables.digest()), service_digest)
 
 
 def keep(core: Core, sequence_number: int, frozen: Frozen, service_digest: bytes) -> HeldCheckpoint:
@@ -140,8 +139,8 @@ def vouch(core: Core, service_digest: bytes) -> None:
 
 
 def say(core: Core, sequence_number: int, digest: bytes) -> tuple[Checkpoint, bytes] | None:
-    """Send CHECKPOINT. A recovering replica sends none, and only counts those of the others (REC-2)."""
-    if core.mode is Mode.RECOVERING:
+    """Send CHECKPOINT. A replica that does not vote sends none, and only counts those of the others (REC-2)."""
+    if core.mode not in (Mode.NORMAL, Mode.VIEW_CHANGE):
         return None
     message = Checkpoint(sequence_number, digest, core.replica_id, core.epoch)
     return message, core.broadcast(message)

@@ -17,6 +17,7 @@ from quorate.core.guard import Guard
 from quorate.core.large_results import LargeResults
 from quorate.core.links import Links
 from quorate.core.log import MessageLog, OpenBatch
+from quorate.core.members import Members
 from quorate.core.parts import Parted
 from quorate.core.ports import Authenticator, Entropy, Service
 from quorate.core.quorum import primary_of, quorums_of
@@ -32,11 +33,13 @@ from quorate.core.state import (
     Reach,
     Scrub,
     SessionKeys,
+    Succession,
     Tentative,
     Timers,
     Views,
 )
 from quorate.core.tables import ReplicatedTables
+from quorate.core.vouchers import Target
 from quorate.core.waiting import WaitingReads, WaitingRequests
 from quorate.errors import AuthenticationFailed
 from quorate.messages.digests import FIRST_FORMAT_WITH_DIGESTS
@@ -74,8 +77,11 @@ class Core:
         entropy: Entropy | None = None,
     ) -> None:
         self.replica_id: Final = replica_id
-        self.replica_count: Final = configuration.replica_count
-        self.quorums: Final = quorums_of(configuration.replica_count)
+        """That of a newcomer is n."""
+        self.configuration: Final = configuration
+        members = Members(configuration)
+        self.replica_count: Final = len(members.keys)
+        self.quorums: Final = quorums_of(self.replica_count)
         self.settings: Final[Settings] = configuration.settings
         self.signs_everything: Final = configuration.settings.replica_authentication == "signature"
         self.keeps_claimed_nulls: Final = configuration.format == 1
@@ -87,12 +93,14 @@ class Core:
         self.tracing: Final = tracing
         self.entropy: Final = entropy
         """Random keys; None: this replica makes none."""
-        access = AccessTable(configuration.grants(), configuration.member_keys())
-        keys = [bytes.fromhex(member.public_key) for member in configuration.replicas]
-        recoveries = Recoveries(keys, self.settings.recovery_pause_ms * MILLISECOND)
+        access = AccessTable(configuration.grants(), frozenset(members.keys))
+        recoveries = Recoveries(members.keys, self.settings.recovery_pause_ms * MILLISECOND, members.number)
         self.tables = ReplicatedTables(
-            access, self.settings.sessions_per_client, recoveries, configuration.state_format
+            access, self.settings.sessions_per_client, recoveries, configuration.state_format, members
         )
+        transition = configuration.transition
+        first = Target(0, b"") if transition is None else Target(transition.border, transition.checkpoint)
+        self.succession = Succession(first)
         self.log = MessageLog(self.settings.window, self.quorums)
         room = (
             self.settings.waiting_requests_max,
@@ -106,7 +114,7 @@ class Core:
         self.guard = Guard()
         self.replay = Replay()
         self.checkpoints = Checkpoints()
-        self.views = Views()
+        self.views = Views(configuration.first_view)
         self.hand_overs = HandOvers()
         self.timers = Timers(
             self.settings.view_change_timeout_ms * MILLISECOND, self.settings.view_change_timeout_max_ms * MILLISECOND
@@ -188,6 +196,31 @@ class Core:
     def takes_digests(self) -> bool:
         """Whether all replicas can check a request that is authenticated by its digest (REQ-6)."""
         return max(self.configured_format, self.tables.state_format) >= FIRST_FORMAT_WITH_DIGESTS
+
+    @property
+    def awaited(self) -> int:
+        """The group goes on at least to this number, with null requests if there is nothing else: to all recovery
+        points (REC-4), and to the checkpoint that a change of members needs."""
+        return max(self.tables.recoveries.awaited(self.settings), self.needed_checkpoint)
+
+    @property
+    def needed_checkpoint(self) -> int:
+        """MEMBER-4: the border; or the checkpoint from which newcomers learn of their change; or the first one of a new
+        configuration, as only that has a certificate of its replicas."""
+        change, interval = self.tables.members.change, self.settings.checkpoint_interval
+        if change is not None:
+            return change.border or change.since + -change.since % interval
+        return self.succession.first.sequence_number and self.succession.first.sequence_number + interval
+
+    @property
+    def is_changing_members(self) -> bool:
+        """Whether rules of a change apply. The native core has none of them, and leaves all to Python meanwhile."""
+        return self.log.border is not None or self.needed_checkpoint > self.last_executed
+
+    @property
+    def is_at_border(self) -> bool:
+        """Whether the last number of this configuration is executed."""
+        return self.last_executed == self.log.border
 
     @property
     def status_interval(self) -> int:

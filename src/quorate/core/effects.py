@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from quorate.config import ClusterConfiguration
 from quorate.messages.protocol import BackupPieces, Message, Reply
 from quorate.messages.reads import ReadReply
 from quorate.messages.records import Record
@@ -44,6 +45,12 @@ class CloseLinks(NamedTuple):
     client: bytes
 
 
+class Move(NamedTuple):
+    """This core has ended. Go on in a later configuration, with a new one. It is its last effect."""
+
+    configuration: ClusterConfiguration
+
+
 class Trace(NamedTuple):
     """Something that an operator or a test may want to know. The protocol never needs it."""
 
@@ -51,4 +58,4 @@ class Trace(NamedTuple):
     details: dict[str, object]
 
 
-Effect = Persist | Broadcast | Send | SendReply | CloseLinks | Trace
+Effect = Persist | Broadcast | Send | SendReply | CloseLinks | Move | Trace

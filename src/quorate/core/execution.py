@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from quorate.core import checkpoints, epochs, guard
+from quorate.core import checkpoints, epochs, guard, reconfiguration
 from quorate.core.context import Core
 from quorate.core.effects import CloseLinks
 from quorate.core.guard import raise_own_trouble
@@ -217,6 +217,7 @@ def finish(core: Core, sequence_number: int, batch: OpenBatch, executions: list[
         if recovery is not None:
             epochs.rise(core, recovery)
         core.waiting.executed(request)
+    reconfiguration.notice(core)
     if core.tracing:
         outcomes = [
             (request.client, request.session, request.timestamp, verdict.outcome if verdict.is_new else -1)
@@ -238,6 +239,9 @@ def execute_request(core: Core, request: Request, sequence_number: int, index: i
     """Judge the request that is number *index* in its batch, and run it if it is new (EXEC-2)."""
     if core.tables.recoveries.replica_of(request.client) is not None:
         return recover(core, request, sequence_number)
+    if core.tables.members.readiness(request.client) is not None:
+        is_new = core.tables.members.note_ready(request, sequence_number, core.tables.time)
+        return Execution(request, Verdict(is_new, Outcome.DENIED, ()))  # a newcomer gets no reply
     if request.session == 0 and request.operations:
         verdict, revoked = core.tables.change_access(request, sequence_number, core.settings.reply_bytes_max)
         return Execution(request, verdict, tuple(revoked))

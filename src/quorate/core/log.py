@@ -210,6 +210,8 @@ class MessageLog:
         self.window = window
         self.quorums = quorums
         self.low_watermark = 0
+        self.border: int | None = None
+        """The last sequence number of this configuration (MEMBER-4); None: its end is not fixed."""
         self.slots: dict[int, Slot] = {}
         self.prepared_claims: dict[int, PreparedClaim] = {}
         """P: by sequence number, the digest that prepared here in the latest view."""
@@ -231,12 +233,13 @@ class MessageLog:
 
     @property
     def high_watermark(self) -> int:
-        """H = h + L."""
-        return self.low_watermark + self.window
+        """H = h + L, or the border if that is lower."""
+        highest = self.low_watermark + self.window
+        return highest if self.border is None else min(highest, self.border)
 
     def in_window(self, sequence_number: int) -> bool:
         """h < n <= H."""
-        return self.low_watermark < sequence_number <= self.low_watermark + self.window
+        return self.low_watermark < sequence_number <= self.high_watermark
 
     def slot(self, sequence_number: int) -> Slot:
         """The slot of a sequence number inside the window."""

@@ -242,6 +242,8 @@ def is_executed(core: Core, request: Request) -> bool:
     """Whether this request, or a later one of its session, was executed."""
     if core.tables.recoveries.replica_of(request.client) is not None:
         return not core.tables.recoveries.is_new(request)
+    if (newcomer := core.tables.members.readiness(request.client)) is not None:
+        return request.timestamp <= newcomer.timestamp
     if request.session == 0:
         last = core.tables.last_opening(request.client)
         return last is not None and request.timestamp <= last.timestamp

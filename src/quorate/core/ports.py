@@ -145,6 +145,10 @@ class Authenticator(Protocol):
     """Seals this replica's messages and opens those of others. The cluster's settings say which type is signed and
     which has MACs."""
 
+    @property
+    def public_key(self) -> bytes:
+        """This replica's."""
+
     def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
         """The frame of a message. `receiver` is needed if the message has one MAC for one replica."""
 

@@ -29,6 +29,13 @@ def quorums_of(replica_count: int) -> Quorums:
     return Quorums(replica_count, faults, faults + 1, quorum)
 
 
+def leavers_max(replica_count: int) -> int:
+    """MEMBER-3: so many replicas can leave in one change, which is f when n = 3f + 1. Then one of the quorum that signs
+    the transition is correct and stays, and the others can fetch the state from it."""
+    quorums = quorums_of(replica_count)
+    return quorums.quorum - quorums.faults - 1
+
+
 def primary_of(view: int, replica_count: int) -> int:
     """The primary of a view: v mod n (OSDI'99 section 4)."""
     return view % replica_count

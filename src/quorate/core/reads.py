@@ -62,10 +62,13 @@ def accept_read(core: Core, message: Read, frame: bytes) -> admission.Reason:
 def settle(core: Core) -> None:
     """RO-2: answer some of the READs that wait, if the state is fit to be read. Decline those that would wait for
     long.
+
+    MEMBER-10: from the border on all are declined, as the next configuration may have changed the state. A quorum has
+    executed the border before that begins, so the others are too few to be believed.
     """
     if not len(core.reads):
         return
-    if core.transfer is not None or core.diverged_at is not None:
+    if core.transfer is not None or core.diverged_at is not None or core.is_at_border:
         for read in core.reads.take_all():
             decline(core, read)
         return

@@ -29,11 +29,12 @@ def recovery_point(epoch: int, settings: Settings) -> int:
 class Recoveries:
     """The last recovery of each replica that ever recovered."""
 
-    def __init__(self, replica_keys: Sequence[bytes] = (), pause: int = 0) -> None:
+    def __init__(self, replica_keys: Sequence[bytes] = (), pause: int = 0, configuration: int = 0) -> None:
         self._replicas: Final = {key: replica for replica, key in enumerate(replica_keys)}
         self._keys: Final = tuple(replica_keys)
         self._pause: Final = pause
         """Two recoveries of one replica are at least so far apart, in microseconds of the agreed time."""
+        self._configuration: Final = configuration
         self.rows: dict[int, Recovery] = {}
 
     def replica_of(self, client: bytes) -> int | None:
@@ -69,7 +70,7 @@ class Recoveries:
 
     def doubt_request(self, request: Request) -> str | None:
         """REC-1: why a replica's request may not be executed, by its form and its counter; None: it may."""
-        if half_of(request) is None:
+        if half_of(request, self._configuration) is None:
             return "of a replica, and none to recover"
         return None if self.is_new(request) else RECOVERED
 
@@ -77,13 +78,14 @@ class Recoveries:
         """Whether a replica asks to recover, with a higher counter than before."""
         replica = self.replica_of(request.client)
         row = None if replica is None else self.rows.get(replica)
-        return half_of(request) is not None and (row is None or request.timestamp > row.counter)
+        is_one = half_of(request, self._configuration) is not None
+        return is_one and (row is None or request.timestamp > row.counter)
 
     def execute(self, request: Request, sequence_number: int, time: int) -> Recovery | None:
         """REC-1: raise the epoch of the replica that asks. Returns None if the request is old, or comes too soon
         after the last recovery. So neither replays nor a liar can keep the group busy.
         """
-        replica, half = self.replica_of(request.client), half_of(request)
+        replica, half = self.replica_of(request.client), half_of(request, self._configuration)
         if replica is None or half is None or not self.is_new(request):
             return None
         last = self.rows.get(replica)

@@ -60,7 +60,8 @@ def begin(core: Core) -> None:
     assert core.keys.said is not None
     own = core.recovery
     own.half = core.keys.said[0].half
-    request = recovery_request(core.tables.recoveries.key_of(core.replica_id), core.keys.counter, own.half)
+    key = core.tables.recoveries.key_of(core.replica_id)
+    request = recovery_request(key, core.keys.counter, own.half, core.tables.members.number)
     own.request = (request, core.auth.seal(request))
     own.due = core.now
     core.note("recovery-begins", counter=core.keys.counter)
@@ -85,9 +86,9 @@ def ask(core: Core) -> None:
 def finish(core: Core, row: Recovery) -> None:
     """The replica takes part again, as a correct one that lags: in the first view that it knows of. The others tell
     it theirs."""
-    require(
-        core.views.view == 0 and not core.log.prepared_claims, "a recovering replica enters no view and votes nowhere"
-    )
+    is_untouched = core.views.view == core.configuration.first_view and not core.log.prepared_claims
+    require(is_untouched, "a recovering replica enters no view and votes nowhere")
+    core.succession.has_lost_votes = False
     core.persist(RecoveryRecord(True))
     core.mode = Mode.NORMAL
     core.next_sequence_number = max(core.log.low_watermark, core.last_executed) + 1
@@ -105,6 +106,8 @@ def on_status(core: Core, opened: Opened) -> None:
 def is_certified(core: Core, stable: StableRecord) -> bool:
     """Whether a quorum of the others signed this checkpoint, which is on this replica's own disk. Of its old records
     it believes nothing else."""
+    if (stable.sequence_number, stable.digest) == core.succession.first:
+        return True
     signers: set[int] = set()
     for frame in stable.certificate:
         try:

@@ -9,16 +9,17 @@ from quorate.config import ClusterConfiguration
 from quorate.core import (
     admission,
     awaits,
-    backup,
     checkpoints,
     epochs,
     execution,
     guard,
     hand_over,
     large_requests,
+    newcomers,
     normal_case,
     pings,
     reads,
+    reconfiguration,
     recovery,
     restart,
     retransmission,
@@ -50,7 +51,8 @@ _ALWAYS: Final[dict[type, Handler]] = {
     protocol.FetchState: state_transfer.on_fetch_state,
     protocol.StatePieces: state_transfer.on_state_pieces,
     protocol.NewKey: session_keys.on_new_key,
-    protocol.FetchBackup: backup.on_fetch_backup,
+    protocol.NewConfiguration: reconfiguration.on_new_configuration,
+    protocol.FetchBackup: newcomers.on_fetch_backup,
     protocol.Request: normal_case.on_request,
     Read: reads.on_read,
     Await: awaits.on_await,
@@ -72,6 +74,15 @@ DISPATCH: Final[dict[Mode, dict[type, Handler]]] = {
         protocol.StatePieces: state_transfer.on_state_pieces,
         protocol.NewKey: session_keys.on_new_key,
     },
+    Mode.LEARNING: {protocol.StatePieces: newcomers.on_state_pieces},
+    Mode.JOINING: {
+        protocol.Checkpoint: checkpoints.on_checkpoint,
+        protocol.Status: recovery.on_status,
+        protocol.FetchBatches: pings.on_ping_or_pong,
+        protocol.StatePieces: state_transfer.on_state_pieces,
+        protocol.NewKey: session_keys.on_new_key,
+    },
+    Mode.ENDED: {},
 }
 """By mode and message type the function that handles it. A pair that is not here is ignored on purpose."""
 
@@ -89,9 +100,15 @@ class Replica:
         lost_votes: bool = False,
         tracing: bool = True,
         entropy: Entropy | None = None,
+        predecessor: Replica | None = None,
     ) -> None:
+        """It begins with *records*; or with what its *predecessor* has, which ended with the configuration before."""
         self._core: Final = Core(replica_id, configuration, service, authenticator, tracing, entropy)
-        restart.restore(self._core, records, lost_votes)
+        if predecessor is None:
+            restart.restore(self._core, records, lost_votes)
+        else:
+            execution.undo_tentative(predecessor.core)
+            restart.succeed(self._core, predecessor.core)
 
     @property
     def core(self) -> Core:
@@ -125,38 +142,30 @@ class Replica:
         """Draw all conclusions, and return what is to be done, in order. Also call it at `next_deadline`."""
         core = self._core
         core.now, core.wall = now, wall
-        if core.mode is Mode.RECOVERING:
-            recovery.settle(core)
-        elif core.mode is not Mode.LOST_VOTES:
+        if core.mode is Mode.LEARNING:
+            newcomers.learn(core)
+        if core.mode is Mode.JOINING:
             session_keys.settle(core)
-            reconsider_parked(core)
-            conclude(core)
-            timers.restate(core)
-            reason = timers.expired(core)
-            if reason is None and epochs.who_is_kept_out(core) is not None:
-                reason = "a replica that has recovered cannot enter it"
-            if reason is not None:
-                view_change.start(core, core.view + 1, reason)
-                conclude(core)
-            if order_tick(core):
-                conclude(core)
-            if checkpoints.hash_some(core):
-                conclude(core)
-            large_requests.settle(core)
-            scrub.settle(core)
-            state_transfer.settle(core)
-            reads.settle(core)
-            awaits.settle(core)
+            newcomers.join(core)
+        if core.mode is Mode.JOINING:
             retransmission.settle(core)
-            timers.restate(core)
+        elif core.mode is Mode.RECOVERING:
+            recovery.settle(core)
+        elif core.mode in (Mode.NORMAL, Mode.VIEW_CHANGE):
+            take_part(core)
         effects, core.outbox = core.outbox, []
         return effects
 
     def greet(self, replica: int) -> None:
         """A link to another replica opened, which has to know this replica's keys to believe anything (KEY-4).
         The link is measured from now on (LINK-1)."""
-        session_keys.greet(self._core, replica)
-        pings.opened(self._core, replica)
+        if self._core.mode not in (Mode.LEARNING, Mode.ENDED):
+            session_keys.greet(self._core, replica)
+            pings.opened(self._core, replica)
+
+    def move(self, configuration: ClusterConfiguration) -> None:
+        """A later configuration was proved to the caller (MEMBER-7). Call `settle` afterwards."""
+        reconfiguration.end(self._core, configuration)
 
     def note_received(self, replica: int, total: int) -> None:
         """So many bytes have come by the link to another replica, also those of an incomplete frame (LINK-9)."""
@@ -182,7 +191,7 @@ class Replica:
     def next_deadline(self) -> int | None:
         """When `settle` has to be called at the latest, in microseconds of the monotonic clock; None: never."""
         core = self._core
-        if core.mode is Mode.LOST_VOTES:
+        if core.mode in (Mode.LOST_VOTES, Mode.ENDED):
             return None
         due = timers.deadlines(core)
         ask_at = unequal_primary.ask_at(core)
@@ -191,7 +200,7 @@ class Replica:
         pass_on_at = large_requests.pass_on_at(core)
         if pass_on_at is not None:
             due.append(pass_on_at)
-        if reads.can_be_answered(core):
+        if reads.can_be_answered(core) or (core.needed_checkpoint > core.last_executed and may_order_tick(core)):
             due.append(core.now)
         if awaits.are_behind(core):
             due.append(max(core.now, core.awaits.due))
@@ -211,6 +220,32 @@ class Replica:
     def report(self) -> ReplicaReport:
         """A snapshot for people and programs."""
         return report_of(self._core)
+
+
+def take_part(core: Core) -> None:
+    """The turn of a replica that votes."""
+    session_keys.settle(core)
+    reconsider_parked(core)
+    conclude(core)
+    timers.restate(core)
+    reason = timers.expired(core)
+    if reason is None and epochs.who_is_kept_out(core) is not None:
+        reason = "a replica that has recovered cannot enter it"
+    if reason is not None:
+        view_change.start(core, core.view + 1, reason)
+        conclude(core)
+    if order_tick(core):
+        conclude(core)
+    if checkpoints.hash_some(core):
+        conclude(core)
+    large_requests.settle(core)
+    scrub.settle(core)
+    state_transfer.settle(core)
+    reads.settle(core)
+    awaits.settle(core)
+    retransmission.settle(core)
+    timers.restate(core)
+    reconfiguration.settle(core)
 
 
 def conclude(core: Core) -> None:
@@ -244,12 +279,12 @@ def reconsider_parked(core: Core) -> None:
 
 def order_tick(core: Core) -> bool:
     """The primary orders a batch without requests if nothing else is ordered and the service waits for the agreed
-    time (TIME-2), or until all recovery points are reached (REC-4)."""
+    time (TIME-2), or until the number is reached that a recovery or a change of members waits for (REC-4)."""
     if not may_order_tick(core):
         return False
     is_reached = core.tables.time_until(guard.next_deadline(core), core.wall) == 0
     is_due = is_reached and core.now >= core.guard.tick_rests_until
-    is_awaited = core.tables.recoveries.awaited(core.settings) > core.last_executed
+    is_awaited = core.awaited > core.last_executed
     if not (is_due or is_awaited):
         return False
     normal_case.propose_batch(core, [])

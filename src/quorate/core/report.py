@@ -11,6 +11,17 @@ from quorate.core.transfer import Progress
 from quorate.messages.access import STATE_FORMAT
 
 
+class ChangeReport(Struct, frozen=True):
+    """A change of members or settings that is under way."""
+
+    since: int
+    membership: str
+    """In hexadecimal digits."""
+    unready: list[str]
+    """The public keys of the newcomers that have never been ready."""
+    border: int
+
+
 class ReplicaReport(Struct, frozen=True):
     """The state of a replica, for people and programs."""
 
@@ -46,6 +57,9 @@ class ReplicaReport(Struct, frozen=True):
     service_trouble: str | None = None
     """Why it executes nothing, or soon will not: the service fails at this replica, or the process died during a
     batch."""
+    configuration: int = 0
+    """How many changes of members or settings have led to its configuration."""
+    change: ChangeReport | None = None
 
 
 def report_of(core: Core) -> ReplicaReport:
@@ -74,7 +88,17 @@ def report_of(core: Core) -> ReplicaReport:
         agreed_time=core.tables.time,
         checkpoints=signed_checkpoints(core),
         service_trouble=guard.complaint(core),
+        configuration=core.tables.members.number,
+        change=report_of_change(core),
     )
+
+
+def report_of_change(core: Core) -> ChangeReport | None:
+    """None: there is none."""
+    if (change := core.tables.members.change) is None:
+        return None
+    unready = [row.key.hex() for row in change.newcomers if not row.time]
+    return ChangeReport(change.since, change.membership.hex(), unready, change.border)
 
 
 def signed_checkpoints(core: Core) -> dict[int, dict[int, str]]:

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from quorate.core import checkpoints, epochs, recovery, session_keys, staging, view_change
+from quorate.core import checkpoints, epochs, newcomers, reconfiguration, recovery, session_keys, staging, view_change
 from quorate.core.context import Core
 from quorate.core.log import Phase, Slot, Vote, open_batch
 from quorate.core.new_view import Choice
 from quorate.core.state import HeldCheckpoint, Mode
 from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.core.vouchers import Target
-from quorate.errors import InvariantViolation, require
+from quorate.errors import AuthenticationFailed, InvariantViolation, require
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import Checkpoint, NewView, Prepare, PreparedClaim, PrePrepare, ViewChange
@@ -42,20 +42,42 @@ def restore(core: Core, records: Iterable[Record], lost_votes: bool = False) -> 
         kept.setdefault(type(record), []).append(record)
     if lost_votes or RecoveryRecord(False) in kept.get(RecoveryRecord, ()):
         restore_without_votes(core, kept)
-        return
-    restore_checkpoints(core, kept)
-    restore_view(core, kept)
-    restore_log(core, kept)
-    restore_keys(core, kept)
-    restore_promise(core, kept)
+    else:
+        restore_checkpoints(core, kept)
+        restore_keys(core, kept)
+    choose_mode(core)
+    if core.mode is Mode.NORMAL:
+        restore_view(core, kept)
+        restore_log(core, kept)
+        restore_promise(core, kept)
+
+
+def succeed(core: Core, old: Core) -> None:
+    """The same for a core that takes the place of one that has ended, in the same process."""
+    reconfiguration.inherit(core, old)
+    core.succession.has_lost_votes = old.succession.has_lost_votes
+    choose_mode(core)
+    core.next_sequence_number = core.last_executed + 1
+
+
+def choose_mode(core: Core) -> None:
+    """What a replica does first. Whatever votes it has below the first checkpoint are of an earlier configuration."""
+    reconfiguration.notice(core)
+    if core.replica_id == core.replica_count:
+        core.mode = Mode.LEARNING
+    elif core.log.low_watermark < core.succession.first.sequence_number:
+        core.mode = Mode.JOINING
+    else:
+        core.mode = newcomers.mode_of_member(core)
+    if core.succession.has_lost_votes and core.mode in (Mode.LEARNING, Mode.JOINING):
+        core.persist(RecoveryRecord(False))  # before a checkpoint is, by which it would look whole
 
 
 def restore_without_votes(core: Core, kept: dict[type, list[Record]]) -> None:
     """REC-2: of the old records use only a stable checkpoint whose certificate holds, and the counter of the keys.
     Without such a checkpoint begin with nothing.
     """
-    can_recover = core.quorums.faults > 0 and core.entropy is not None
-    core.mode = Mode.RECOVERING if can_recover else Mode.LOST_VOTES
+    core.succession.has_lost_votes = True
     stable = next(iter(kept.get(StableRecord, ())), None)
     if isinstance(stable, StableRecord) and not recovery.is_certified(core, stable):
         kept = {KeyRecord: kept.get(KeyRecord, [])}
@@ -96,7 +118,7 @@ def restore_checkpoints(core: Core, kept: dict[type, list[Record]]) -> None:
     """Go on from the stable checkpoint, which is the low watermark. What was decided above it is executed again."""
     stable = next(iter(kept.get(StableRecord, ())), None)
     if stable is None:
-        checkpoints.hold(core, 0)
+        checkpoints.hold(core, 0, core.tables.snapshot())
         return
     assert isinstance(stable, StableRecord)
     sequence_number = stable.sequence_number
@@ -105,13 +127,14 @@ def restore_checkpoints(core: Core, kept: dict[type, list[Record]]) -> None:
         raise InvariantViolation(f"the stable checkpoint {sequence_number} is not among the records: they are damaged")
     tables = decode_snapshot(record.tables)
     core.tables.restore(tables)
-    core.checkpoints.stable_certificate = stable.certificate
+    if sequence_number > core.succession.first.sequence_number:  # or else other replicas have signed it
+        core.checkpoints.stable_certificate = stable.certificate
     core.last_executed = core.log.low_watermark = sequence_number
-    for frame in stable.certificate:  # who made it stable: nobody says so again, and it may have to be fetched
+    for frame in core.checkpoints.stable_certificate:  # nobody says so again, and it may have to be fetched
         message = decode(decode_envelope(frame).payload)
         assert isinstance(message, Checkpoint)
         core.checkpoints.vouchers.add(message, frame)
-    if checkpoints.hold(core, sequence_number).digest != stable.digest:
+    if checkpoints.hold(core, sequence_number, tables).digest != stable.digest:
         distrust_state(core, record, tables)
 
 
@@ -128,7 +151,8 @@ def distrust_state(core: Core, record: CheckpointRecord, tables: TablesSnapshot)
 def restore_view(core: Core, kept: dict[type, list[Record]]) -> None:
     """Restore the view. A replica that was changing its view goes on with the VIEW-CHANGE that it sent. One that had
     entered a view knows what its NEW-VIEW chose."""
-    records = {one.is_changing_view: one for one in kept.get(ViewRecord, ()) if isinstance(one, ViewRecord)}
+    views = (one for one in kept.get(ViewRecord, ()) if isinstance(one, ViewRecord))
+    records = {one.is_changing_view: one for one in views if is_of_this_configuration(core, one)}
     entered, left = records.get(False), records.get(True)
     if entered is not None:
         core.views.view = entered.view
@@ -142,6 +166,15 @@ def restore_view(core: Core, kept: dict[type, list[Record]]) -> None:
         view_change.choose(core, Choice(message.checkpoint, message.chosen), envelope.attachments)
     elif left is not None:
         restore_view_change(core, left)
+
+
+def is_of_this_configuration(core: Core, record: ViewRecord) -> bool:
+    """MEMBER-8: the records of views have no sequence number, so those of an earlier configuration stay until they are
+    replaced. Their signatures do not hold here (MEMBER-5)."""
+    try:
+        return not core.tables.members.number or bool(core.auth.open(record.frame))
+    except AuthenticationFailed:
+        return False
 
 
 def restore_view_change(core: Core, record: ViewRecord) -> None:

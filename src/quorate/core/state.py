@@ -7,6 +7,7 @@ replicated tables (`tables`). The rules that change them stand in the module tha
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from enum import Enum
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -15,7 +16,7 @@ from quorate.core.new_view import Choice
 from quorate.core.tables import TablesSnapshot, Verdict
 from quorate.core.vouchers import Target, Vouchers
 from quorate.errors import require
-from quorate.messages.protocol import Checkpoint, NewKey, NewView, Request, ViewChange
+from quorate.messages.protocol import Checkpoint, NewConfiguration, NewKey, NewView, Request, ViewChange
 from quorate.messages.recoveries import Recovery
 from quorate.messages.tree import Path
 
@@ -32,6 +33,12 @@ class Mode(Enum):
     """It restarted without its votes and cannot recover, so it sends nothing (DISK-3)."""
     RECOVERING = "recovering"
     """It restarted without its votes. It sends nothing that counts until its recovery point is stable (REC-2)."""
+    LEARNING = "learning"
+    """It is a newcomer: no member yet, that fetches the state (MEMBER-2)."""
+    JOINING = "joining"
+    """It lacks the checkpoint with which its configuration began, and fetches it (MEMBER-9)."""
+    ENDED = "ended"
+    """Its configuration is over. Another core goes on in its place (MEMBER-8)."""
 
 
 class Interval(NamedTuple):
@@ -91,13 +98,13 @@ class Checkpoints:
 class Views:
     """The view, and what is known of the next ones."""
 
-    def __init__(self) -> None:
-        self.view = 0
+    def __init__(self, first: int = 0) -> None:
+        self.view = first
         """The view that this replica is in, or moves to."""
         self.view_changes: dict[int, tuple[ViewChange, bytes]] = {}
         """The newest VIEW-CHANGE of each replica, this one included (B5)."""
         self.new_view_frame = b""
-        """The NEW-VIEW by which this replica last entered a view. Empty: that was view 0."""
+        """The NEW-VIEW by which this replica last entered a view. Empty: that was the first one."""
         self.epochs: dict[int, int] = {}
         """By sender of the VIEW-CHANGEs in that NEW-VIEW, its recovery epoch."""
         self.pending_new_view: tuple[NewView, Choice, bytes, tuple[bytes, ...]] | None = None
@@ -144,6 +151,35 @@ class OwnRecovery:
         """The message and its frame; None: this replica does not recover, or has not begun to."""
         self.due = 0
         """When to send it again."""
+
+
+class Learning:
+    """How far a newcomer has got. See `core/newcomers.py`."""
+
+    def __init__(self) -> None:
+        self.recent_until = 0
+        """Until then the checkpoint that it fetched last counts as recent."""
+        self.ready_due = 0
+        self.timestamp = 0
+        """Of its last request."""
+        self.is_hindered: Callable[[], bool] = bool
+        """Whether this machine could not execute requests, although it has the state."""
+
+
+class Succession:
+    """How this configuration began, and how it ends. See `core/reconfiguration.py`."""
+
+    def __init__(self, first: Target) -> None:
+        self.first: Final = first
+        """The checkpoint with which it began. Sequence number 0: it is the first configuration."""
+        self.has_lost_votes = False
+        """Whether this replica has to recover before it votes, in this configuration or a later one (MEMBER-11)."""
+        self.newcomers: tuple[bytes, ...] = ()
+        self.learning = Learning()
+        self.signed: dict[int, tuple[NewConfiguration, bytes]] = {}
+        """The newest NEW-CONFIGURATION of each replica."""
+        self.due: int | None = None
+        """When this replica's is sent again; None: it has signed none."""
 
 
 class Timers:
@@ -369,7 +405,8 @@ def check_invariants(core: Core) -> None:
     which names the rule and stops the replica."""
     log = core.log
     require(log.low_watermark <= core.last_executed, "INV-1: h <= last executed")
-    require(core.last_executed <= log.high_watermark, "INV-2: last executed <= H")
+    is_of_old_window = core.last_executed <= core.succession.first.sequence_number
+    require(core.last_executed <= log.high_watermark or is_of_old_window, "INV-2: last executed <= H")
     require(len(log.slots) <= log.window, "INV-3: no more than L slots")
     require(all(log.in_window(number) for number in log.slots), "INV-4: every slot lies in h < n <= H")
     require(all(log.in_window(number) for number in log.prepared_claims), "INV-5: P lies in h < n <= H")

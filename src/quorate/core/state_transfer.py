@@ -20,13 +20,13 @@ from typing import Final
 
 import msgspec
 
-from quorate.core import admission, allowance, checkpoints, epochs, guard, pieces, pings, staging
+from quorate.core import admission, allowance, checkpoints, epochs, guard, pieces, pings, reconfiguration, staging
 from quorate.core.admission import Reason
 from quorate.core.context import Core
 from quorate.core.execution import shut_out, undo_tentative
 from quorate.core.normal_case import is_executed
 from quorate.core.ports import Opened, stored_tree_of
-from quorate.core.state import HeldCheckpoint
+from quorate.core.state import HeldCheckpoint, Mode
 from quorate.core.tables import decode_snapshot, encode_snapshot
 from quorate.core.transfer import Node, Transfer
 from quorate.core.vouchers import Target
@@ -83,6 +83,8 @@ def settle(core: Core) -> None:
 
 def is_needed(core: Core) -> bool:
     """Whether this replica can go on only with another replica's checkpoint."""
+    if core.mode in (Mode.LEARNING, Mode.JOINING):
+        return True
     pending = core.views.pending_new_view
     if pending is not None and pending[1].checkpoint.sequence_number > core.last_executed:
         return True
@@ -129,9 +131,9 @@ def begin(core: Core) -> Transfer | None:
 
 
 def believed_checkpoint(core: Core) -> Target | None:
-    """The largest (n, d) that a quorum signed, or that a NEW-VIEW proves, above what was executed here. If this
-    replica's own state is damaged, the number at which that showed is good enough too, unless a later checkpoint is
-    stable here. f liars alone cause no fetch (B16).
+    """The largest (n, d) that a quorum signed, or that a NEW-VIEW or the transition proves, above what was executed
+    here. If this replica's own state is damaged, the number at which that showed is good enough too, unless a later
+    checkpoint is stable here. f liars alone cause no fetch (B16).
 
     f + 1 signatures would be enough to believe the digest. But without a quorum the low watermark cannot move along,
     and nothing is executed beyond the window. So a checkpoint that only a NEW-VIEW names has to lie in the window.
@@ -144,6 +146,8 @@ def believed_checkpoint(core: Core) -> Target | None:
         for target, signers in core.checkpoints.vouchers.signers.items()
         if len(signers) >= core.quorums.quorum and target.sequence_number > lowest
     ]
+    if core.succession.first.sequence_number > max(0, lowest) and core.mode is not Mode.LEARNING:
+        believed.append(core.succession.first)
     named = [lost_checkpoint(core)]
     if core.views.pending_new_view is not None:
         claim = core.views.pending_new_view[1].checkpoint
@@ -423,6 +427,7 @@ def finish(core: Core, transfer: Transfer) -> None:
     for client in sorted(core.tables.access.revoked() - before):
         shut_out(core, client)
     core.tables.snapshot()
+    reconfiguration.notice(core)
     core.last_executed = core.reads.changed_at = sequence_number
     core.reads.promised = max(core.reads.promised, sequence_number)
     keep_claims(core, sequence_number)

@@ -1,8 +1,8 @@
 """The replicated tables of the core: what every correct replica has alike, besides the service's state.
 
-They are the client table (exactly-once execution, OSDI'99 4.1), the access table, the recoveries, the agreed time
-and the seed. Every checkpoint's digest covers them (ACCESS-5, EPOCH-4). Views, replica ids and MACs are not in them,
-as these differ between correct replicas (facts 1.3).
+They are the client table (exactly-once execution, OSDI'99 4.1), the access table, the members, the recoveries, the
+agreed time and the seed. Every checkpoint's digest covers them (ACCESS-5, EPOCH-4, MEMBER-1). Views, replica ids and
+MACs are not in them, as these differ between correct replicas (facts 1.3).
 """
 
 from __future__ import annotations
@@ -15,12 +15,16 @@ from msgspec import Struct
 
 from quorate.core.access import AccessTable, access_digest
 from quorate.core.agreed_time import AgreedTime
+from quorate.core.members import Members
 from quorate.core.recoveries import Recoveries
 from quorate.errors import MalformedMessage, UnknownStateFormat
 from quorate.messages.access import (
     STATE_FORMAT,
     Accepted,
     AccessResult,
+    AddClient,
+    CancelChange,
+    ChangeMembers,
     RaiseStateFormat,
     Refused,
     decode_operation,
@@ -56,22 +60,6 @@ def row_digest(client: bytes, encoded: bytes) -> bytes:
     return sha256(client + encoded).digest()
 
 
-def tables_digest(
-    time: AgreedTime, seed: bytes, row_digests: dict[bytes, bytes], access: bytes, recoveries: bytes, state_format: int
-) -> bytes:
-    """The digest of all tables: the agreed time, the seed, the access table, the recoveries if there were any, the
-    state's format if it is not the first one, and the rows in the order of the clients' keys."""
-    hashed = sha256(b"quorate tables" + time.now.to_bytes(8, "big") + seed + access_digest(access))
-    if recoveries:
-        hashed = sha256(b"quorate recoveries" + hashed.digest() + sha256(recoveries).digest())
-    if state_format > 1:
-        agreed = state_format.to_bytes(8, "big") + time.proposed.to_bytes(8, "big")
-        hashed = sha256(b"quorate state format" + hashed.digest() + agreed)
-    for client in sorted(row_digests):
-        hashed.update(row_digests[client])
-    return hashed.digest()
-
-
 class TablesSnapshot(Struct, frozen=True, array_like=True):
     """The tables at a checkpoint."""
 
@@ -83,12 +71,24 @@ class TablesSnapshot(Struct, frozen=True, array_like=True):
     state_format: Natural = 1
     proposed_time: Natural = 0
     """See `AgreedTime`."""
+    members: bytes = b""
 
-    def digest(self) -> bytes:
-        """The digest of the tables, which a CHECKPOINT's digest covers."""
-        digests = {client: row_digest(client, encoded) for client, encoded in self.rows.items()}
-        time = AgreedTime(self.time, self.proposed_time)
-        return tables_digest(time, self.seed, digests, self.access, self.recoveries, self.state_format)
+    def digest(self, row_digests: dict[bytes, bytes] | None = None) -> bytes:
+        """The digest of the tables, which a CHECKPOINT's digest covers. What the first format lacks counts only if it
+        is there. The rows come in the order of the clients' keys; *row_digests* are theirs, if they are known."""
+        if row_digests is None:
+            row_digests = {client: row_digest(client, encoded) for client, encoded in self.rows.items()}
+        hashed = sha256(b"quorate tables" + self.time.to_bytes(8, "big") + self.seed + access_digest(self.access))
+        if self.recoveries:
+            hashed = sha256(b"quorate recoveries" + hashed.digest() + sha256(self.recoveries).digest())
+        if self.state_format > 1:
+            agreed = self.state_format.to_bytes(8, "big") + self.proposed_time.to_bytes(8, "big")
+            hashed = sha256(b"quorate state format" + hashed.digest() + agreed)
+        if self.members:
+            hashed = sha256(b"quorate membership table" + hashed.digest() + sha256(self.members).digest())
+        for client in sorted(row_digests):
+            hashed.update(row_digests[client])
+        return hashed.digest()
 
 
 class Verdict(NamedTuple):
@@ -109,7 +109,10 @@ class ReplicatedTables:
         sessions_max: int,
         recoveries: Recoveries | None = None,
         state_format: int = STATE_FORMAT,
+        members: Members | None = None,
     ) -> None:
+        """Without *members* the tables can be read, but no change is executed."""
+        self._members = members
         self.access: Final = access
         self.recoveries: Final = recoveries or Recoveries()
         self.state_format = state_format
@@ -121,6 +124,12 @@ class ReplicatedTables:
         self._encoded: dict[bytes, bytes] = {}
         self._digests: dict[bytes, bytes] = {}
         self._changed: set[bytes] = set()
+
+    @property
+    def members(self) -> Members:
+        """The membership table."""
+        assert self._members is not None
+        return self._members
 
     @property
     def time(self) -> int:
@@ -249,6 +258,14 @@ class ReplicatedTables:
             return Refused(str(error))
         if isinstance(decoded, RaiseStateFormat):
             return self._raise_state_format(decoded.state_format, sequence_number)
+        if self._members is not None and self.state_format >= 3:
+            match decoded:
+                case ChangeMembers(membership):
+                    return self._members.begin(membership, sequence_number, self.access.knows)
+                case CancelChange(since):
+                    return self._members.cancel(since, sequence_number)
+                case AddClient(grant) if self._members.is_taken(grant.public_key):
+                    return Refused("this key is a replica's: make another")
         return self.access.execute(operation, sequence_number)
 
     def _raise_state_format(self, state_format: int, sequence_number: int) -> AccessResult:
@@ -289,25 +306,23 @@ class ReplicatedTables:
             self._encoded[client] = encoded
             self._digests[client] = row_digest(client, encoded)
         self._changed.clear()
-        recoveries = self.recoveries.encode()
-        return TablesSnapshot(
-            self._time.now,
-            self.seed,
-            dict(self._encoded),
-            self.access.encode(),
-            recoveries,
-            self.state_format,
-            self._time.proposed,
-        )
+        return self._with_rows(dict(self._encoded))
 
     def digest(self) -> bytes:
         """The digest of the tables at the last snapshot."""
-        recoveries = self.recoveries.encode()
-        return tables_digest(self._time, self.seed, self._digests, self.access.encode(), recoveries, self.state_format)
+        return self._with_rows({}).digest(self._digests)
+
+    def _with_rows(self, rows: dict[bytes, bytes]) -> TablesSnapshot:
+        members = b"" if self._members is None else self._members.encode()
+        access, recoveries, time = self.access.encode(), self.recoveries.encode(), self._time
+        return TablesSnapshot(time.now, self.seed, rows, access, recoveries, self.state_format, time.proposed, members)
 
     def restore(self, snapshot: TablesSnapshot) -> None:
         """Become what *snapshot* says. Raises MalformedMessage if it is damaged, and UnknownStateFormat if a newer
-        version of Quorate wrote it."""
+        version of Quorate wrote it.
+
+        A configuration begins with a checkpoint of the one before. The recoveries in it are of other replicas, and of
+        votes that do not count any more. So they are left out."""
         if snapshot.state_format > STATE_FORMAT:
             raise UnknownStateFormat(snapshot.state_format, STATE_FORMAT)
         rows: dict[bytes, ClientRow] = {}
@@ -320,7 +335,8 @@ class ReplicatedTables:
         except msgspec.DecodeError as error:
             raise MalformedMessage(f"not a row of the client table: {error}") from None
         self.access.restore(snapshot.access)
-        self.recoveries.restore(snapshot.recoveries)
+        is_present = self._members is None or self._members.restore(snapshot.members)
+        self.recoveries.restore(snapshot.recoveries if is_present else b"")
         self._time = AgreedTime(snapshot.time, snapshot.proposed_time)
         self.seed, self.state_format = snapshot.seed, snapshot.state_format
         self._rows = rows
@@ -330,8 +346,8 @@ class ReplicatedTables:
 
 
 def encode_snapshot(snapshot: TablesSnapshot) -> bytes:
-    """The bytes of a snapshot, for the journal."""
-    return msgspec.msgpack.encode(snapshot)
+    """The bytes of a snapshot, for the journal. Until the first change of members they are those of older versions."""
+    return msgspec.msgpack.encode(snapshot if snapshot.members else msgspec.structs.astuple(snapshot)[:-1])
 
 
 def decode_snapshot(data: bytes) -> TablesSnapshot:

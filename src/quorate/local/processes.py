@@ -40,6 +40,10 @@ class Child:
         """What it says next, where its output is a pipe; nothing, when it has ended. A short write comes whole."""
         return "" if self.process.stdout is None else (await self.process.stdout.read(1 << 16)).decode(errors="replace")
 
+    def end(self) -> None:
+        """Ask it to stop."""
+        _send(self, signal.SIGTERM)
+
     def how_it_ended(self) -> str:
         """For people: its exit code, or what killed it."""
         code = self.process.returncode

@@ -13,6 +13,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from quorate.errors import MalformedMessage
+from quorate.messages.members import EncodedMembership
 from quorate.messages.protocol import ClientId, Natural
 
 CLIENTS_MAX: Final = 4096
@@ -84,7 +85,20 @@ class RaiseStateFormat(Struct, frozen=True, array_like=True, forbid_unknown_fiel
     state_format: Annotated[int, Meta(ge=1, le=2**31)]
 
 
-AccessOperation = AddClient | RevokeClient | ListClients | Mark | RaiseStateFormat
+class ChangeMembers(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=6):
+    """Go on with this `messages.members.Membership`, as soon as its newcomers are ready. It needs format 3."""
+
+    membership: EncodedMembership
+
+
+class CancelChange(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=7):
+    """Give up the change that was accepted at this sequence number. It needs format 3."""
+
+    since: Natural
+
+
+AccessOperation = AddClient | RevokeClient | ListClients | Mark | RaiseStateFormat | ChangeMembers | CancelChange
+NO_OPERATION: Final = "not an operation on the access table"
 
 
 class Accepted(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=1):
@@ -124,7 +138,7 @@ def decode_operation(data: bytes) -> AccessOperation:
         return _operations.decode(data)
     except _ERRORS as error:
         # The reason becomes part of the replicated state: no words of a library, whose versions may differ.
-        raise MalformedMessage("not an operation on the access table") from error
+        raise MalformedMessage(NO_OPERATION) from error
 
 
 def decode_result(data: bytes) -> AccessResult:

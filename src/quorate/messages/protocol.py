@@ -260,6 +260,15 @@ class BackupPieces(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     replica: ReplicaId
 
 
+class NewConfiguration(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=23):
+    """NEW-CONFIGURATION: the last checkpoint of this configuration is stable at its sender, and the transition with
+    this digest follows (`messages.members`). Signed."""
+
+    digest: Digest
+    replica: ReplicaId
+    epoch: Natural
+
+
 FromReplica = (
     PrePrepare
     | Prepare
@@ -276,6 +285,7 @@ FromReplica = (
     | FetchState
     | StatePieces
     | NewKey
+    | NewConfiguration
     | BackupPieces
     | ReadReply
 )

@@ -19,6 +19,14 @@ class Recover(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, 
     half: Half
 
 
+class RecoverLater(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=3):
+    """The same after a change of members. Each configuration begins without recoveries, and so without counters. The
+    number keeps anybody from replaying a request of an earlier one (MEMBER-11)."""
+
+    half: Half
+    configuration: Natural
+
+
 class Recovery(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """A row of the table of recoveries: the last one of a replica."""
 
@@ -32,23 +40,27 @@ class Recovery(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
 
 
 _ERRORS: Final = (msgspec.DecodeError, RecursionError, UnicodeDecodeError)
-_operations: msgspec.msgpack.Decoder[Recover] = msgspec.msgpack.Decoder(Recover)
+_operations: msgspec.msgpack.Decoder[Recover | RecoverLater] = msgspec.msgpack.Decoder(Recover | RecoverLater)
 _tables: msgspec.msgpack.Decoder[tuple[Recovery, ...]] = msgspec.msgpack.Decoder(tuple[Recovery, ...])
 
 
-def recovery_request(replica_key: bytes, counter: int, half: bytes) -> Request:
+def recovery_request(replica_key: bytes, counter: int, half: bytes, configuration: int = 0) -> Request:
     """What a replica asks for that recovers."""
-    return Request(replica_key, 0, counter, (msgspec.msgpack.encode(Recover(half)),))
+    operation = RecoverLater(half, configuration) if configuration else Recover(half)
+    return Request(replica_key, 0, counter, (msgspec.msgpack.encode(operation),))
 
 
-def half_of(request: Request) -> bytes | None:
-    """The half in a recovery request; None: it is no such request."""
+def half_of(request: Request, configuration: int = 0) -> bytes | None:
+    """The half in a recovery request; None: it is none of this configuration."""
     if request.session != 0 or len(request.operations) != 1:
         return None
     try:
-        return _operations.decode(request.operations[0]).half
+        operation = _operations.decode(request.operations[0])
     except _ERRORS:
         return None
+    if isinstance(operation, RecoverLater):
+        return operation.half if 0 < operation.configuration == configuration else None
+    return None if configuration else operation.half
 
 
 def encode_recoveries(rows: tuple[Recovery, ...]) -> bytes:

@@ -51,12 +51,24 @@ def answering(client: AsyncClient) -> Iterator[Answering]:
 
     The log names those that are not heard. No other process can see that, and for this client they have failed."""
     known = Answering(client)
-    asking = [asyncio.create_task(_ask(client, one, known)) for one in range(client.configuration.replica_count)]
+    asking = asyncio.create_task(_ask_all(client, known))
     try:
         yield known
     finally:
-        for task in asking:
-            task.cancel()
+        asking.cancel()
+
+
+async def _ask_all(client: AsyncClient, known: Answering) -> None:
+    """In each configuration anew, as an id may be another replica's by then."""
+    while True:
+        asking = [asyncio.create_task(_ask(client, one, known)) for one in range(client.configuration.replica_count)]
+        try:
+            await client.next_configuration()
+        finally:
+            for task in asking:
+                task.cancel()
+        known.silent.clear()
+        known.hindered.clear()
 
 
 async def _ask(client: AsyncClient, replica_id: int, known: Answering) -> None:

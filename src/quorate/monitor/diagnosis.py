@@ -107,12 +107,13 @@ def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator
     for replica in replicas:
         if replica["class_version"] is not None:
             versions.setdefault(replica["last_executed"], {})[replica["id"]] = replica["class_version"]
+    names = {replica["id"]: replica["name"] for replica in replicas}
     for number, told in versions.items():
         (usual, most), *others = group_by_value(told)
         for version, group in others:
             remedy = (
                 f"while all others run, stop replica {group[0]}, see that version {usual} is in the .versions folder "
-                f"beside its module, run `quorate recover DIR/replica-{group[0]} --clean`, and start it"
+                f"beside its module, run `quorate recover DIR/{names[group[0]]} --clean`, and start it"
                 if len(most) >= quorums.weak and len(most) > len(group)
                 else "the answers do not show which is right"
             )

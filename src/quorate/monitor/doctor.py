@@ -215,7 +215,7 @@ def _disks_of_the_silent(case: _Case) -> Iterator[Finding]:
             yield Finding(
                 "note",
                 f"the disk of replica {number} may hang: its /readyz tells, and so does `quorate doctor DIR` on its "
-                f"machine, where DIR holds `client` and `replica-{number}`",
+                f"machine, where DIR holds `client` and `{replica['name']}`",
             )
 
 

@@ -38,6 +38,8 @@ class GatewayFacts(NamedTuple):
     """Those of them that can vote."""
     waiting_operations: int
     certificates: Sequence[CertificateFacts] = ()
+    replica_count: int | None = None
+    """None: as many as at its start."""
 
 
 class GatewayMetrics:
@@ -55,14 +57,13 @@ class GatewayMetrics:
     def _why_not(self, facts: GatewayFacts | None) -> str | None:
         if facts is None:
             return "it does not answer in time" if self.pulse.has_started else "it is starting"
-        heard, voting, needed = (
-            len(facts.heard),
-            len(facts.voting),
-            quorums_of(self._configuration.replica_count).quorum,
-        )
+        heard, voting, needed = len(facts.heard), len(facts.voting), quorums_of(self._replica_count(facts)).quorum
         if heard < needed:
             return f"it hears from {heard} replicas, and needs {needed}"
         return f"of the replicas that it hears {voting} vote, and it needs {needed}" if voting < needed else None
+
+    def _replica_count(self, facts: GatewayFacts) -> int:
+        return facts.replica_count or self._configuration.replica_count
 
     def collect(self) -> list[Metric]:
         """All metrics; only those that need no event loop, if that does not answer."""
@@ -72,7 +73,7 @@ class GatewayMetrics:
         families.gauge("gateway_ready", "1 if it hears a quorum that votes; as /readyz.", self._why_not(facts) is None)
         if facts is not None:
             families.gauge("gateway_connected_replicas", "Replicas that it is connected to.", len(facts.heard))
-            for peer in range(self._configuration.replica_count):
+            for peer in range(self._replica_count(facts)):
                 families.gauge("gateway_link_up", "1 if it hears that replica.", peer in facts.heard, peer=str(peer))
             families.gauge("gateway_waiting_operations", "Operations that wait to be sent.", facts.waiting_operations)
             _add_traffic(families, facts.traffic)

@@ -105,6 +105,7 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
     return {
         "n": quorums.replica_count,
         "f": quorums.faults,
+        "configuration": configuration.number,
         "view": _view_of_cluster(quorums, replicas),
         "healthy": all(map(is_healthy, replicas)) and len(voting) == len(replicas) and not found.problems,
         "faults_left": _faults_left([replicas[replica_id] for replica_id in voting], dead, quorums),
@@ -158,6 +159,7 @@ def _replica(configuration: ClusterConfiguration, replica_id: int, answer: Answe
     member = configuration.replicas[replica_id]
     row: dict[str, object] = {
         "id": replica_id,
+        "name": configuration.name_of(replica_id),
         "address": f"{member.host}:{member.port}",
         "reachable": not isinstance(answer, NoAnswer),
         "has_other_classes": False,

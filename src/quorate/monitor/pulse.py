@@ -31,9 +31,11 @@ class Pulse(Generic[_Facts]):
         self._asked_at = 0.0
 
     def start(self, facts: Callable[[], _Facts]) -> None:
-        """The process has started. Call this on its event loop, where *facts* will be called too."""
-        self._source = (asyncio.get_running_loop(), facts)
-        self._beat()
+        """The process has started. Call this on its event loop, where *facts* will be called too. Another call
+        replaces them."""
+        is_first, self._source = self._source is None, (asyncio.get_running_loop(), facts)
+        if is_first:
+            self._beat()
 
     def _beat(self) -> None:
         self._beat_at = self._clock()

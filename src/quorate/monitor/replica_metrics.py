@@ -55,7 +55,7 @@ class ReplicaMetrics:
     ) -> None:
         self.pulse: Final = pulse
         self._configuration = configuration
-        self._replica_id = replica_id
+        self._replica_id, self._replica_count = replica_id, configuration.replica_count
         self._disk = disk
 
     def why_not_ready(self) -> str | None:
@@ -71,8 +71,10 @@ class ReplicaMetrics:
     def collect(self) -> list[Metric]:
         """All metrics; only those that need no event loop, if that does not answer."""
         report = self.pulse.ask()
+        if report is not None:  # a change of members may have given it others
+            self._replica_id, self._replica_count = report["replica_id"], report["replica_count"]
         families = Families(self._configuration, replica=str(self._replica_id))
-        quorums = quorums_of(self._configuration.replica_count)
+        quorums = quorums_of(self._replica_count)
         families.gauge("replicas", "How many replicas the cluster has.", quorums.replica_count)
         families.gauge("quorum", "How many of them it needs.", quorums.quorum)
         is_working = report is not None and report["not_ready"] is None
@@ -88,7 +90,7 @@ class ReplicaMetrics:
         return families.all()
 
     def _add_links(self, families: Families, report: Report) -> None:
-        interval = self._configuration.settings.status_interval_ms
+        interval = report["settings"]["status_interval_ms"]
         for peer in report["links"]:
             heard = report["peers"].get(peer)
             is_up = heard is not None and not is_silent(heard["silent_seconds"], interval)

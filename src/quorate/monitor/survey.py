@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Callable, Coroutine
 from typing import Final, cast
 
 from quorate.client.aio import AsyncClient
@@ -27,9 +28,30 @@ _NOT_LET_IN: Final = (
 """Why a working replica refuses a client. If the client refuses the replica's certificate, the replica is at fault."""
 
 
-async def ask_all(client: AsyncClient, replica_count: int, timeout: float) -> list[Answer | NoAnswer]:
-    """What every replica answers to INSPECT, or why it has not answered in time."""
-    return await asyncio.gather(*(_ask_one(client, replica_id, timeout) for replica_id in range(replica_count)))
+async def ask_all(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
+    """What every replica answers to INSPECT, or why it has not answered in time. They are those of
+    `client.configuration` when this returns: if the client learns of a later one meanwhile, it asks anew."""
+    return await _in_one_configuration(client, lambda: _ask_each(client, timeout))
+
+
+async def _ask_each(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
+    replicas = range(client.configuration.replica_count)
+    return await asyncio.gather(*(_ask_one(client, replica_id, timeout) for replica_id in replicas))
+
+
+async def _in_one_configuration(
+    client: AsyncClient, ask: Callable[[], Coroutine[None, None, list[Answer | NoAnswer]]]
+) -> list[Answer | NoAnswer]:
+    while True:
+        configuration = client.configuration
+        asking, changed = asyncio.create_task(ask()), asyncio.create_task(client.next_configuration())
+        try:
+            await asyncio.wait((asking, changed), return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            asking.cancel()
+            changed.cancel()
+        if client.configuration is configuration:
+            return asking.result()
 
 
 async def survey(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
@@ -38,8 +60,12 @@ async def survey(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]
     Answers are given at different moments, between which a busy cluster executes hundreds of batches. So a replica
     that seems to lag is asked again, until it has those batches or they are overdue. `lag_seconds` says for how long
     it was seen to lack them."""
+    return await _in_one_configuration(client, lambda: _survey(client, timeout))
+
+
+async def _survey(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
     count = client.configuration.replica_count
-    answers = await ask_all(client, count, timeout)
+    answers = await _ask_each(client, timeout)
     reached = sorted(map(_executed, answers), reverse=True)[quorums_of(count).weak - 1]
     asking = (_with_lag(client, replica_id, answer, reached, timeout) for replica_id, answer in enumerate(answers))
     return await asyncio.gather(*asking)

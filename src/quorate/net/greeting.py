@@ -15,11 +15,11 @@ from quorate.net.handshake import (
     NONCE_BYTES,
     Handshake,
     HandshakeRefused,
+    Hello,
     Identity,
     Peer,
     Refusal,
     Role,
-    refusal_bytes,
 )
 from quorate.net.tls import CHANNEL
 
@@ -55,7 +55,11 @@ class Greeting(asyncio.Protocol):
         timeout_seconds: float,
         on_peer: Callable[[Greeting, Peer, asyncio.Transport], Link],
         on_refused: Callable[[Greeting, str], None],
+        *,
+        only_asks: bool = False,
     ) -> None:
+        """With *only_asks* it ends after the HELLOs, and after the chain if one side lacks it."""
+        self._only_asks = only_asks
         self._handshake = Handshake(identity, role, secrets.token_bytes(NONCE_BYTES), expected_public_key)
         self._timeout_seconds = timeout_seconds
         self._on_peer = on_peer
@@ -65,6 +69,11 @@ class Greeting(asyncio.Protocol):
         """The address of the other end."""
         self._timer: asyncio.TimerHandle | None = None
         self._is_over = False
+
+    @property
+    def hello(self) -> Hello | None:
+        """What the other side has said of itself."""
+        return self._handshake.heard
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Say HELLO."""
@@ -94,6 +103,9 @@ class Greeting(asyncio.Protocol):
         except HandshakeRefused as error:
             self._refuse(error)
             return
+        if answer and self._only_asks:
+            self._refuse(HandshakeRefused(Refusal.OTHER_KEY))
+            return
         if answer:
             self._transport.write(answer)
         peer = self._handshake.peer
@@ -120,8 +132,8 @@ class Greeting(asyncio.Protocol):
             return
         self._end()
         if self._transport is not None:
-            if not error.is_theirs:
-                self._transport.write(refusal_bytes(error.refusal))
+            if error.answer and (error.refusal is Refusal.MOVED or not self._only_asks):
+                self._transport.write(error.answer)
             self._transport.close()
         self._on_refused(self, str(error))
 

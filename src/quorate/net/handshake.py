@@ -6,6 +6,10 @@ Both sides send a HELLO at once, and a PROOF when they have the other's HELLO:
     PROOF = "P" | half | signature(role | dialer's HELLO | listener's HELLO | half)                        97 bytes
     REFUSAL = "R" | a reason's number; also in the place of a HELLO                                          2 bytes
 
+After a change of members the digest keeps its first 16 bytes. The configuration's number and 12 bytes of its digest
+follow. So both sides see which of them knows the later one. That side refuses with MOVED, and sends the size and the
+bytes of the transitions that the other lacks (MEMBER-7). They prove themselves, and are no secret.
+
 The *half* of a replica is new whenever it starts. The present session keys between the replica and its clients
 follow from it (KEY-5). So a client that connects after a recovery believes nothing that was made with the old keys.
 Clients have no half, and send zeros.
@@ -34,7 +38,8 @@ from typing import Final, NamedTuple
 
 from quorate.auth.keys import SIGNATURE_BYTES, KeyPair, exchange_form, session_key
 from quorate.config import ClusterConfiguration
-from quorate.errors import AuthenticationFailed, QuorateError
+from quorate.errors import AuthenticationFailed, MalformedMessage, QuorateError
+from quorate.messages.members import CHAIN_BYTES_MAX, decode_members, encode_members
 
 MAGIC: Final = b"quorate"
 VERSION: Final = 2
@@ -55,6 +60,10 @@ PROOF_BYTES_1: Final = 1 + 32
 """The same in version 1."""
 _SIGNED: Final = b"quorate link proof"
 REFUSAL_BYTES: Final = 2
+_COMMON_BYTES: Final = 16
+"""So much of the digest in a HELLO is equal in all configurations."""
+_NUMBER_BYTES: Final = 4
+_CHAIN_AT: Final = REFUSAL_BYTES + _NUMBER_BYTES
 
 
 class Role(IntEnum):
@@ -80,6 +89,7 @@ class Refusal(IntEnum):
     WITH_TLS = 11
     CERTIFICATE = 12
     TLS = 13
+    MOVED = 14
 
     @property
     def text(self) -> str:
@@ -101,6 +111,7 @@ _TEXTS: Final = {
     Refusal.WITH_TLS: "speaks TLS where it is not set",
     Refusal.CERTIFICATE: "certificate not accepted",
     Refusal.TLS: "TLS failed",
+    Refusal.MOVED: "one side is in an earlier configuration",
 }
 
 
@@ -110,11 +121,21 @@ _BETWEEN: Final = "or its TLS ends at somebody who stands between"
 class HandshakeRefused(QuorateError):
     """The other side is not who it has to be, or says so of this side."""
 
-    def __init__(self, refusal: Refusal, is_theirs: bool = False, detail: str = "") -> None:
+    def __init__(self, refusal: Refusal, is_theirs: bool = False, detail: str = "", chain: bytes = b"") -> None:
         text = f"refused by the other side ({refusal.text})" if is_theirs else refusal.text
         super().__init__(f"{text}: {detail}" if detail else text)
         self.refusal = refusal
         self.is_theirs = is_theirs
+        self.answer = b"" if is_theirs else refusal_bytes(refusal) + chain
+        """What the other side is told."""
+
+
+class Hello(NamedTuple):
+    """What the other side says of itself. It has not proved that yet."""
+
+    public_key: bytes
+    number: int
+    """Of its configuration."""
 
 
 class Peer(NamedTuple):
@@ -137,13 +158,18 @@ class Identity:
         configuration: ClusterConfiguration,
         name_of_client: Callable[[bytes], str | None] | None = None,
         half: bytes = NO_HALF,
+        on_chain: Callable[[tuple[bytes, ...]], None] = lambda chain: None,
     ) -> None:
         """`name_of_client` returns the name of a client, if this key may use the cluster at this moment. Without it,
         these are the clients in the configuration. `half` is a replica's own, for clients
-        (`ReplicaAuthenticator.greet_clients`)."""
+        (`ReplicaAuthenticator.greet_clients`). `on_chain` gets what anybody says of later configurations."""
         self.configuration: Final = configuration
         self.public_key: Final = key_pair.public_key
-        self.domain_digest: Final = sha256(b"quorate link" + configuration.domain()).digest()
+        self.number: Final = configuration.number
+        self._first_digest = sha256(b"quorate link" + configuration.domain()).digest()
+        later = self._first_digest[:_COMMON_BYTES] + self.number.to_bytes(_NUMBER_BYTES) + configuration.identity()
+        self.domain_digest: Final = later[: len(self._first_digest)] if self.number else self._first_digest
+        self.on_chain: Final = on_chain
         self.version: Final = version_of(configuration)
         self.half: Final = half
         self._key_pair = key_pair
@@ -153,6 +179,20 @@ class Identity:
 
     def __repr__(self) -> str:
         return f"Identity({self.public_key.hex()[:8]}…)"
+
+    def number_in(self, domain_digest: bytes) -> int | None:
+        """The configuration that the digest in a HELLO names. None: it is of another cluster or incarnation."""
+        if domain_digest == self._first_digest:
+            return 0
+        number = int.from_bytes(domain_digest[_COMMON_BYTES : _COMMON_BYTES + _NUMBER_BYTES])
+        is_common = domain_digest[:_COMMON_BYTES] == self._first_digest[:_COMMON_BYTES]
+        is_possible = number != self.number or domain_digest == self.domain_digest
+        return number if is_common and number and is_possible else None
+
+    def chain_after(self, number: int) -> bytes:
+        """What follows MOVED: the transitions after this configuration, as far as they are known."""
+        chain = encode_members(self.configuration.chain[number - self.number :])
+        return len(chain).to_bytes(_NUMBER_BYTES) + chain
 
     def peer(self, public_key: bytes) -> Peer | None:
         """The member with this key; None: it is a stranger."""
@@ -218,6 +258,8 @@ class Handshake:
         self._claimed: Peer | None = None
         """Who the other side says that it is."""
         self._their_hello = b""
+        self.heard: Hello | None = None
+        """What its HELLO says, if that is of this cluster."""
 
     def feed(self, data: bytes) -> bytes:
         """Take in what arrived, and return what to send. Raises HandshakeRefused.
@@ -225,12 +267,18 @@ class Handshake:
         Once `peer` is set, `rest` is what came after the handshake. It belongs to the link."""
         self._received += data
         answer = b""
-        if self._claimed is None:
-            _check_prefix(self._received, self._identity.version)
+        if not self._their_hello:
+            _check_prefix(self._received, self._identity)
             if len(self._received) < HELLO_BYTES:
                 return answer
             self._their_hello, self._received = self._received[:HELLO_BYTES], self._received[HELLO_BYTES:]
-            self._claimed = self._accept_hello(self._their_hello)
+            self.heard = self._read_hello(self._their_hello)
+        assert self.heard is not None
+        if self.heard.number > self._identity.number:
+            self._await_chain()
+            return answer
+        if self._claimed is None:
+            self._claimed = self._accept_key(self.heard.public_key)
             try:
                 answer = _PROOF + self._prove(self._claimed)
             except AuthenticationFailed:  # the access table may hold any 32 bytes: these are no key
@@ -243,12 +291,36 @@ class Handshake:
         rest, self._received = self._received, b""
         return rest
 
-    def _accept_hello(self, hello: bytes) -> Peer:
-        """The member that the HELLO names. It has to be of this cluster and incarnation, known, expected, and not
-        this side itself."""
-        if hello[_DOMAIN_AT:_KEY_AT] != self._identity.domain_digest:
+    def _read_hello(self, hello: bytes) -> Hello:
+        """A HELLO has to be of this cluster and incarnation. One of an earlier configuration gets the chain."""
+        identity = self._identity
+        number = identity.number_in(hello[_DOMAIN_AT:_KEY_AT])
+        if number in (None, identity.number) and hello[len(MAGIC)] != identity.version:
+            raise HandshakeRefused(Refusal.VERSION)
+        if number is None:
             raise HandshakeRefused(Refusal.CLUSTER)
-        public_key = hello[_KEY_AT:_NONCE_AT]
+        heard = self.heard = Hello(hello[_KEY_AT:_NONCE_AT], number)
+        if number < identity.number:
+            raise HandshakeRefused(Refusal.MOVED, chain=identity.chain_after(number))
+        return heard
+
+    def _await_chain(self) -> None:
+        """The other side knows a later configuration. Nothing is sent to it, so that it can close at once."""
+        received, moved = self._received, refusal_bytes(Refusal.MOVED)
+        size = int.from_bytes(received[REFUSAL_BYTES:_CHAIN_AT]) if len(received) >= _CHAIN_AT else 0
+        if not moved.startswith(received[:REFUSAL_BYTES]) or size > 2 * CHAIN_BYTES_MAX:
+            raise HandshakeRefused(Refusal.NOT_QUORATE)
+        if len(received) < _CHAIN_AT + size:
+            return
+        try:
+            chain = decode_members(received[_CHAIN_AT : _CHAIN_AT + size], tuple[bytes, ...])
+        except MalformedMessage:
+            raise HandshakeRefused(Refusal.NOT_QUORATE) from None
+        self._identity.on_chain(chain)
+        raise HandshakeRefused(Refusal.MOVED, is_theirs=True)
+
+    def _accept_key(self, public_key: bytes) -> Peer:
+        """The member that the HELLO names. It has to be known, expected, and not this side itself."""
         if public_key == self._identity.public_key:
             raise HandshakeRefused(Refusal.OWN_KEY)
         peer = self._identity.peer(public_key)
@@ -318,8 +390,10 @@ def _refusal_of(number: int) -> Refusal:
         return Refusal.NOT_QUORATE
 
 
-def _check_prefix(received: bytes, version: int) -> None:
-    """Refuse bytes that are no HELLO at the first wrong byte, and a version that this side does not speak."""
+def _check_prefix(received: bytes, identity: Identity) -> None:
+    """Refuse bytes that are no HELLO at the first wrong byte, and a version that this side does not speak. A cluster of
+    version 1 speaks the present one from its first change of members on."""
+    versions = (1, VERSION) if identity.version == 1 or identity.number else (VERSION,)
     if received[:1] == _REFUSAL:
         if len(received) >= REFUSAL_BYTES:
             raise HandshakeRefused(_refusal_of(received[1]), is_theirs=True)
@@ -329,5 +403,5 @@ def _check_prefix(received: bytes, version: int) -> None:
     magic = received[: len(MAGIC)]
     if magic != MAGIC[: len(magic)]:
         raise HandshakeRefused(Refusal.NOT_QUORATE)
-    if len(received) > len(MAGIC) and received[len(MAGIC)] != version:
+    if len(received) > len(MAGIC) and received[len(MAGIC)] not in versions:
         raise HandshakeRefused(Refusal.VERSION)

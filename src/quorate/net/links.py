@@ -126,7 +126,7 @@ class _Opener:
 
     def tell(self, peer: str, reason: str) -> None:
         """A handshake was refused."""
-        if reason != CLOSED:  # whoever ends in that moment, or only looks whether somebody listens
+        if reason != CLOSED and Refusal.MOVED.text not in reason:  # neither says that anything is wrong
             self._tell(peer, reason)
 
     def meter_of(self, peer: Peer) -> Meter:
@@ -294,6 +294,8 @@ class Dialer:
         """The open link; None: there is none."""
         self.dropped = 0
         """Frames that were sent while there was no link."""
+        self.has_failed = False
+        """Whether a connection has failed or ended so far."""
         self._failure = "no answer yet"
         self._name = HostName(host, port)
         self._dialed: tuple[str, int] | None = None
@@ -433,6 +435,6 @@ class Dialer:
         self._fail(reason)
 
     def _fail(self, reason: str) -> None:
-        self._failure = reason
+        self._failure, self.has_failed = reason, True
         _count(self.counters, reason)
         self._over.set()

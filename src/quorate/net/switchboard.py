@@ -80,6 +80,11 @@ class Switchboard:
         if self._links:
             asyncio.get_running_loop().add_reader(self.sockets.fileno(), on_readable)
 
+    def disown(self) -> None:
+        """Its owner has other links now. What still comes goes to the handlers of these."""
+        self.receive = self.sockets.receive
+        self.use(self.wake)
+
     def link(self, number: int) -> Link:
         """The link with this number."""
         return self._links[number]

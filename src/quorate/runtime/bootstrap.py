@@ -10,18 +10,21 @@ import os
 import resource
 import secrets
 import signal
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Coroutine, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from typing import Any, Final
 
-from quorate.auth.authenticator import ReplicaAuthenticator
+from quorate.auth.chain import follow
+from quorate.auth.newcomer import authenticator_of
 from quorate.compiled_replica import CompiledReplica, replica_for
+from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, stored_by
 from quorate.core.replica import Replica
 from quorate.errors import QuorateError
-from quorate.folder import ReplicaFolder
+from quorate.folder import HasLeft, ReplicaFolder
+from quorate.member_folders import enter
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import Dialer, Identity, LinkHandler, LinkLimits, Listener, Rate, listen
 from quorate.net.switchboard import switchboard_if_compiled
@@ -32,14 +35,17 @@ from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.disk_probe import HANGS_SECONDS, DiskProbe
 from quorate.runtime.driver import Outlet
-from quorate.runtime.durability import find, let_recover, storage_of
+from quorate.runtime.durability import Found, find, go_on_with, let_recover, storage_of
 from quorate.runtime.first_start import warn_if_late
+from quorate.runtime.hand_over import hand_over
 from quorate.runtime.hearing import Heard
 from quorate.runtime.inspection import Inspector, Parts
+from quorate.runtime.leaving import leave
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
 from quorate.runtime.logged_service import SlowCalls, WatchedService
 from quorate.runtime.lookout import Lookout, Sources
 from quorate.runtime.monitors import Monitors
+from quorate.runtime.moving import ask_when_alone, keeps_service, lacking_version
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
@@ -50,8 +56,8 @@ from quorate.runtime.stopping import Stopping
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
 
 NORMAL: Final = "normal"
-RECOVERING: Final = "recovering"
-"""The mode of a replica that lost its votes and will take part again."""
+LOST_VOTES: Final = "lost-votes"
+"""The mode of a replica that lost its votes and cannot take part again."""
 _RECOVERS: Final = "it takes part again once the others have executed its request, and a window of others after that"
 _STAYS_SILENT: Final = (
     "it stays silent. What other replicas or a backup hold can be restored (docs/operations/trouble.md); "
@@ -115,20 +121,22 @@ class Fittings:
 class Assembly:
     """The parts of one replica, put together. Nothing runs yet."""
 
-    def __init__(self, folder: ReplicaFolder, fittings: Fittings | None = None) -> None:
+    def __init__(self, folder: ReplicaFolder, fittings: Fittings | None = None, ended: Assembly | None = None) -> None:
+        """*ended* is this replica in the configuration before, if it leaves its service and its open storage."""
         fittings = fittings or Fittings()
         clock = fittings.clock
         configuration = folder.configuration
         self.folder: Final = folder
-        found = self.found = find(folder)
-        self.authenticator: Final = ReplicaAuthenticator(folder.replica_id, folder.key_pair, configuration)
+        found = find(folder) if ended is None else go_on_with(ended.found, folder, ended.has_lost_votes)
+        self.found: Found = found
+        self.authenticator: Final = authenticator_of(folder.key_pair, configuration)
         greet = self.authenticator.greet_clients
         self.half: Final = greet(secrets.token_bytes(HALF_BYTES)) if names_halves(configuration) else NO_HALF
         """KEY-5: the keys of its MACs to clients follow from this, until it stops."""
         self.telemetry: Final = Telemetry(folder.replica_id, clock.now, lambda: _standing(self.replica))
         attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
         self.service: Final = WatchedService(found.service, self.telemetry, attempts.words)
-        replica = self.replica = self._replica(attempts, fittings.tracing)
+        self.replica: Replica = self._replica(attempts, fittings.tracing, ended)
         self.results: Final = self._note_results()
         roster = self.roster = Roster()
         refusals = Refusals(self.telemetry.refused)
@@ -138,7 +146,7 @@ class Assembly:
         """Its TLS certificate, as soon as it listens."""
         self.disk_probe: Final = DiskProbe(storage_of(folder))
         self.lookout: Final = self._lookout(clock)
-        parts = Parts(folder, replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
+        parts = Parts(folder, self.replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
         self._monitors: Final = Monitors(folder.path, clock.now, self.telemetry.say)
         self.inspector: Final = Inspector(parts, self._heard, self._monitors)
         self.node: Final = Node(
@@ -152,6 +160,29 @@ class Assembly:
             self.switchboard,
         )
         self.handler: Final = fittings.handler_of(self)
+
+    @property
+    def has_lost_votes(self) -> bool:
+        """Whether the replica has yet to recover."""
+        return self.replica.core.succession.has_lost_votes
+
+    def hear_of(self, chain: tuple[bytes, ...]) -> None:
+        """Somebody says that the configuration is over."""
+        present = self.folder.configuration
+        latest = follow(present, chain, self._epoch_of)
+        if latest.number > present.number:
+            self.node.in_next_turn(partial(self.replica.move, latest))
+
+    def _epoch_of(self, replica_id: int) -> int:
+        return self.replica.core.tables.recoveries.epoch_of(replica_id)
+
+    def _lacks_classes(self) -> bool:
+        service = self.folder.configuration.service
+        if (version := lacking_version(service, self.found.service)) is not None:
+            remedy = f"copy the folder {service}.versions from a replica's machine; until then it does not join"
+            fields = {"version": version, "remedy": remedy}
+            self.telemetry.say_now_and_then(logging.WARNING, "classes-missing", (), fields)
+        return version is not None
 
     def _lookout(self, clock: Clock) -> Lookout:
         replica, configuration = self.replica, self.folder.configuration
@@ -182,7 +213,7 @@ class Assembly:
             return CompiledDriver(self.replica, self.switchboard, keeper, self.roster, self.telemetry.trace)
         return self.found.driver(self.roster, self.telemetry.trace)
 
-    def _replica(self, attempts: Executing, tracing: bool) -> Replica:
+    def _replica(self, attempts: Executing, tracing: bool, ended: Assembly | None) -> Replica:
         """The rules, with what was found in the folder."""
         configuration = self.folder.configuration
         replica = replica_for(
@@ -194,7 +225,9 @@ class Assembly:
             lost_votes=self.found.votes_lost is not None,
             tracing=tracing,
             entropy=secrets.token_bytes,
+            predecessor=None if ended is None else ended.replica,
         )
+        replica.core.succession.learning.is_hindered = self._lacks_classes
         replica.core.guard.attempts = attempts
         return replica
 
@@ -205,8 +238,14 @@ class Assembly:
         return None if self.credentials is None else self.credentials.expires
 
     def name_of_client(self, public_key: bytes) -> str | None:
-        """The name of a client by the access table as it is executed here, or of a monitor; None: it is a stranger."""
-        grant = self.replica.core.tables.access.grant(public_key)
+        """The name of a client by the tables as they are executed here, of a newcomer, or of a monitor; None: it is a
+        stranger. A newcomer itself lets nobody in."""
+        core = self.replica.core
+        if not self.folder.is_member:
+            return "newcomer" if public_key == self.authenticator.public_key else None
+        if public_key in core.succession.newcomers:
+            return f"newcomer {public_key.hex()[:8]}"
+        grant = core.tables.access.grant(public_key)
         return self._monitors.name_of(public_key) if grant is None else grant.name
 
 
@@ -216,50 +255,111 @@ def _standing(replica: Replica) -> Fields:
 
 async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -> bool:
     """Run a replica until SIGTERM or SIGINT. Returns True if it stopped because it is its turn to recover: then
-    start it again. Raises what stopped it otherwise."""
-    fittings = fittings or Fittings()
+    start it again. Raises HasLeft when it is no member any more, and what stopped it otherwise."""
     with hold_folder(folder.path), _until_signal() as end:
         _allow_many_files()
-        assembly = Assembly(folder, fittings)
-        async with fittings.around(assembly):
-            await _work(assembly, end, fittings)
-        assembly.telemetry.say(logging.INFO, "stopped")
+        if not folder.has_left:
+            folder = await _run_configurations(folder, fittings or Fittings(), end)
+        if not end.done():
+            leaving = asyncio.ensure_future(leave(folder))
+            await _first_of(leaving, end)
+            if not end.done():
+                leaving.result()
+                raise HasLeft(f"{folder.path} has left the cluster, and has destroyed its key: it can be removed")
+            leaving.cancel()
         is_to_recover = end.result()
         if is_to_recover:
             let_recover(folder, is_clean=False)
         return is_to_recover
 
 
-async def _work(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -> None:
-    """Open the links and run until *end*."""
-    listener, dialers = await _connect(assembly)
+async def _run_configurations(folder: ReplicaFolder, fittings: Fittings, end: asyncio.Future[bool]) -> ReplicaFolder:
+    """MEMBER-8: run one assembly for each configuration, until *end* or until the replica has left. Returns its folder
+    as it is then."""
+    assembly, is_first = Assembly(folder, fittings), True
+    try:
+        while True:
+            async with fittings.around(assembly):
+                successor = await _work(assembly, end, fittings, is_first)
+            if successor is None:
+                assembly.telemetry.say(logging.INFO, "stopped")
+                return folder
+            folder, is_first = enter(folder, successor), False
+            fields = {"configuration": successor.number, "replicas": successor.replica_count}
+            assembly.telemetry.say(logging.INFO, "configuration-entered", fields)
+            if folder.has_left:
+                return folder
+            assembly = await _successor_of(assembly, folder, fittings)
+    finally:
+        await _close_storage(assembly)
+
+
+async def _successor_of(ended: Assembly, folder: ReplicaFolder, fittings: Fittings) -> Assembly:
+    """The next assembly takes over the service. If it cannot, it begins as after a restart."""
+    is_in_memory = folder.configuration.settings.durability == "memory"
+    has_storage = is_in_memory or ended.found.keeper is not None
+    if has_storage and keeps_service(ended.folder.configuration, folder.configuration):
+        return Assembly(folder, fittings, ended)
+    if is_in_memory and not ended.has_lost_votes:
+        hand_over(ended.replica, ended.service, [], ended.found.service)
+    await _close_storage(ended)
+    return Assembly(folder, fittings)
+
+
+async def _close_storage(assembly: Assembly) -> None:
+    if assembly.found.keeper is not None:
+        await asyncio.to_thread(assembly.found.keeper.close)
+    if assembly.results is not None:
+        await asyncio.to_thread(assembly.results.sync)
+
+
+async def _first_of(*futures: asyncio.Future[Any]) -> None:
+    await asyncio.wait(futures, return_when=asyncio.FIRST_COMPLETED)
+
+
+async def _work(
+    assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings, is_first: bool
+) -> ClusterConfiguration | None:
+    """Open the links and run until *end*, or until the configuration is over. Returns the next one then."""
+    moved: asyncio.Future[ClusterConfiguration] = asyncio.get_running_loop().create_future()
+    assembly.driver.when_moved = moved.set_result
+    identity, listener, dialers = await _connect(assembly)
     slow_calls = SlowCalls(assembly.service, assembly.telemetry)
+    tasks: list[asyncio.Future[None]] = []
     try:
         _note_start(assembly, end)
         slow_calls.start()
         assembly.node.start()
         Stopping(assembly.replica, assembly.node, assembly.roster, end).take_signals()
         _watch_storage(assembly)
-        _announce(assembly)
-        _settle_memory()
+        if is_first:
+            _announce(assembly)
+            _settle_memory()
         fittings.has_started(assembly)
-        schedule = asyncio.ensure_future(_recover_in_time(assembly, end, fittings))
-        watch = asyncio.ensure_future(assembly.lookout.watch())
-        end.add_done_callback(lambda _: (schedule.cancel(), watch.cancel()))
-        if assembly.results is not None:
-            syncs = asyncio.ensure_future(assembly.results.keep_on_disk())
-            check = asyncio.ensure_future(_recover_if_alone(assembly, assembly.results.replay, end, fittings))
-            end.add_done_callback(lambda _: (syncs.cancel(), check.cancel()))
-        await end
+        tasks += map(asyncio.ensure_future, _chores(assembly, identity, end, fittings))
+        await _first_of(end, moved)
+        if end.done():
+            end.result()  # it has the error, if a part of the replica has failed
+        return None if end.done() else moved.result()
     finally:
+        for task in tasks:
+            task.cancel()
         slow_calls.stop()
         assembly.disk_probe.stop()
         assembly.node.stop()
-        await _disconnect(listener, dialers)
-        if assembly.found.keeper is not None:
-            await asyncio.to_thread(assembly.found.keeper.close)
-        if assembly.results is not None:
-            await asyncio.to_thread(assembly.results.sync)
+        await _disconnect(listener, dialers, waits=end.done() or not moved.done())
+
+
+def _chores(
+    assembly: Assembly, identity: Identity, end: asyncio.Future[bool], fittings: Fittings
+) -> Iterator[Coroutine[Any, Any, None]]:
+    """What runs beside the turns."""
+    yield _recover_in_time(assembly, end, fittings)
+    yield assembly.lookout.watch()
+    yield ask_when_alone(identity, assembly.folder.replica_id, assembly.roster, assembly.credentials)
+    if assembly.results is not None:
+        yield assembly.results.keep_on_disk()
+        yield _recover_if_alone(assembly, assembly.results.replay, end, fittings)
 
 
 async def _recover_in_time(assembly: Assembly, end: asyncio.Future[bool], fittings: Fittings) -> None:
@@ -329,19 +429,17 @@ def _until_signal() -> Iterator[asyncio.Future[bool]]:
         yield end
 
 
-async def _connect(assembly: Assembly) -> tuple[Listener, list[Dialer]]:
+async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]]:
     """Listen, and connect to the replicas with lower ids, so that there is one link for each pair."""
     folder = assembly.folder
-    identity = Identity(folder.key_pair, folder.configuration, assembly.name_of_client, assembly.half)
+    identity = Identity(folder.key_pair, folder.configuration, assembly.name_of_client, assembly.half, assembly.hear_of)
     members = folder.configuration.replicas
-    own = members[folder.replica_id]
     settings = folder.configuration.settings
     limits = LinkLimits(client_rate=Rate(settings.client_bytes_per_second, settings.client_requests_per_second))
     credentials = assembly.credentials = credentials_of(folder.path, folder.key_pair, folder.configuration)
     refused = assembly.telemetry.handshake_refused
     listener = await listen(
-        folder.settings.listen_host or own.host,
-        own.port,
+        *folder.listens_at,
         identity,
         assembly.handler,
         limits,
@@ -364,13 +462,16 @@ async def _connect(assembly: Assembly) -> tuple[Listener, list[Dialer]]:
         for member in members[: folder.replica_id]
     ]
     assembly.inspector.watch(listener.counters, dict(enumerate(dialers)))
-    return listener, dialers
+    return identity, listener, dialers
 
 
-async def _disconnect(listener: Listener, dialers: list[Dialer]) -> None:
+async def _disconnect(listener: Listener, dialers: list[Dialer], waits: bool) -> None:
+    """Close all links. The next configuration does not wait for that, or a peer that reads nothing would delay it."""
     listener.close()
     for dialer in dialers:
         dialer.close()
+    if not waits:
+        return
     try:
         async with asyncio.timeout(_STOP_SECONDS):
             await asyncio.gather(listener.wait_closed(), *(dialer.wait_closed() for dialer in dialers))
@@ -384,7 +485,7 @@ def _note_start(assembly: Assembly, end: asyncio.Future[bool]) -> None:
     is_new = not (has_started(path, configuration.incarnation) or configuration.restored)
     mark_started(path, configuration.incarnation)
     assembly.node.when_greeted = assembly.replica.introduce
-    if is_new:
+    if is_new and assembly.folder.is_member:
         quorums = quorums_of(configuration.replica_count)
         check = asyncio.ensure_future(warn_if_late(assembly.node.first_heard, quorums, assembly.telemetry))
         end.add_done_callback(lambda _: check.cancel())
@@ -396,21 +497,20 @@ def _watch_storage(assembly: Assembly) -> None:
     if keeper is not None:
         assembly.disk_probe.start()
         assembly.node.disk_hangs = lambda: assembly.disk_probe.disk.waiting_seconds >= HANGS_SECONDS
-    if keeper is not None and interval > 0:
         say = assembly.telemetry.say
         keeper.when_damaged = lambda what: say(logging.WARNING, "storage-damaged", {"damage": what})
         keeper.look(interval / 1000)
 
 
 def _announce(assembly: Assembly) -> None:
-    member = assembly.folder.configuration.replicas[assembly.folder.replica_id]
+    member = assembly.folder.member
     fields = {"address": f"{member.host}:{member.port}", "pid": os.getpid()}
     assembly.telemetry.say(logging.INFO, "started", fields)
     if assembly.found.damage is not None and assembly.replica.report().needs_state:
         remedy = "what differs is fetched from the other replicas; see to the disk"
         assembly.telemetry.say(logging.WARNING, "state-damaged", {"damage": assembly.found.damage, "remedy": remedy})
     if assembly.found.votes_lost is not None:
-        remedy = _RECOVERS if assembly.replica.report().status == RECOVERING else _STAYS_SILENT
+        remedy = _STAYS_SILENT if assembly.replica.report().status == LOST_VOTES else _RECOVERS
         assembly.telemetry.say(logging.WARNING, "votes-lost", {"why": assembly.found.votes_lost, "remedy": remedy})
 
 

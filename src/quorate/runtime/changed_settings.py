@@ -119,6 +119,7 @@ def values_of(folder: ReplicaFolder) -> dict[str, str]:
         "state_format": configuration.state_format,
         "replicas": configuration.replica_count,
         "replica_id": folder.replica_id,
+        **({"configuration": configuration.number} if configuration.chain else {}),
     }
     clients = sorted(configuration.clients, key=lambda client: client.public_key)
     names = ", ".join(client.name for client in clients[:8])
@@ -131,6 +132,15 @@ def refuse_unsafe_changes(folder: ReplicaFolder, before: Mapping[str, str], stor
     """DISK-6: raise ConfigurationError if the records depend on a value that has changed. *before* has the values that
     they were written under. It is empty if these were not recorded."""
     now = values_of(folder)
+    stored_number, number = int(before.get("configuration", 0)), folder.configuration.number
+    if stored_number > number:
+        raise ConfigurationError(
+            f"{folder.path / CLUSTER_FILE} is of configuration {number}, but this replica has been in {stored_number}. "
+            "Nothing was changed: copy that file from another replica"
+        )
+    transition = folder.configuration.transition
+    if transition is not None and (stored.stable < transition.border or (before and stored_number < number)):
+        return  # it has cast no vote in this configuration
     if before:  # versions that did not record this setting had no other value
         before = {"operation_work_ms": str(OPERATION_WORK_MS), **before}
     if folder.configuration.settings.durability == "memory" and not stored.is_empty:

@@ -72,6 +72,7 @@ class CompiledDriver(Outlet):
         self.node = node
         self._switchboard.use(self.turns.take)
         if self._keeper is not None:
+            self._keeper.is_listening = False
             asyncio.get_running_loop().add_reader(self._keeper.writer.fileno(), self.turns.written)
 
     def begin_quick_turns(self, clock: AwakeClock, deadline: int, alarm: int | None) -> None:

@@ -27,7 +27,8 @@ class CompiledKeeper(Keeper):
         """The numbers of the commits in progress, and what is to be called after each."""
         self._trouble = 0
         self._stable = 0
-        self._is_listening = False
+        self.is_listening = False
+        """Whether the event loop calls this keeper when the disk has news, and not a compiled driver."""
 
     def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
         """Write *records*, as `Keeper.commit` says."""
@@ -36,8 +37,8 @@ class CompiledKeeper(Keeper):
             then()
             return
         self._unfinished.append((number, then))
-        if not self._is_listening:
-            self._is_listening = True
+        if not self.is_listening:
+            self.is_listening = True
             asyncio.get_running_loop().add_reader(self.writer.fileno(), self._hear)
 
     def keep_state(self, sequence_number: int, leaves: Mapping[Any, bytes]) -> Future[list[Path]]:

@@ -79,8 +79,10 @@ class Keeper:
         self._states = states
         self._writers = {name: ThreadPoolExecutor(1, name) for name in (VOTES, STATE)}
         self._closing = Event()
+        self._is_closed = False
         self._troubles: dict[str, str] = {}
         self._newest_state: Future[list[TreePath]] | None = None
+        self._next_look: asyncio.TimerHandle | None = None
         self._looks = 0
         """The threads that are checking their files."""
         self.damages: Counter[str] = Counter()
@@ -107,11 +109,13 @@ class Keeper:
         return self._newest_state
 
     def look(self, every: float) -> None:
-        """Check a little of what is on the disk, every so many seconds."""
-        if self._closing.is_set():
+        """Check a little of what is on the disk, every so many seconds. Another call replaces the interval."""
+        if self._next_look is not None:
+            self._next_look.cancel()
+        if self._closing.is_set() or not every:
             return
         loop = asyncio.get_running_loop()
-        loop.call_later(every, self.look, every)
+        self._next_look = loop.call_later(every, self.look, every)
         if self._looks == 0 and not self._troubles:
             self._looks = 2
             for name, look, size in (
@@ -122,6 +126,9 @@ class Keeper:
 
     def close(self) -> None:
         """Stop. What is being written is finished. What the disk refuses is given up."""
+        if self._is_closed:
+            return
+        self._is_closed = True
         self._closing.set()
         for thread in self._writers.values():
             thread.shutdown(wait=True, cancel_futures=True)

@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
-from quorate.core.effects import Broadcast, CloseLinks, Effect, Persist, Send, SendReply, Trace
+from quorate.config import ClusterConfiguration
+from quorate.core.effects import Broadcast, CloseLinks, Effect, Move, Persist, Send, SendReply, Trace
 from quorate.messages.protocol import BackupPieces
 from quorate.messages.records import Record
 from quorate.runtime.disk_writer import Keeper
@@ -34,6 +35,8 @@ class Outlet:
         """Frames that found no open link, or a full queue. The protocol repeats what matters."""
         self.when_free: Callable[[], None] = lambda: None
         """Called when a turn can be taken that had to wait before."""
+        self.when_moved: Callable[[ClusterConfiguration], None] = lambda configuration: None
+        """Called when the core has ended, and all its records are written."""
 
     def perform(self, effects: Sequence[Effect]) -> None:
         """Carry out the effects of a turn."""
@@ -85,6 +88,8 @@ class Outlet:
             case CloseLinks(client):
                 for link in tuple(self._roster.client(client)):
                     link.close(REVOKED)
+            case Move(configuration):
+                self.when_moved(configuration)
             case Trace():
                 self._trace(effect)
 

@@ -24,7 +24,7 @@ from quorate.runtime.disk_writer import Keeper, PythonKeeper, States
 from quorate.runtime.driver import Driver, Outlet, PatientDriver
 from quorate.runtime.durable_service import KeptService
 from quorate.runtime.hand_over import take_over
-from quorate.runtime.history import keep_classes, record_conditions
+from quorate.runtime.history import keep_classes, record_conditions, record_configuration
 from quorate.runtime.lifetime import has_started, mark_started
 from quorate.runtime.open_links import Roster
 from quorate.runtime.results_file import RESULTS_FILE
@@ -44,6 +44,7 @@ DAMAGED_FILE: Final = "votes.damaged"
 """What is left of votes that cannot be believed any more."""
 _HISTORY: Final = re.compile("[0-9a-f]{32}")
 """A folder in `storage` is named after the incarnation of the cluster that it belongs to."""
+_NOT_THIS_NEWCOMER: Final = "it became a member, but not from this folder"
 NOT_RESTORED: Final = "what this incarnation began with is not here: copy the folder that `quorate restore` made"
 
 
@@ -87,24 +88,20 @@ def find(folder: ReplicaFolder) -> Found:
     configuration = folder.configuration
     frame_bytes_max_of(configuration)  # settings that cannot run are never recorded, as some could not be taken back
     was_started = has_started(folder.path, configuration.incarnation)
-    load = resume_service if was_started or configuration.restored else load_service
+    is_founder = folder.is_member and not configuration.chain
+    was_there = was_started or (folder.is_member and (configuration.restored or not is_founder))
+    load = resume_service if was_there else load_service
     service = load(configuration.service, configuration.settings)
     if configuration.settings.durability == "memory":
-        check_settings(folder)
-        keep_classes(service)
-        _put_aside(storage_of(folder))
-        lost = "it was started before in this incarnation and its votes were in memory" if was_started else None
-        lost = NOT_RESTORED if configuration.restored else lost
-        handed = take_over(service)
-        return Found(service, handed or [], lost if handed is None else None, None, None)
+        return _in_memory(folder, service, was_there)
     place = storage_of(folder)
     owner = owner_of(folder)
     is_synced = configuration.settings.durability == "sync"
     journal = FileJournal(place, owner, is_synced)
-    lost = _load(journal, was_started or configuration.restored)
+    lost = _load(journal, was_there) or _why_not_this_newcomer(folder, journal.records())
     if lost is None:
         _check_settings(folder, journal.records())
-    elif quorums_of(configuration.replica_count).faults == 0:
+    elif quorums_of(configuration.replica_count).faults == 0 and folder.is_member:
         return Found(service, [], lost, None, None)
     else:
         journal = FileJournal(place, owner, is_synced)
@@ -113,6 +110,31 @@ def find(folder: ReplicaFolder) -> Found:
     if lost is None and RecoveryRecord(False) in journal.records():
         lost = "a recovery that was asked for, or begun before, has not ended"
     return _with_state(Found(service, journal.records(), lost, None, None, conditions), folder, journal)
+
+
+def _in_memory(folder: ReplicaFolder, service: Service, was_there: bool) -> Found:
+    check_settings(folder)
+    keep_classes(service)
+    _put_aside(storage_of(folder))
+    lost = "it was started before in this incarnation and its votes were in memory" if was_there else None
+    lost = NOT_RESTORED if folder.configuration.restored else lost
+    handed = take_over(service)
+    return Found(service, handed or [], lost if handed is None else None, None, None)
+
+
+def _why_not_this_newcomer(folder: ReplicaFolder, records: Sequence[Record]) -> str | None:
+    """MEMBER-11 at a start, for a newcomer that had written down its configuration and nothing else."""
+    was_newcomer = folder.settings.replica_id is None and folder.is_member and folder.configuration.chain
+    has_records = any(not isinstance(record, KeyRecord) for record in records)
+    return _NOT_THIS_NEWCOMER if was_newcomer and not has_records else None
+
+
+def go_on_with(found: Found, folder: ReplicaFolder, has_lost_votes: bool) -> Found:
+    """What the replica of an ended configuration leaves to that of the next one in the same process. The storage stays
+    open, so a change does not take longer for a large state."""
+    lost = (found.votes_lost or _NOT_THIS_NEWCOMER) if has_lost_votes else None
+    conditions = None if found.keeper is None else record_configuration(folder, storage_of(folder), owner_of(folder))
+    return Found(found.service, [], lost, None, found.keeper, conditions)
 
 
 def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Found:

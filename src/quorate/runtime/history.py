@@ -65,6 +65,18 @@ def record_conditions(
     """Record what the storage in *place* is written under from now on. Raises ConfigurationError."""
     recorded, name = read_conditions(place, owner), folder.configuration.service
     first_version = _use_first_version(service, name, first_version_of(name, place, owner, records))
+    return _record(folder, place, owner, recorded, first_version)
+
+
+def record_configuration(folder: ReplicaFolder, place: Path, owner: Owner) -> Conditions:
+    """The same for a running replica whose configuration has changed."""
+    recorded = read_conditions(place, owner)
+    return _record(folder, place, owner, recorded, None if recorded is None else recorded.first_version)
+
+
+def _record(
+    folder: ReplicaFolder, place: Path, owner: Owner, recorded: Conditions | None, first_version: str | None
+) -> Conditions:
     present = Period(highest_noted(place) + 1, environment_of(folder))
     periods = with_period(() if recorded is None else recorded.periods, present)
     conditions = Conditions(values_of(folder), first_version, periods)

@@ -43,7 +43,7 @@ STRANGERS: Final = "strangers"
 """Who opened a connection without proving an identity."""
 _REPORT_US: Final = 10_000
 """A report is made at most this often, however often somebody asks."""
-_HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal)
+_HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal if refusal is not Refusal.MOVED)
 
 
 class Parts(NamedTuple):
@@ -99,7 +99,7 @@ class Inspector:
         """How this replica is, as a JSON object."""
         folder, replica, _, roster, refusals, driver, clock, found, lookout = self._parts
         own = folder.replica_id
-        member = folder.configuration.replicas[own]
+        member = folder.member
         others = [other for other in range(folder.configuration.replica_count) if other != own]
         told = replica.report()
         wall, (turns, native_turns) = clock.wall(), driver.turn_counts or (None, None)
@@ -107,6 +107,8 @@ class Inspector:
             **msgspec.structs.asdict(told),
             "checkpoints": {str(number): digest for number, digest in told.checkpoints.get(own, {}).items()},
             "incidents": {**told.incidents, **driver.damages},
+            "change": msgspec.to_builtins(told.change),
+            "replica_count": folder.configuration.replica_count,
             "pid": os.getpid(),
             "address": f"{member.host}:{member.port}",
             "uptime_seconds": (clock.now() - self._started) / 1_000_000,

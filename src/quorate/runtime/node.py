@@ -96,6 +96,7 @@ class Node:
         """Calls the next turn; None: the node is not running."""
         self._is_turn_due = False
         self._has_to_step_down = False
+        self._next_turn: Callable[[], None] | None = None
         self._began: int | None = None
         """When the next turn has begun already."""
         self.disk_hangs: Callable[[], bool] = lambda: False
@@ -115,6 +116,11 @@ class Node:
     def step_down(self) -> None:
         """In the next turn, tell the replica that it is about to stop."""
         self._has_to_step_down = True
+        self._schedule()
+
+    def in_next_turn(self, action: Callable[[], None]) -> None:
+        """Tell the replica something from outside, just before it draws its conclusions. It replaces what waits."""
+        self._next_turn = action
         self._schedule()
 
     def stop(self) -> None:
@@ -231,9 +237,7 @@ class Node:
                 self._hearing.hear(opened.message, now)
             self._core.receive(opened, now, wall)
         self._tell_of_links(now)
-        if self._has_to_step_down:
-            self._has_to_step_down = False
-            self._core.step_down(now, wall)
+        self._tell_of_outside(now, wall)
         effects = self._core.settle(now, wall)
         raise_if_failed()
         self._driver.perform(effects)
@@ -246,6 +250,14 @@ class Node:
             self._schedule()
         elif isinstance(self._driver, CompiledDriver) and not self._is_turn_due and self._deadline is not None:
             self._driver.begin_quick_turns(self._clock, self._deadline, self._alarm.deadline)
+
+    def _tell_of_outside(self, now: int, wall: int) -> None:
+        if self._has_to_step_down:
+            self._has_to_step_down = False
+            self._core.step_down(now, wall)
+        action, self._next_turn = self._next_turn, None
+        if action is not None:
+            action()
 
     def _tell_of_links(self, now: int) -> None:
         """The rules see only whole frames. Without the counts they could not tell a long answer from silence."""

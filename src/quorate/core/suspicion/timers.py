@@ -251,13 +251,16 @@ def awaits_quorum(core: Core) -> bool:
 
 def what_waits(core: Core) -> object:
     """What the timer runs for: the client whose turn it is; or the next number, if that or a later one is proposed, or
-    if a replica's recovery point lies above it (REC-4, P19), or if a tick is overdue; or None."""
+    if a replica's recovery point lies above it (REC-4, P19), or if a tick is overdue; or None. No primary can order
+    anything beyond the border."""
+    if core.is_at_border:
+        return None
     turn = core.waiting.turn()
     if turn is not None:
         return turn
     if max(core.parked, default=0) > core.last_executed or core.log.highest_proposed > core.last_executed:
         return core.last_executed + 1
-    if core.tables.recoveries.awaited(core.settings) > core.last_executed:
+    if core.awaited > core.last_executed:
         return core.last_executed + 1
     return core.last_executed + 1 if is_tick_overdue(core) else None
 
@@ -295,8 +298,7 @@ def deadlines(core: Core) -> list[int]:
     """All moments at which something has to be done, in microseconds of the monotonic clock."""
     timers = core.timers
     due = [timers.status_due]
-    if core.keys.due is not None:
-        due.append(core.keys.due)
+    due += [moment for moment in (core.keys.due, core.succession.due) if moment is not None]
     if core.checkpoints.hashing is not None and not guard.checkpoint_has_to_rest(core):
         due.append(core.now)
     if core.commits_due is not None:

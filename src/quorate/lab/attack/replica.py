@@ -16,7 +16,7 @@ import uvloop
 from quorate.core.replica import Replica
 from quorate.core.state import Mode
 from quorate.errors import ConfigurationError
-from quorate.folder import ReplicaFolder, load_replica
+from quorate.folder import LEFT, HasLeft, ReplicaFolder, load_replica
 from quorate.lab.adversary.traitor import Conspiracy, Process, Tools
 from quorate.lab.attack.control import Behave, Command, Cut, Jump, Lie, Tell, Told, Watch, obeying
 from quorate.lab.attack.lossy_links import Wire
@@ -63,7 +63,7 @@ class LabFittings(Fittings):
 
     def core_of(self, assembly: Assembly) -> Turncoat:
         """The rules, inside an object that can turn them into a traitor."""
-        folder = self._folder
+        folder = self._folder = assembly.folder
         configuration = folder.configuration
 
         def fresh() -> Process:
@@ -73,7 +73,12 @@ class LabFittings(Fittings):
         def tools(random: Random) -> Tools:
             return Tools(folder.replica_id, assembly.authenticator, configuration, random, Conspiracy())
 
+        before: Turncoat | None = getattr(self, "turncoat", None)
         self.turncoat = Turncoat(assembly.replica, fresh, tools)
+        if before is not None:  # a traitor stays one in the next configuration
+            self.turncoat.has_lied = before.has_lied
+            if before.lies:
+                self.turncoat.lie(before.lies, configuration.number)
         self.turncoat.is_watched = is_watching()
         return self.turncoat
 
@@ -153,7 +158,7 @@ def lab_replica(folder: Path, log_level: str) -> None:
     Example:  quorate lab-replica quorate-lab/replica-0
 
     Exit codes: 0 stopped by a signal; 2 the folder is wrong or of no laboratory, its replica runs already, or its
-    port is taken; 3 stopped because of a defect.
+    port is taken; 3 stopped because of a defect; 4 it was removed or replaced.
     """
     configure_logging("text", log_level)
     loaded = load_replica(folder)
@@ -163,6 +168,8 @@ def lab_replica(folder: Path, log_level: str) -> None:
     try:
         if uvloop.run(run_replica(loaded, LabFittings(loaded))):
             begin_anew()
+    except HasLeft:
+        sys.exit(LEFT)
     except ConfigurationError:
         raise
     except Exception as error:  # a defect of any part ends here, and the process with it

@@ -16,9 +16,9 @@ from typing import Any, Final, NamedTuple
 
 from quorate.lab.campaign.sources import ROOT
 from quorate.lab.campaign.summary import Arcs, Counts
+from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.checkers import Judge
 from quorate.lab.sim.explore import Campaign, SeedReport
-from quorate.lab.sim.world import World
 
 CORE: Final = (ROOT / "core").resolve()
 
@@ -64,7 +64,7 @@ def _name(file: Path) -> str:
 def run_observed(seed: int, campaign: Campaign, checks: Counts) -> SeedReport:
     """Run a seed, and add to *checks* how often the judge was shown what."""
     plan = campaign.plan(seed)
-    world = World(plan)
+    world = world_of(plan)
     count_looks(world.judge, checks)
     started = time.perf_counter()
     outcome = world.run()

@@ -128,6 +128,10 @@ class Judge:
         if hearer is not None and not is_excused:
             hearer(replica, details)
 
+    def trust(self, replica: int) -> None:
+        """A correct replica has joined."""
+        self._replicas.add(replica)
+
     def distrust(self, replica: int) -> None:
         """A replica is broken into. From now on its messages may be refused, also late ones, and that is no false
         accusation."""

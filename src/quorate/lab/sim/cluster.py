@@ -35,7 +35,9 @@ def cluster_of(plan: Plan) -> Cluster:
         service="register",
         replicas=tuple(Member(f"replica-{at}", 1 + at, pair.public_key.hex()) for at, pair in enumerate(replica_keys)),
         clients=tuple(
-            ClientEntry(f"client-{at}", pair.public_key.hex(), administrator=bool(plan.access) and at == 0)
+            ClientEntry(
+                f"client-{at}", pair.public_key.hex(), administrator=bool(plan.access or plan.changes) and at == 0
+            )
             for at, pair in enumerate(client_keys)
             if at not in strangers
         ),

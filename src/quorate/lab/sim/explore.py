@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from quorate.errors import ConfigurationError
 from quorate.lab.adversary.registry import REPLICA_STRATEGIES
+from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.checkers import Verdict
 from quorate.lab.sim.cores import spread
 from quorate.lab.sim.plan import Plan, liars_of, troubles_of
@@ -20,7 +21,7 @@ from quorate.lab.sim.rules import RulesName, check_rules
 from quorate.lab.sim.sample_operations import sampler_of
 from quorate.lab.sim.sums import Sums
 from quorate.lab.sim.switches import check_switches, without
-from quorate.lab.sim.world import Outcome, World
+from quorate.lab.sim.world import Outcome
 
 
 class Campaign(NamedTuple):
@@ -136,7 +137,7 @@ def run_seed(seed: int, campaign: Campaign) -> SeedReport:
     """Draw the plan of a seed and run it."""
     plan = campaign.plan(seed)
     started = time.perf_counter()
-    outcome = World(plan).run()
+    outcome = world_of(plan).run()
     return SeedReport(campaign, plan, outcome, time.perf_counter() - started)
 
 

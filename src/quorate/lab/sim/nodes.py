@@ -7,7 +7,7 @@ from random import Random
 from typing import Any, Final, NamedTuple, Protocol
 
 from quorate.compiled_replica import CompiledReplica
-from quorate.core.effects import Broadcast, CloseLinks, Effect, Persist, Send, SendReply, Trace
+from quorate.core.effects import Broadcast, CloseLinks, Effect, Move, Persist, Send, SendReply, Trace
 from quorate.core.ports import Opened, Service
 from quorate.core.replay import Replay, ring_bytes
 from quorate.core.replica import Replica
@@ -127,6 +127,7 @@ class ReplicaNode:
         self.behaviour: Behaviour | None = None
         self.incarnation = 0
         self.unauthentic = 0
+        self.when_moved: Callable[[ReplicaNode, Move], None] = lambda node, effect: None
         self._world = world
         self._judge = judge
         self._make = make
@@ -145,6 +146,7 @@ class ReplicaNode:
             SendReply: self._send_reply,
             Persist: self._persist,
             CloseLinks: lambda effect: None,  # nobody has links here: what a revoked client sends still arrives
+            Move: lambda effect: self.when_moved(self, effect),
             Trace: self._trace,
         }
 
@@ -244,6 +246,16 @@ class ReplicaNode:
         """From now on this traitor runs here."""
         self.is_correct = False
         self.behaviour = traitor
+        self.wake()
+
+    def succeed(self, behaviour: Behaviour) -> None:
+        """The process goes on with the rules of the next configuration. Its links are new, so what waited is gone."""
+        self.behaviour = behaviour
+        self._inbox.clear()
+        self.wake()
+
+    def wake(self) -> None:
+        """Take a turn, though nothing may have come."""
         if self._turn_at is None and self._held is None:
             self._plan_turn()
 

@@ -281,6 +281,16 @@ class AccessChange(Struct, frozen=True):
     is_revoked: bool
 
 
+class MemberChange(Struct, frozen=True):
+    """Replicas join and leave, and settings change. There are never fewer replicas than at first."""
+
+    at: int
+    joining: int = 0
+    leaving: tuple[int, ...] = ()
+    """Their ids at that moment, modulo n."""
+    settings: dict[str, bool | int | str] = {}
+
+
 class Plan(Struct, frozen=True):
     """A world before it runs. Equal plans run equally in every process."""
 
@@ -310,6 +320,8 @@ class Plan(Struct, frozen=True):
     """The replicated service, as `quorate up --service` takes it. Empty: registers."""
     rules: RulesName = "python"
     """Whether correct replicas run the rules in Python or the compiled ones. The world runs the same either way."""
+    changes: tuple[MemberChange, ...] = ()
+    """What the first client, who is an administrator then, changes of the members, one change after the other."""
 
 
 def time_to_heal(settings: Settings, replicas: int) -> int:

@@ -21,6 +21,7 @@ from quorate.lab.adversary.registry import (
     RECOVERY_STRATEGIES,
 )
 from quorate.lab.sim import default_settings
+from quorate.lab.sim.changes import with_changes
 from quorate.lab.sim.large_values import enlarged
 from quorate.lab.sim.network import one_way_cut, star_cut, two_way_cut
 from quorate.lab.sim.networks import draw_network
@@ -76,6 +77,8 @@ class Profile(NamedTuple):
     """Whether a client is admitted that asks already, and those that lie are revoked."""
     takeovers: bool = False
     """Whether an attacker moves from replica to replica. Session keys are refreshed then."""
+    changes: bool = False
+    """Whether members and settings change."""
     rot: bool = False
     """Whether the memory of running replicas rots."""
     service: str = ""
@@ -142,6 +145,15 @@ PROFILES: Final[dict[str, Profile]] = {
         takeovers=True,
         needs_own_settings=True,
     ),
+    "members": Profile(
+        "replicas are replaced, added and removed, and settings change; f lie or lose their disks, and others crash",
+        ("room", "room", "rough"),
+        ("crash", "pause", "cut", "slow disk", "bit rot"),
+        traitors=True,
+        odd_disks=True,
+        changes=True,
+        needs_own_settings=True,
+    ),
     "rot": Profile(
         "the memory of replicas rots while they run; others lie when f is more than one",
         ("room", "rough", "country"),
@@ -196,15 +208,16 @@ PROFILES: Final[dict[str, Profile]] = {
 TIMEOUTS: Final = {"country": 400, "globe": 2000, "busy": 1000, "satellite": 2000} | dict.fromkeys(SHAPES, 1000)
 """How many milliseconds replicas wait before a view change, where messages take long."""
 MIXED: Final = "mixed"
-"""Each seed draws one of the profiles above, but not `access`, `takeovers`, `rot`, those with a service or with sites,
-and the plots of known attacks. Whether it is one in which traitors improvise is drawn separately, so that most older
-seeds still give the same worlds."""
+"""Each seed draws one of the profiles above, but not `access`, `takeovers`, `members`, `rot`, those with a service or
+with sites, and the plots of known attacks. Whether it is one in which traitors improvise is drawn separately, so that
+most older seeds still give the same worlds."""
 IMPROVISED_SHARE: Final = 0.3
 
 _MIXED: Final = sorted(
     name
     for name, known in PROFILES.items()
     if not (known.access or known.takeovers or known.rot or known.service or known.plot or known.strategies)
+    and not known.changes
     and known.networks != tuple(SHAPES)
 )
 _IMPROVISED: Final = sorted(name for name, known in PROFILES.items() if known.strategies == IMPROVISED)
@@ -235,6 +248,8 @@ def draw_plan(
     else:
         plan = _Draw(random, known, replicas, strategies).plan(seed, chosen)
         plan = enlarged(plan, service or known.service, Random(f"{world} large"))
+        if known.changes:
+            plan = with_changes(plan, Random(f"{world} changes"))
     if defaults is None:
         defaults = apart.random() < default_settings.SHARE and not known.needs_own_settings and reads is not False
     if defaults:
@@ -265,7 +280,8 @@ class _Draw:
         self.may_fail -= bool(takeovers)
         rotting = random.randint(1, self.may_fail) if self.profile.rot else 0
         self.may_fail -= rotting
-        traitors = self._traitors() if self.profile.traitors and self.may_fail else ()
+        has_traitors = self.profile.traitors and not (self.profile.changes and random.random() < 0.3)  # but lost disks
+        traitors = self._traitors() if has_traitors and self.may_fail else ()
         self.may_fail -= len(traitors)
         takeovers = tuple(one for one in takeovers if one.replica not in {traitor.replica for traitor in traitors})
         turned = {traitor.replica for traitor in traitors}

@@ -50,12 +50,13 @@ class Rules:
         records: Iterable[Record] = (),
         lost_votes: bool = False,
         entropy: Entropy | None = None,
+        predecessor: Replica | None = None,
     ) -> Replica:
         """A new process of the replica whose keys the *authenticator* has."""
         life = (authenticator.replica_id, configuration, service, authenticator, records, lost_votes)
         if self._is_compiled(authenticator.replica_id) and can_be_compiled(configuration):
-            return CompiledReplica(*life, entropy=entropy, keyring=authenticator.inner)
-        return Replica(*life, entropy=entropy)
+            return CompiledReplica(*life, entropy=entropy, predecessor=predecessor, keyring=authenticator.inner)
+        return Replica(*life, entropy=entropy, predecessor=predecessor)
 
     def see_turn(self, replica: Replica, effects: Sequence[Effect]) -> None:
         """A replica has finished a turn with these effects."""

@@ -7,8 +7,8 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
+from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.plan import ClientPlan, NetworkPlan, Plan, TraitorPlan
-from quorate.lab.sim.world import World
 
 Part = TypeVar("Part")
 
@@ -34,7 +34,7 @@ def shrink(plan: Plan, rule: str, runs: int = RUNS_MAX) -> Plan:
 
 def breaks(plan: Plan, rule: str) -> bool:
     """Whether a run of the plan breaks that rule."""
-    return any(verdict.rule == rule for verdict in World(plan).run().verdicts)
+    return any(verdict.rule == rule for verdict in world_of(plan).run().verdicts)
 
 
 def smaller_plans(plan: Plan) -> Iterator[Plan]:

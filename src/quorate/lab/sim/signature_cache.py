@@ -19,6 +19,7 @@ class Remembering:
 
     def __init__(self, inner: ReplicaAuthenticator, known: dict[bytes, Opened]) -> None:
         self.replica_id: Final = inner.replica_id
+        self.public_key: Final = inner.public_key
         self.inner = inner
         self._known = known
 

@@ -173,6 +173,16 @@ class ClientNode:
             self._judge.see_lost(self.attempt)
         self.is_correct, self._liar, self._operations = False, liar, operations
 
+    def follow(self, configuration: ClusterConfiguration) -> None:
+        """Go on in a later configuration."""
+        self._configuration = configuration
+        self.authenticator.follow(configuration)
+        if self._session is not None:
+            self._session.follow(configuration, self._world.now)
+        if self._reads is not None:
+            self._reads.follow(configuration)
+        self._settle()
+
     def stop(self) -> None:
         """Make no more requests. A liar also gives up its present one: perhaps its own lies keep it from ever being
         answered, and replicas that are behind would stay behind as long as it goes on."""

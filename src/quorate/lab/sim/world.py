@@ -125,7 +125,7 @@ class World:
         self, plan: Plan, recorder: Recorder | None = None, events_max: int = EVENTS_MAX, rules: Rules | None = None
     ) -> None:
         self.plan = plan
-        self.rules = rules or rules_named(plan.rules, plan.seed, lambda other: World(plan, rules=other).run())
+        self.rules = rules or rules_named(plan.rules, plan.seed, lambda other: self._with_rules(other).run())
         self._events_max = events_max
         self.now = 0
         self.messages = 0
@@ -156,6 +156,9 @@ class World:
         self._adversary = MovingAdversary(self, plan.takeovers, self.replicas, self.judge, self._conspiracy)
         self._links = [Link(at) for at in range(plan.replicas)] + [Link(None, node.public_key) for node in self.clients]
         self._addresses = {client.public_key: client.address for client in self.clients}
+
+    def _with_rules(self, rules: Rules) -> World:
+        return (type(self) if self.plan.changes else World)(self.plan, rules=rules)
 
     # What nodes see of it
 
@@ -261,6 +264,16 @@ class World:
                 judge.accuse("quiet", f"more than {events_max} events: something goes round and round")
         self.now = self.now if until is None else until
 
+    def note_delivery(self, sender: int, receiver: int, frame: bytes) -> None:
+        """What `advance` does for a frame, for worlds that deliver them in their own way."""
+        self.messages += 1
+        self._fingerprint.update(b"%d %d %d %b" % (self.now, sender, receiver, frame))
+        if self.recorder is not None:
+            self.recorder.deliver(self.now, sender, receiver, frame)
+
+    def _what_is_missing(self) -> Pending | None:
+        return look_for_end(self.replicas, self.clients, self.judge)
+
     def _is_over(self) -> bool:
         """Whether the run ends now, since a rule was broken."""
         return True
@@ -283,7 +296,7 @@ class World:
 
     def _check(self) -> None:
         """Has everything come to an end? If not, and the plan's time is over, that is a verdict."""
-        self._end = look_for_end(self.replicas, self.clients, self.judge)
+        self._end = self._what_is_missing()
         is_hidden = any(map(is_rot_hidden, self.replicas))
         if not is_hidden and all(client.is_done for client in self.clients if client.is_correct):
             for client in self.clients:

@@ -38,6 +38,7 @@ class SymbolicAuthenticator:
 
     def __init__(self, owner: int | bytes) -> None:
         self._owner = owner
+        self.public_key = b""
 
     def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
         """The frame of an own message. Raises AuthenticationFailed for a message of another sender."""

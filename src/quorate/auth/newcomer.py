@@ -1,0 +1,58 @@
+"""The authenticator of a newcomer (MEMBER-2).
+
+A newcomer fetches the state by the rules of any replica, but it has no id, and only a client's links. So its FETCH
+travels as FETCH-BACKUP, and the answer comes as BACKUP-PIECES.
+"""
+
+from __future__ import annotations
+
+from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
+from quorate.auth.keys import KeyPair
+from quorate.config import ClusterConfiguration
+from quorate.core.ports import Opened
+from quorate.messages.codec import decode, decode_envelope
+from quorate.messages.protocol import (
+    BACKUP_PATHS_MAX,
+    BackupAnswer,
+    BackupPieces,
+    FetchBackup,
+    FetchState,
+    Message,
+    StatePieces,
+)
+
+
+class NewcomerAuthenticator(ReplicaAuthenticator):
+    """Satisfies `core.ports.Authenticator`."""
+
+    def __init__(self, key_pair: KeyPair, configuration: ClusterConfiguration) -> None:
+        super().__init__(configuration.replica_count, key_pair, configuration)
+        self._as_client = ClientAuthenticator(key_pair, configuration)
+
+    def seal(self, message: Message, attachments: tuple[bytes, ...] = (), receiver: int | None = None) -> bytes:
+        """Nodes that have no room in the question are asked for again, as are all that an answer lacks."""
+        if not isinstance(message, FetchState) or receiver is None:
+            return super().seal(message, attachments, receiver)
+        question = FetchBackup(self.public_key, 0, message.sequence_number, message.paths[:BACKUP_PATHS_MAX])
+        return self._as_client.seal_question(question, receiver)
+
+    def open(self, frame: bytes, digest: bytes = b"") -> Opened:
+        """The MAC of an answer is not checked: signatures and digests prove all that is in it."""
+        envelope = decode_envelope(frame)
+        message = decode(envelope.payload)
+        if not isinstance(message, BackupPieces):
+            return super().open(frame, digest)
+        if message.answer != BackupAnswer.GIVEN:  # its sender lags, and does not know this newcomer yet
+            return Opened(StatePieces(0, (), message.replica), envelope, frame)
+        return Opened(StatePieces(message.sequence_number, message.paths, message.replica), envelope, frame)
+
+    def learn(self, replica: int, half: bytes) -> None:
+        """It shares no session keys with replicas."""
+
+
+def authenticator_of(key_pair: KeyPair, configuration: ClusterConfiguration) -> ReplicaAuthenticator:
+    """The authenticator of a replica, whether it is a member or a newcomer."""
+    replica_id = configuration.id_of(key_pair.public_key)
+    if replica_id == configuration.replica_count:
+        return NewcomerAuthenticator(key_pair, configuration)
+    return ReplicaAuthenticator(replica_id, key_pair, configuration)

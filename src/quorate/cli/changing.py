@@ -1,0 +1,313 @@
+"""Carries out a change of members or settings, for `quorate member` and `quorate settings`.
+
+The wish is kept in the client's folder until it is fulfilled. So the same command goes on after an interruption, even
+if the ids that it names are other replicas' by then.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final, NamedTuple, TypeVar, cast
+
+import click
+import msgspec
+
+from quorate.auth.files import replace_file
+from quorate.cli.init import describe_group
+from quorate.cli.monitors import load_requester
+from quorate.cli.output import own_name, print_json, printable, say
+from quorate.client.aio import AsyncClient, connect
+from quorate.client.changes import Wish, all_steps, named_replicas, next_step
+from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
+from quorate.errors import MalformedMessage, PermissionDenied, RequestFailed, RequestTimeout
+from quorate.folder import client_folder_of
+from quorate.messages.members import Membership, decode_members
+from quorate.monitor.health import NORMAL, Answer, NoAnswer, assess, may_vote
+from quorate.monitor.survey import ask_all
+from quorate.net.handshake import Hello, Identity
+from quorate.net.probe import probe
+from quorate.net.tls import credentials_of
+
+WISH_FILE: Final = "change.json"
+LOOK_SECONDS: Final = 0.2
+REPEAT_SECONDS: Final = 5.0
+"""So often a line of progress is repeated."""
+GLANCE_SECONDS: Final = 1.0
+"""The time for an answer while a change is watched. A dead replica must not slow that down."""
+_Answer = TypeVar("_Answer")
+
+
+class Options(NamedTuple):
+    """What all these commands take."""
+
+    directory: Path
+    timeout: float
+    wait: float
+    is_confirmed: bool
+    as_json: bool
+
+
+class UnderWay(NamedTuple):
+    """A change that f + 1 replicas have accepted."""
+
+    since: int
+    membership: Membership
+    unready: list[str]
+    border: int
+
+
+class Standing:
+    """How the cluster is, by the answers of its replicas."""
+
+    def __init__(self, configuration: ClusterConfiguration, answers: list[Answer | NoAnswer]) -> None:
+        self.configuration: Final = configuration
+        self.report: Final[dict[str, Any]] = assess(configuration, answers)
+        self.answers: Final = answers
+        self._answers = [answer for answer in answers if not isinstance(answer, NoAnswer)]
+
+    @property
+    def working(self) -> list[str]:
+        """The keys of the replicas that vote, the primary first."""
+        rows = filter(may_vote, self.report["replicas"])
+        primary = (self.report["view"] or 0) % self.report["n"]
+        ids = sorted((row["id"] for row in rows), key=lambda replica_id: (replica_id - primary) % self.report["n"])
+        return [self.configuration.replicas[replica_id].public_key for replica_id in ids]
+
+    @property
+    def settings(self) -> Settings:
+        """For each setting the value of most replicas. This client's own counts unless f + 1 agree: one may lie."""
+        values = msgspec.structs.asdict(self.configuration.settings)
+        for name, own in values.items():
+            told = (cast(Mapping[str, Any], answer.get("settings") or {}).get(name, own) for answer in self._answers)
+            [(value, count)] = Counter(told).most_common(1) or [(own, 0)]
+            values[name] = value if count > self.report["f"] else own
+        return msgspec.convert(values, Settings)
+
+    @property
+    def change(self) -> UnderWay | None:
+        """The change that is under way."""
+        told = [cast(dict[str, Any], answer["change"]) for answer in self._answers if answer.get("change")]
+        for one in told:
+            alike = [
+                other for other in told if (other["since"], other["membership"]) == (one["since"], one["membership"])
+            ]
+            with suppress(ValueError, MalformedMessage):
+                if len(alike) > self.report["f"]:
+                    membership = decode_members(bytes.fromhex(one["membership"]), Membership)
+                    return UnderWay(one["since"], membership, one["unready"], one["border"])
+        return None
+
+    def has_given_up(self, since: int) -> bool:
+        """Whether f + 1 replicas are past the acceptance of a change, and have it no more."""
+        past = [answer for answer in self._answers if cast(int, answer.get("last_executed") or 0) >= since]
+        return sum(not answer.get("change") for answer in past) > int(self.report["f"])
+
+
+async def standing_of(client: AsyncClient, timeout: float) -> Standing:
+    """Ask all replicas."""
+    answers = await ask_all(client, timeout)
+    return Standing(client.configuration, answers)
+
+
+async def in_time(asked: Awaitable[_Answer], timeout: float) -> _Answer:
+    """The answer of the cluster, or RequestTimeout."""
+    try:
+        async with asyncio.timeout(timeout):
+            return await asked
+    except TimeoutError:
+        raise RequestTimeout(
+            f"no answer that enough replicas vouch for came within {timeout:g} seconds; the same command again goes on"
+        ) from None
+
+
+class _Kept(msgspec.Struct):
+    command: list[str]
+    wish: Wish
+
+
+class Change:
+    """One command. *command* are the words that say what it wishes."""
+
+    def __init__(self, options: Options, command: list[str]) -> None:
+        self._options = options
+        self._command = command
+        self._key_pair, _ = load_requester(options.directory)
+        self._folder = client_folder_of(options.directory)
+        self._said = ("", 0.0)
+        self._until = time.monotonic() + options.wait
+        self.starts_newcomers = False
+        """Whether the newcomers are started once their change is accepted. Otherwise they have to run before."""
+        self.when_left: Callable[[Member], None] = lambda member: None
+
+    def run(self, make_wish: Callable[[Standing], Wish]) -> None:
+        """Fulfil the wish that was kept for this command, or else a new one."""
+        configuration = asyncio.run(self._run(make_wish))
+        self._forget()
+        if self._options.as_json:
+            replicas = [{"id": at, **msgspec.to_builtins(one)} for at, one in enumerate(named_replicas(configuration))]
+            print_json({"configuration": configuration.number, "replicas": replicas})
+        else:
+            say(f"done: configuration {configuration.number} has {describe_group(configuration.replica_count)}")
+
+    async def _run(self, make_wish: Callable[[Standing], Wish]) -> ClusterConfiguration:
+        async with connect(self._options.directory) as client:
+            standing = await standing_of(client, self._patience)
+            _refuse_old_format(standing)
+            wish = self._kept() or make_wish(standing)
+            self._keep(wish)
+            leaving = [one for one in named_replicas(standing.configuration) if one.public_key in wish.leaving]
+            await self._announce(standing, wish)
+            while (step := self._next_step(standing, wish)) is not None:
+                await self._take(client, step, standing.change)
+                standing = await self._until_all_vote(
+                    client, [*standing.working, *(one.public_key for one in wish.joining)]
+                )
+            for member in leaving:  # one that lagged, and that nobody connects to, would never hear of it
+                await self._greet(client.configuration, member)
+                self.when_left(member)
+            return client.configuration
+
+    @property
+    def _patience(self) -> float:
+        return min(self._options.timeout, 2 * GLANCE_SECONDS)
+
+    def _next_step(self, standing: Standing, wish: Wish) -> Membership | None:
+        """The change that is under way is taken if it is the same, whichever primary it names."""
+        step = next_step(standing.configuration, standing.settings, wish, standing.working)
+        if step is None or (change := standing.change) is None:
+            return step
+        if (change.membership.replicas, change.membership.settings) != (step.replicas, step.settings):
+            raise RequestFailed(
+                f"another change is under way: `{own_name()} member list` shows it, `member cancel` gives it up"
+            )
+        return change.membership
+
+    async def _announce(self, standing: Standing, wish: Wish) -> None:
+        """Check all steps and all newcomers, say what comes of it, and ask."""
+        configuration = standing.configuration
+        steps = all_steps(configuration, standing.settings, wish, standing.working)
+        if not steps:
+            return
+        for member in () if self.starts_newcomers else wish.joining:
+            hello = None if member in configuration.replicas else await self._greet(configuration, member)
+            if member not in configuration.replicas and (hello is None or hello.public_key.hex() != member.public_key):
+                raise RequestFailed(
+                    f"nothing was changed: {member.name} does not answer at {member.host}:{member.port}. Start it "
+                    "there with `quorate replica FOLDER`; it waits until it is let in"
+                )
+        for line in describe(configuration, standing.settings, steps[-1]):
+            self._tell(line)
+        in_steps = f", in {len(steps)} steps" if len(steps) > 1 else ""
+        self._tell(f"afterwards{in_steps}: {describe_group(len(steps[-1].replicas))}")
+        is_asked = sys.stdin.isatty() and not self._options.is_confirmed and standing.change is None
+        if is_asked and not click.confirm("Go on?", err=True):
+            self._forget()
+            raise click.Abort
+
+    async def _greet(self, configuration: ClusterConfiguration, member: Member) -> Hello | None:
+        credentials = credentials_of(self._folder, self._key_pair, configuration)
+        return await probe(Identity(self._key_pair, configuration), member.host, member.port, credentials)
+
+    async def _take(self, client: AsyncClient, step: Membership, under_way: UnderWay | None) -> None:
+        """Submit one step, and wait until the client is in its configuration."""
+        try:
+            asked = client.access.change_members(step)
+            since = await in_time(asked, self._options.timeout)
+        except PermissionDenied:
+            if client.configuration.membership == step:  # the answer was lost at the border
+                return
+            raise
+        if under_way is None:
+            self._tell(f"configuration {step.number} is accepted at sequence number {since:,}")
+        while client.configuration.number < step.number:
+            standing = await standing_of(client, GLANCE_SECONDS)
+            if standing.configuration.number < step.number and standing.has_given_up(since):
+                self._forget()
+                raise RequestFailed("the change was cancelled")
+            await self._wait(_progress(standing.change))
+        if client.configuration.membership not in (step, None) and client.configuration.number == step.number:
+            raise RequestFailed("the change was cancelled, and another one was made")
+
+    async def _until_all_vote(self, client: AsyncClient, expected: list[str]) -> Standing:
+        """Wait for the newcomers, and for those that worked before. One of the latter may be faulty, or on the way to
+        another machine, so they get only the time of an answer."""
+        patience = time.monotonic() + self._options.timeout
+        while True:
+            standing = await standing_of(client, GLANCE_SECONDS)
+            rows = zip(named_replicas(standing.configuration), standing.report["replicas"], strict=True)
+            late = {
+                one.name: row["status"] for one, row in rows if one.public_key in expected and row["status"] != NORMAL
+            }
+            is_over = time.monotonic() >= patience and standing.report["faults_left"] >= 0
+            if not late or (is_over and "joining" not in late.values()):
+                for name, status in late.items():
+                    self._tell(f"{name} is {status}: `{own_name()} status` says more")
+                return standing
+            await self._wait(f"configuration {standing.configuration.number} has begun; waiting for {', '.join(late)}")
+
+    async def _wait(self, progress: str | None) -> None:
+        if time.monotonic() >= self._until:
+            raise RequestTimeout(f"{progress or 'the change is under way'}; the same command again goes on waiting")
+        if progress is not None:
+            self._tell(progress)
+        await asyncio.sleep(LOOK_SECONDS)
+
+    def _tell(self, line: str) -> None:
+        if line != self._said[0] or time.monotonic() >= self._said[1] + REPEAT_SECONDS:
+            self._said = (line, time.monotonic())
+            click.echo(printable(line), err=self._options.as_json)
+
+    def _kept(self) -> Wish | None:
+        with suppress(OSError, msgspec.DecodeError):
+            kept = msgspec.json.decode((self._folder / WISH_FILE).read_bytes(), type=_Kept)
+            return kept.wish if kept.command == self._command else None
+        return None
+
+    def _keep(self, wish: Wish) -> None:
+        with suppress(OSError):  # a folder that is read-only can still make the change
+            replace_file(self._folder / WISH_FILE, msgspec.json.encode(_Kept(self._command, wish)).decode(), 0o644)
+
+    def _forget(self) -> None:
+        with suppress(OSError):
+            (self._folder / WISH_FILE).unlink()
+
+
+def _refuse_old_format(standing: Standing) -> None:
+    if (state_format := standing.report["state_format"]) is None:
+        raise RequestFailed(f"nothing was changed: too few replicas answer; `{own_name()} status` says more")
+    if state_format < 3:
+        raise RequestFailed(
+            f"nothing was changed: the state has format {state_format}, and changes need 3. Install this version at "
+            f"all replicas, and run `{own_name()} upgrade`"
+        )
+
+
+def _progress(change: UnderWay | None) -> str | None:
+    if change is None:
+        return None
+    if change.border:
+        return f"the present configuration ends at sequence number {change.border:,}"
+    names = [member.name for member in change.membership.replicas if member.public_key in change.unready]
+    return f"waiting for {', '.join(names) or 'the newcomers'} to catch up"
+
+
+def describe(configuration: ClusterConfiguration, settings: Settings, membership: Membership) -> list[str]:
+    """What a membership changes, a line for each thing."""
+    before = {member.public_key: member for member in named_replicas(configuration)}
+    keys = {member.public_key for member in membership.replicas}
+    lines = [f"{member.name} leaves" for key, member in before.items() if key not in keys]
+    for at, member in enumerate(membership.replicas):
+        where = f"{member.host}:{member.port}"
+        if member.public_key not in before:
+            lines.append(f"{member.name} joins as replica {at}, at {where}, with the key {member.public_key[:16]}…")
+        elif at in membership.moved:
+            lines.append(f"{member.name} moves to {where}")
+    old = msgspec.structs.asdict(settings)
+    changed = (name for name, value in membership.settings.items() if old.get(name) != value and name not in NEVER_LIVE)
+    return lines + [f"{name} becomes {membership.settings[name]} (was {old.get(name)})" for name in changed]

@@ -1,0 +1,303 @@
+"""`quorate member`: change the replicas of a running cluster (docs/operations/members.md)."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Callable
+from functools import partial, wraps
+from pathlib import Path
+from typing import Any, Final
+
+import click
+import msgspec
+
+from quorate.backup.verification import member_folder_of
+from quorate.cli import newcomers
+from quorate.cli.changing import Change, Options, Standing, describe, in_time, standing_of
+from quorate.cli.client import KEY_DIGITS, certifier
+from quorate.cli.init import address_of, describe_group
+from quorate.cli.options import Seconds
+from quorate.cli.output import own_name, print_json, print_table, printable, say
+from quorate.cli.passphrase import choose_passphrase, passphrase_option
+from quorate.client.aio import connect
+from quorate.client.changes import Wish, named_replicas
+from quorate.config import Member
+from quorate.errors import ConfigurationError, RequestFailed
+from quorate.folder import AUTHORITY_FOLDER, CLIENT_FOLDER, MEMBER_FILE, load_configuration, load_member
+from quorate.member_folders import create_member
+from quorate.messages.members import MEMBER_NAME
+from quorate.messages.protocol import REPLICAS_MAX
+from quorate.runtime.lifetime import is_running
+
+_directory = click.argument("directory", type=click.Path(path_type=Path))
+_timeout = click.option(
+    "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for an answer."
+)
+_json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+_files = click.argument("files", nargs=-1, type=click.Path(path_type=Path))
+_RESERVED: Final = (CLIENT_FOLDER, AUTHORITY_FOLDER)
+
+
+def change_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command DIRECTORY and the options of a change. It gets them as `Options`, before its own arguments."""
+
+    @wraps(command)
+    def run(directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, **own: Any) -> None:
+        command(Options(directory, timeout, wait, yes, as_json), **own)
+
+    wait = click.option(
+        "--wait", default=3600.0, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
+    )
+    yes = click.option("--yes", is_flag=True, help="Do not ask. Without a terminal nobody is asked.")
+    return _directory(yes(wait(_timeout(_json(passphrase_option(run))))))
+
+
+@click.group()
+def member() -> None:
+    """Add, remove, replace and move the replicas of a running cluster.
+
+    DIRECTORY is the cluster's folder, or that of a client that is an administrator. A REPLICA is named by its id or its
+    name. Clients and gateways follow by themselves. A command that was interrupted can be repeated.
+
+    \b
+    Example:  quorate member list quorate-data
+              quorate member replace quorate-data 2
+              quorate member add quorate-data --count 3
+    """
+
+
+@member.command("list")
+@_directory
+@_timeout
+@_json
+@passphrase_option
+def list_members(directory: Path, timeout: float, as_json: bool) -> None:
+    """List the replicas, and the change that is under way. Any client may ask.
+
+    \b
+    Example:  quorate member list quorate-data
+
+    Exit codes: 0 listed; 1 too few replicas answer; 2 DIRECTORY is wrong.
+    """
+    standing = asyncio.run(look(directory, min(timeout, 2.0)))
+    configuration, change = standing.configuration, standing.change
+    rows = [
+        {"id": row["id"], **msgspec.to_builtins(one), "status": row["status"]}
+        for one, row in zip(named_replicas(configuration), standing.report["replicas"], strict=True)
+    ]
+    coming = [] if change is None else describe(configuration, standing.settings, change.membership)
+    if as_json:
+        under_way = None if change is None else {"since": change.since, "what": coming, "unready": change.unready}
+        identity = configuration.identity().hex()
+        print_json({"configuration": configuration.number, "digest": identity, "replicas": rows, "change": under_way})
+        return
+    say(f"configuration {configuration.number}, digest {configuration.identity().hex()}")
+    say(describe_group(configuration.replica_count))
+    cells = [
+        [str(row["id"]), row["name"], f"{row['host']}:{row['port']}", row["public_key"][:KEY_DIGITS], row["status"]]
+        for row in rows
+    ]
+    print_table(["id", "name", "address", "key", "status"], cells)
+    for line in coming:
+        say(printable(f"under way: {line}"))
+
+
+async def look(directory: Path, timeout: float) -> Standing:
+    """How the cluster of a client's folder is."""
+    async with connect(directory) as client:
+        return await standing_of(client, timeout)
+
+
+@member.command()
+@change_options
+@_files
+@click.option(
+    "--count", type=click.IntRange(1, REPLICAS_MAX), help="So many replicas are made in DIRECTORY.  [default: 1]"
+)
+def add(options: Options, files: tuple[Path, ...], count: int | None) -> None:
+    """Add replicas. They catch up before they vote.
+
+    FILES are the member.toml of running replicas that `quorate member prepare` has made. Without them the new replicas
+    get folders in DIRECTORY, and `quorate up` starts them. Four replicas tolerate one liar, and so do five and six: to
+    tolerate two, add three at once.
+
+    \b
+    Example:  quorate member add quorate-data --count 3
+              quorate member add admin oslo.toml riga.toml bern.toml
+
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop.
+    """
+    if files and count is not None:
+        raise ConfigurationError("--count is for replicas that are made here: leave it out, or the files")
+    _change_replicas(options, ["add", str(count or 1)], (), files, count or 1)
+
+
+@member.command()
+@change_options
+@click.argument("replicas", nargs=-1, required=True)
+def remove(options: Options, replicas: tuple[str, ...]) -> None:
+    """Remove replicas. Each destroys its key and exits. Those behind them get lower ids, and keep their names.
+
+    \b
+    Example:  quorate member remove quorate-data 4 5 6
+
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop.
+    """
+    _change_replicas(options, ["remove"], replicas, (), 0)
+
+
+@member.command()
+@change_options
+@click.argument("replica")
+@click.argument("file", required=False, type=click.Path(path_type=Path))
+def replace(options: Options, replica: str, file: Path | None) -> None:
+    """Replace a replica by one with a new key, which gets its id. That heals a stolen key and a lost machine.
+
+    FILE is the member.toml of a running replica that `quorate member prepare` has made. Without it the new replica gets
+    a folder in DIRECTORY, and `quorate up` starts it.
+
+    \b
+    Example:  quorate member replace quorate-data 2
+
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop.
+    """
+    _change_replicas(options, ["replace"], (replica,), () if file is None else (file,), 1)
+
+
+def _change_replicas(
+    options: Options, verb: list[str], leaving: tuple[str, ...], files: tuple[Path, ...], count: int
+) -> None:
+    joining = tuple(map(_named_member, files))
+    change = Change(options, [*verb, *leaving, *(one.public_key for one in joining)])
+    change.starts_newcomers = not files
+    change.when_left = partial(newcomers.retire, options.directory)
+
+    def make_wish(standing: Standing) -> Wish:
+        keys = tuple(find_replica(standing, name).public_key for name in leaving)
+        if joining or not count:
+            return Wish(keys, joining)
+        if standing.change is not None:
+            raise RequestFailed(f"another change is under way: `{own_name()} member list` shows it")
+        made = newcomers.make_newcomers(options.directory, standing.configuration, count)
+        for one in () if is_running(options.directory) else made:
+            click.echo(f"start it: {own_name()} replica {options.directory / one.name}", err=options.as_json)
+        return Wish(keys, made)
+
+    change.run(make_wish)
+
+
+def _named_member(path: Path) -> Member:
+    found = load_member(path)
+    if not found.name or found.name in _RESERVED:
+        raise ConfigurationError(f"{path}: a replica needs a name, and not {' or '.join(_RESERVED)}")
+    return found
+
+
+def find_replica(standing: Standing, name: str) -> Member:
+    """The replica with this id or name."""
+    replicas = named_replicas(standing.configuration)
+    found = [one for at, one in enumerate(replicas) if name in (str(at), one.name)]
+    if not found:
+        raise ConfigurationError(f"there is no replica {name}: `{own_name()} member list` shows them")
+    return found[0]
+
+
+@member.command()
+@change_options
+@click.argument("replica")
+@click.argument("address", metavar="HOST:PORT")
+def move(options: Options, replica: str, address: str) -> None:
+    """Give a replica another address. It keeps its key and its data.
+
+    If it can listen there it does so at once. Otherwise it exits: take its folder to the new machine, and start it. The
+    cluster has to do without it meanwhile.
+
+    \b
+    Example:  quorate member move admin 2 10.0.0.7:7102
+
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop.
+    """
+    host, port = address_of(address, "HOST:PORT")
+
+    def make_wish(standing: Standing) -> Wish:
+        present = find_replica(standing, replica)
+        newcomers.need_free_port(options.directory, present, host, port)
+        return Wish(moving=(msgspec.structs.replace(present, host=host, port=port),))
+
+    Change(options, ["move", replica, address]).run(make_wish)
+
+
+@member.command()
+@_directory
+@_timeout
+@_json
+@passphrase_option
+def cancel(directory: Path, timeout: float, as_json: bool) -> None:
+    """Give up the change that is under way. That is possible until all its new replicas have caught up.
+
+    \b
+    Example:  quorate member cancel quorate-data
+
+    Exit codes: 0 none is under way any more; 1 it is too late, or no answer came in time; 2 DIRECTORY is wrong.
+    """
+
+    async def run() -> int | None:
+        async with connect(directory) as client:
+            change = (await standing_of(client, min(timeout, 2.0))).change
+            return None if change is None else await in_time(client.access.cancel_change(change.since), timeout)
+
+    number = asyncio.run(run())
+    if as_json:
+        print_json({"cancelled_at": number})
+    else:
+        say("no change is under way" if number is None else f"the change is cancelled at sequence number {number:,}")
+
+
+@member.command()
+@click.argument("folder", type=click.Path(path_type=Path))
+@click.option("--address", required=True, metavar="HOST:PORT", help="Where the others reach it.")
+@click.option("--name", help="Its name in the cluster.  [default: the name of FOLDER]")
+@click.option(
+    "--cluster",
+    required=True,
+    type=click.Path(path_type=Path),
+    help="The cluster.toml of a replica, or a folder with it. With TLS, authority.pem lies beside it.",
+)
+@click.option("--authority", type=click.Path(path_type=Path), help="With TLS, the folder of the certificate authority.")
+@click.option("--encrypt-keys", is_flag=True, help="Encrypt its private key with a passphrase, which is asked for.")
+@_json
+@passphrase_option
+def prepare(
+    folder: Path,
+    address: str,
+    name: str | None,
+    cluster: Path,
+    authority: Path | None,
+    encrypt_keys: bool,
+    as_json: bool,
+) -> None:
+    """Make FOLDER for a new replica, on the machine where it will run. Its private key never leaves that folder.
+
+    Then start it with `quorate replica FOLDER`, and give the public FOLDER/member.toml to an administrator, for
+    `quorate member add` or `replace`.
+
+    \b
+    Example:  quorate member prepare oslo --address 10.0.0.5:7100 --cluster cluster.toml
+
+    Exit codes: 0 made; 2 an option is wrong, or FOLDER exists.
+    """
+    (host, port), name = address_of(address, "--address"), name or folder.absolute().name
+    if not re.match(MEMBER_NAME, name) or name in _RESERVED or name.isdecimal():
+        raise ConfigurationError(f"{name!r} is no replica's name: give --name, of letters, digits, and _ . - inside")
+    beside = member_folder_of(cluster)
+    configuration = load_configuration(beside)
+    certify = None if configuration.settings.transport == "tcp" else certifier(beside, authority, name, host)
+    passphrase = choose_passphrase() if encrypt_keys else None
+    made = create_member(folder, Member(host, port, newcomers.NO_KEY, name), configuration, passphrase, certify)
+    if as_json:
+        print_json(msgspec.to_builtins(made))
+        return
+    say(f"{folder}: the replica {name} at {address}, with the key {made.public_key[:KEY_DIGITS]}…")
+    say(f"  start it: {own_name()} replica {folder}")
+    say(f"  and give {folder / MEMBER_FILE} to an administrator; it is public")

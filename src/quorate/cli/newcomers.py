@@ -1,0 +1,75 @@
+"""The folders of replicas that join or leave a cluster whose members are all on this machine."""
+
+from __future__ import annotations
+
+import shutil
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+
+from quorate.auth.keyfile import is_encrypted
+from quorate.cli.client import certifier
+from quorate.cli.passphrase import choose_passphrase
+from quorate.config import ClusterConfiguration, Member
+from quorate.errors import ConfigurationError
+from quorate.folder import CLIENT_FOLDER, KEY_FILE, LEFT_FILE, MEMBER_FILE, REPLICA_FILE, load_member
+from quorate.local.addresses import free_ports, why_not_free
+from quorate.member_folders import create_member, destroy_key, mark_left
+from quorate.runtime.lifetime import is_running
+from quorate.runtime.monitors import MONITORS_FILE
+
+NO_KEY = "0" * 64
+
+
+def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted: int) -> tuple[Member, ...]:
+    """Make the folders of so many replicas beside the others. Raises ConfigurationError if they run elsewhere."""
+    (host, *others), ports = (
+        {member.host for member in configuration.replicas},
+        _ports(directory, configuration, wanted),
+    )
+    beside = [directory / configuration.name_of(at) for at in range(configuration.replica_count)]
+    if others or not any((folder / REPLICA_FILE).exists() for folder in beside) or why_not_free(host, ports[0]):
+        raise ConfigurationError(
+            f"the replicas do not all run from {directory}, on this machine: make the new one's folder on its own "
+            f"machine with `quorate member prepare`, start it, and name its {MEMBER_FILE} here"
+        )
+    passphrase = choose_passphrase() if is_encrypted(directory / CLIENT_FOLDER / KEY_FILE) else None
+    taken = {folder.name for folder in beside}
+    names = (name for number in count(len(beside)) if not (directory / (name := f"replica-{number}")).exists())
+    made = []
+    for port, name in zip(ports, (name for name in names if name not in taken), strict=False):
+        certify = None if configuration.settings.transport == "tcp" else certifier(directory, None, name, host)
+        made.append(
+            create_member(directory / name, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
+        )
+        for monitors in [folder / MONITORS_FILE for folder in beside if (folder / MONITORS_FILE).exists()][:1]:
+            shutil.copy(monitors, directory / name)
+    return tuple(made)
+
+
+def _ports(directory: Path, configuration: ClusterConfiguration, wanted: int) -> list[int]:
+    """Those of replicas that have left come first. A client that has slept since then looks there."""
+    used, former = {member.port for member in configuration.replicas}, []
+    for path in sorted(directory.glob(f"*/{LEFT_FILE}")):
+        with suppress(ConfigurationError):
+            member = load_member(path)
+            if member.port not in used and why_not_free(member.host, member.port) is None:
+                former.append(member.port)
+                used.add(member.port)
+    return [*former, *(port for port in free_ports(wanted + len(used)) if port not in used)][:wanted]
+
+
+def need_free_port(directory: Path, member: Member, host: str, port: int) -> None:
+    """Raise ConfigurationError if a replica of this machine could not listen at its new address."""
+    is_here = (directory / member.name / REPLICA_FILE).exists() and is_running(directory / member.name)
+    if is_here and host == member.host and port != member.port and (reason := why_not_free(host, port)):
+        raise ConfigurationError(f"{member.name} cannot listen on {host}:{port}: {reason}; name another port")
+
+
+def retire(directory: Path, member: Member) -> None:
+    """Destroy the key of a replica that has left and does not run. One that runs does that itself."""
+    folder = directory / member.name
+    if (folder / REPLICA_FILE).exists() and (folder / KEY_FILE).exists() and not is_running(folder):
+        with suppress(OSError):
+            mark_left(folder, member)
+            destroy_key(folder)

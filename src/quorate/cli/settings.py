@@ -1,0 +1,61 @@
+"""`quorate settings`: show the settings of a running cluster, and change them (docs/reference/settings.md)."""
+
+from __future__ import annotations
+
+import asyncio
+from difflib import get_close_matches
+
+import click
+import msgspec
+
+from quorate.cli.changing import Change, Options
+from quorate.cli.member import change_options, look
+from quorate.cli.output import print_json, print_table
+from quorate.client.changes import Wish
+from quorate.config import NEVER_LIVE, Settings
+from quorate.errors import ConfigurationError
+
+
+@click.command()
+@change_options
+@click.argument("changes", nargs=-1, metavar="[NAME=VALUE]...")
+def settings(options: Options, changes: tuple[str, ...]) -> None:
+    """Show the settings of a running cluster, or change some at all its members.
+
+    DIRECTORY is the cluster's folder, or a client's; only an administrator changes anything. All replicas take the new
+    values at the same sequence number, and write them into their cluster.toml. Clients and gateways follow.
+
+    \b
+    Example:  quorate settings quorate-data
+              quorate settings quorate-data view_change_timeout_ms=3000 checkpoint_interval=256
+
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 a name or a value is wrong.
+    """
+    if changes:
+        wish = Wish(settings=dict(map(_parse, changes)))
+        Change(options, ["settings", *changes]).run(lambda standing: wish)
+        return
+    values = msgspec.structs.asdict(asyncio.run(look(options.directory, min(options.timeout, 2.0))).settings)
+    if options.as_json:
+        print_json(values)
+    else:
+        print_table(
+            ["setting", "value"], [[name, msgspec.json.encode(value).decode()] for name, value in values.items()]
+        )
+
+
+def _parse(change: str) -> tuple[str, bool | int | str]:
+    name, is_given, text = change.partition("=")
+    if name not in Settings.__struct_fields__:
+        alike = get_close_matches(name, Settings.__struct_fields__, n=1)
+        hint = f"is {alike[0]} meant?" if alike else "`quorate settings DIRECTORY` lists them"
+        raise ConfigurationError(f"there is no setting {name}: {hint}")
+    if name in NEVER_LIVE:
+        raise ConfigurationError(f"{name} does not change while the cluster runs: docs/reference/settings.md says how")
+    if not is_given:
+        raise ConfigurationError(f"{change}: write {name}=VALUE")
+    try:
+        value: bool | int | str = getattr(msgspec.convert({name: text.strip('"')}, Settings, strict=False), name)
+    except msgspec.ValidationError as error:
+        raise ConfigurationError(f"{change}: {str(error).partition(' - at')[0]}") from None
+    return name, value

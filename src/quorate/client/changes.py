@@ -1,0 +1,116 @@
+"""Plans a change of members or settings: the steps that lead to it, and whether the cluster would survive them. Pure.
+
+The replicas check what they all know alike (MEMBER-3). Which of them work is known only to whoever asks them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct, structs
+
+from quorate.auth.keys import exchange_form
+from quorate.config import ClusterConfiguration, Member, Settings, settings_in
+from quorate.core.quorum import leavers_max, quorums_of
+from quorate.errors import AuthenticationFailed, ConfigurationError
+from quorate.messages.members import Membership, Transition, encode_members
+from quorate.messages.protocol import REPLICAS_MAX
+from quorate.net.framing import frame_bytes_max_of
+
+
+class Wish(Struct, frozen=True):
+    """What is to be different. It names replicas by their keys, so it means the same after a part of it was done."""
+
+    leaving: tuple[str, ...] = ()
+    joining: tuple[Member, ...] = ()
+    """They take the ids of those that leave, and then the next free ones."""
+    moving: tuple[Member, ...] = ()
+    """Members with their new addresses."""
+    settings: dict[str, bool | int | str] = {}
+
+
+def named_replicas(configuration: ClusterConfiguration) -> list[Member]:
+    """The replicas, each with the name that it keeps when its id changes."""
+    replicas = enumerate(configuration.replicas)
+    return [structs.replace(member, name=configuration.name_of(replica_id)) for replica_id, member in replicas]
+
+
+def next_step(
+    configuration: ClusterConfiguration, settings: Settings, wish: Wish, working: Sequence[str]
+) -> Membership | None:
+    """The next configuration on the way; None: the wish is fulfilled. *settings* are those in force, and *working* are
+    the keys of the replicas that vote, the primary first.
+
+    Raises ConfigurationError if the cluster would stop."""
+    before = named_replicas(configuration)
+    replicas, moved = _replicas_after(before, wish, working)
+    wanted = structs.asdict(settings) | wish.settings
+    if replicas == before and wanted == structs.asdict(settings):
+        return None
+    keys = [member.public_key for member in replicas]
+    away = {keys[at] for at in moved if replicas[at].host != before[configuration.id_of(bytes.fromhex(keys[at]))].host}
+    staying = [key for key in working if key in keys and key not in away]
+    newcomers = len(set(keys) - {member.public_key for member in before})
+    _refuse_a_stop(len(replicas), len(staying), newcomers)
+    number, view = configuration.number + 1, keys.index(staying[0])
+    membership = Membership(number, configuration.identity(), tuple(replicas), wanted, view, moved)
+    preview(configuration, membership)
+    return membership
+
+
+def _replicas_after(before: list[Member], wish: Wish, working: Sequence[str]) -> tuple[list[Member], tuple[int, ...]]:
+    """The replicas after one step, and the ids of those that move. Replicas that do not work leave first."""
+    keys = [member.public_key for member in before]
+    leaving = sorted((key for key in keys if key in wish.leaving), key=lambda key: key in working)
+    leaving = leaving[: leavers_max(len(before))]
+    joining = [member for member in wish.joining if member.public_key not in keys]
+    if set(keys) <= set(wish.leaving) and not joining:
+        raise ConfigurationError("no replica would be left: to end a cluster, make a backup and stop it")
+    addresses = {member.public_key: member for member in wish.moving}
+    replicas = [
+        joining.pop(0) if member.public_key in leaving else addresses.get(member.public_key, member)
+        for member in before
+        if member.public_key not in leaving or joining
+    ]
+    moved = tuple(at for at, member in enumerate(replicas) if member.public_key in addresses and member not in before)
+    return replicas + joining, moved
+
+
+def _refuse_a_stop(count: int, staying: int, newcomers: int) -> None:
+    if count > REPLICAS_MAX:
+        raise ConfigurationError(f"a cluster has at most {REPLICAS_MAX} replicas, not {count}")
+    needed = quorums_of(count).quorum
+    if not staying or staying + newcomers < needed:
+        raise ConfigurationError(
+            f"the cluster would stop: {count} replicas need {needed} that work, of which one has to stay, and "
+            f"{staying} that work would stay beside {newcomers} new ones. Mend or replace those that `quorate status` "
+            "names first"
+        )
+
+
+def preview(configuration: ClusterConfiguration, membership: Membership) -> ClusterConfiguration:
+    """The configuration that would follow. Raises ConfigurationError if no replica could run it: all would stop at the
+    same moment, and nobody could take the change back."""
+    settings_in(membership)
+    for member in membership.replicas:
+        try:
+            exchange_form(bytes.fromhex(member.public_key))
+        except AuthenticationFailed:
+            raise ConfigurationError(f"the key of {member.name} is no public key: have its file sent again") from None
+    successor = configuration.after(Transition(encode_members(membership), 0, bytes(32)))
+    successor.__post_init__()
+    frame_bytes_max_of(successor)
+    return successor
+
+
+def all_steps(
+    configuration: ClusterConfiguration, settings: Settings, wish: Wish, working: Sequence[str]
+) -> list[Membership]:
+    """The configurations on the way, if all newcomers work. Raises what `next_step` raises for any of them."""
+    steps: list[Membership] = []
+    while (step := next_step(configuration, settings, wish, working)) is not None:
+        steps.append(step)
+        configuration = preview(configuration, step)
+        settings = settings_in(step)
+        working = [*working, *(member.public_key for member in wish.joining)]
+    return steps

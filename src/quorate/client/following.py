@@ -1,0 +1,39 @@
+"""Keeps a client's folder and the client in the same configuration."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from quorate.config import ClusterConfiguration
+from quorate.errors import ConfigurationError
+from quorate.folder import load_configuration
+from quorate.member_folders import save_configuration
+
+LOOK_SECONDS: Final = 1.0
+
+
+def write_down(folder: Path, configuration: ClusterConfiguration) -> None:
+    """Save a later configuration. A client whose folder is read-only follows the chain anew at each start."""
+    try:
+        save_configuration(folder, configuration)
+    except (OSError, ConfigurationError) as error:
+        remedy = "copy cluster.toml from a replica before all replicas that this folder names are gone"
+        fields = {"folder": str(folder), "why": str(error), "remedy": remedy}
+        logging.getLogger("quorate").warning("configuration-not-saved", extra={"fields": fields})
+
+
+async def look_when_cut_off(
+    folder: Path, is_cut_off: Callable[[], bool], follow: Callable[[ClusterConfiguration], None]
+) -> None:
+    """All replicas that a client knows may have left while it slept. Then another process with the same folder, or an
+    operator, may have put a later configuration there."""
+    while True:
+        await asyncio.sleep(LOOK_SECONDS)
+        if is_cut_off():
+            with suppress(ConfigurationError):
+                follow(load_configuration(folder))

@@ -1,0 +1,103 @@
+"""The end of one configuration, and the beginning of the next (docs/internals/protocol.md).
+
+n never changes inside a core, and no vote counts across the border. A configuration ends at a sequence number above
+which no correct replica can have voted. The next one has a core of its own, which begins with that checkpoint.
+
+Example: four replicas, K = 128, and a change whose newcomer is ready at number 300. Requests and null requests fill the
+numbers up to 512. When that checkpoint is stable at a replica, it signs NEW-CONFIGURATION. Three of these make the
+transition, and whoever has it goes on in the new configuration, at 513.
+"""
+
+from __future__ import annotations
+
+from quorate.config import ClusterConfiguration
+from quorate.core import checkpoints
+from quorate.core.context import Core
+from quorate.core.effects import CloseLinks, Move
+from quorate.core.ports import Opened
+from quorate.core.state import Mode
+from quorate.messages.members import Transition
+from quorate.messages.protocol import NewConfiguration
+
+
+def notice(core: Core) -> None:
+    """MEMBER-4: the tables have changed for good. If they name a border, the window ends there: nothing above it is
+    proposed, accepted or voted for. Newcomers whose change is gone are shut out."""
+    change = core.tables.members.change
+    core.log.border = None if change is None else change.border or None
+    newcomers = () if change is None else tuple(row.key for row in change.newcomers)
+    for key in core.succession.newcomers:
+        if key not in newcomers:
+            core.waiting.forget(key)
+            core.outbox.append(CloseLinks(key))
+    core.succession.newcomers = newcomers
+
+
+def on_new_configuration(core: Core, opened: Opened) -> None:
+    """Keep the newest NEW-CONFIGURATION of each sender. `settle` sees what follows."""
+    message = opened.message
+    assert isinstance(message, NewConfiguration)
+    core.succession.signed[message.replica] = (message, opened.frame)
+
+
+def settle(core: Core) -> None:
+    """MEMBER-6: sign the transition once the border's checkpoint is stable here, and so on disk. With a quorum of
+    signatures, f + 1 correct replicas keep that checkpoint over any crash. Then this configuration ends."""
+    change, border, succession = core.tables.members.change, core.log.low_watermark, core.succession
+    if change is None or border != core.log.border:
+        return
+    transition = Transition(change.membership, border, core.checkpoints.held[border].digest)
+    digest = transition.digest()
+    if succession.due is None or core.now >= succession.due:
+        succession.due = core.now + core.status_interval
+        message = NewConfiguration(digest, core.replica_id, core.epoch)
+        succession.signed[core.replica_id] = (message, core.broadcast(message))
+    frames = [
+        frame
+        for replica, (message, frame) in sorted(succession.signed.items())
+        if message.digest == digest and message.epoch == core.tables.recoveries.epoch_of(replica)
+    ]
+    if len(frames) >= core.quorums.quorum:
+        certificate = tuple(frames[: core.quorums.quorum])
+        end(core, core.configuration.after(Transition(change.membership, border, transition.checkpoint, certificate)))
+
+
+def end(core: Core, successor: ClusterConfiguration) -> None:
+    """A later configuration is proved. This core does nothing more.
+
+    MEMBER-11: a newcomer that has no checkpoint has not said that it is ready. So another folder with its key has, and
+    may have voted since."""
+    if core.mode is Mode.ENDED:
+        return
+    if core.mode is Mode.LEARNING and not core.log.low_watermark:
+        core.succession.has_lost_votes = True
+    core.mode = Mode.ENDED
+    core.outbox.append(Move(successor))
+
+
+def inherit(core: Core, old: Core) -> None:
+    """MEMBER-8: give a fresh core the state of one that has ended: the service's checkpoints, the tables, and results
+    that clients may still ask for. Its votes, views and what waited stay behind."""
+    assert old.tentative is None
+    core.tables.restore(old.tables.snapshot())
+    core.checkpoints.held, core.checkpoints.hashing = old.checkpoints.held, old.checkpoints.hashing
+    core.guard.unfrozen, core.diverged_at, core.scrub.damaged = old.guard.unfrozen, old.diverged_at, old.scrub.damaged
+    core.last_executed, core.log.low_watermark = old.last_executed, old.log.low_watermark
+    core.large_results = old.large_results
+    core.keys.counter = old.keys.counter
+    core.keys.due = 0 if old.keys.counter else None
+    core.reads.changed_at = core.last_executed
+    old.log.slots.clear()  # the bodies are large, and the garbage collector may never look at the old core again
+    old.log.batches.clear()
+
+
+def has_joined(core: Core) -> bool:
+    """MEMBER-9: whether a replica that joins has the checkpoint with which its configuration began, or a later one.
+    The transition proves that checkpoint, so it is stable without any CHECKPOINT of this configuration."""
+    first, held = core.succession.first, core.checkpoints.held.get(core.succession.first.sequence_number)
+    if core.log.low_watermark < first.sequence_number and held is not None and core.transfer is None:
+        if held.digest == first.digest and held.has_state:
+            checkpoints.stabilise(core, first.sequence_number, ())
+        else:
+            core.diverged_at = first.sequence_number
+    return core.log.low_watermark >= first.sequence_number

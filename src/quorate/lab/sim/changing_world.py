@@ -1,0 +1,338 @@
+"""Worlds in which the members and the settings change. The first client is the administrator.
+
+A node keeps its address, while its id is its place in the configuration that it is in. Newcomers have the addresses
+behind the clients'. Each frame does what a handshake does: the side that is further hands its chain to the other. The
+frame arrives all the same, as a traitor could pass it on.
+
+Beside the plan's faults, the border draws its own: replicas die just before or after they write the new configuration
+down, the primary pauses, and a traitor shows its NEW-CONFIGURATION to one replica alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import partial
+from random import Random
+from typing import Final
+
+from quorate.auth.authenticator import ClientAuthenticator
+from quorate.auth.chain import follow, is_handed_over
+from quorate.auth.keys import KeyPair
+from quorate.auth.newcomer import authenticator_of
+from quorate.client.changes import Wish, next_step
+from quorate.config import ClusterConfiguration, Member
+from quorate.core.effects import Move
+from quorate.core.quorum import quorums_of
+from quorate.core.replica import Replica
+from quorate.errors import MalformedMessage
+from quorate.lab.adversary.registry import make_traitor
+from quorate.lab.adversary.traitor import Tools
+from quorate.lab.sim.access import ASK_AGAIN_EVERY, BETWEEN_CHANGES, FIRST_TIMESTAMP
+from quorate.lab.sim.changing_judge import ChangingJudge
+from quorate.lab.sim.checkers import Judge
+from quorate.lab.sim.cluster import key_pair
+from quorate.lab.sim.disk import Disk
+from quorate.lab.sim.liveness import Pending
+from quorate.lab.sim.network import Network
+from quorate.lab.sim.nodes import Behaviour, Link, Machine, ReplicaNode
+from quorate.lab.sim.plan import ClockPlan, MemberChange, Plan
+from quorate.lab.sim.rules import Rules
+from quorate.lab.sim.signature_cache import Remembering
+from quorate.lab.sim.world import EVENTS_MAX, Recorder, World
+from quorate.messages.access import ChangeMembers, encode_access
+from quorate.messages.codec import decode, decode_envelope
+from quorate.messages.members import encode_members
+from quorate.messages.protocol import NewConfiguration, Request
+from quorate.messages.records import Record
+from quorate.net.framing import FRAME_BYTES_LIMIT
+
+NEWCOMERS_MAX: Final = 32
+DEATH_SHARE: Final = 0.15
+"""So often a correct replica dies on each side of the moment in which it writes a configuration down."""
+GREET_EVERY: Final = 100_000
+_SIGNED_BYTES_MAX: Final = 160
+"""A NEW-CONFIGURATION has fewer bytes."""
+
+
+class ChangingWorld(World):
+    """A world whose plan has `changes`."""
+
+    def __init__(
+        self, plan: Plan, recorder: Recorder | None = None, events_max: int = EVENTS_MAX, rules: Rules | None = None
+    ) -> None:
+        self.configurations: dict[int, ClusterConfiguration] = {}
+        """By address the `cluster.toml` of each node."""
+        self.honest: dict[int, Replica] = {}
+        """By address the rules that run there, perhaps inside a traitor."""
+        self._keys: dict[int, KeyPair] = {}
+        self._opened: dict[int, dict[bytes, object]] = {}
+        self._draws = Random(f"{plan.seed} border")
+        super().__init__(plan, recorder, events_max, rules)
+        self.latest = self._cluster.configuration
+        self.network = Network(plan.network, plan.replicas + len(plan.clients) + NEWCOMERS_MAX, self._random)
+        self._frame_bytes_max = FRAME_BYTES_LIMIT
+        self._keys |= dict(enumerate((*self._cluster.replica_keys, *self._cluster.client_keys)))
+        self.configurations |= dict.fromkeys(self._keys, self.latest)
+        self._addresses = {key.public_key: address for address, key in self._keys.items()}
+        self._nodes = {node.address: node for node in self.replicas}
+        self._leavers: dict[int, set[int]] = {}
+        """By address those that have left and still hand out the chain, each with the members that have it."""
+        self._changes_left = list(plan.changes)
+        self._heirs: dict[int, tuple[str, ...]] = {}
+        """By address newcomers that lie from their first vote on."""
+        for node in self.replicas:
+            node.when_moved = self._move
+
+    def begin(self) -> None:
+        """Start all processes, and ask for the first change."""
+        super().begin()
+        self._next_change()
+
+    # Addresses and ids
+
+    def id_at(self, address: int) -> int:
+        """The id of a node in its own configuration."""
+        return self.configurations[address].id_of(self._keys[address].public_key)
+
+    def address_in(self, configuration: ClusterConfiguration, replica_id: int) -> int:
+        """The node that has this id there."""
+        return self._addresses[bytes.fromhex(configuration.replicas[replica_id].public_key)]
+
+    def peers_of(self, replica: int) -> list[int]:
+        """The ids of the other replicas."""
+        return [at for at in range(self.configurations[replica].replica_count) if at != self.id_at(replica)]
+
+    def address_of(self, client: bytes) -> int | None:
+        """Below zero, so that it is not taken for an id."""
+        return None if (address := self._addresses.get(client)) is None else ~address
+
+    def connect(self, replica: int) -> None:
+        """These networks have no connections."""
+
+    def transmit(self, sender: int, receiver: int, frame: bytes) -> None:
+        """Give a frame to the network. *receiver* is an id in the sender's configuration, or from `address_of`."""
+        configuration = self.configurations[sender]
+        if receiver >= configuration.replica_count or self._is_withheld(sender, receiver, frame):
+            return
+        address = ~receiver if receiver < 0 else self.address_in(configuration, receiver)
+        link = Link(self.id_at(sender)) if self._is_member(sender) else Link(None, self._keys[sender].public_key)
+        for arrival in self._arrivals(sender, address, frame):
+            self.schedule(arrival, partial(self._deliver, sender, address, frame, configuration, link))
+
+    def _is_member(self, address: int) -> bool:
+        return self.id_at(address) < self.configurations[address].replica_count
+
+    def _is_withheld(self, sender: int, receiver: int, frame: bytes) -> bool:
+        if sender not in self._liars or len(frame) > _SIGNED_BYTES_MAX or self.plan.seed % 2:
+            return False
+        configuration = self.configurations[sender]
+        is_confidant = receiver == (self.plan.seed // 2 + configuration.number) % configuration.replica_count
+        return not is_confidant and _is_new_configuration(frame)
+
+    def _deliver(self, sender: int, receiver: int, frame: bytes, sent_in: ClusterConfiguration, link: Link) -> None:
+        self.note_delivery(sender, receiver, frame)
+        own = self.configurations[receiver]
+        if own.number < sent_in.number and sender not in self._liars:
+            self._hear_of(receiver, sent_in)
+        elif own.number > sent_in.number and self._listens(receiver):
+            self._hand_chain(receiver, sender)
+        if receiver in self._nodes:
+            is_linked = own.number == sent_in.number and self._is_member(receiver)
+            self._nodes[receiver].arrive(frame, link if is_linked else Link(None, bytes(32)))
+        else:
+            self.clients[receiver - self.plan.replicas].arrive(frame)
+
+    # The chain
+
+    def _listens(self, address: int) -> bool:
+        node = self._nodes.get(address)
+        is_up = node is None or node.behaviour is not None or address in self._leavers
+        return is_up and address not in self._liars
+
+    def _hand_chain(self, sender: int, receiver: int) -> None:
+        for arrival in self.network.arrivals(sender, receiver, self.now):
+            self.schedule(arrival, partial(self._hear_of, receiver, self.configurations[sender]))
+
+    def _hear_of(self, address: int, later: ClusterConfiguration) -> None:
+        own, node = self.configurations[address], self._nodes.get(address)
+        if later.number <= own.number or (node is not None and node.behaviour is None):
+            return
+        if node is None:
+            self._client_follows(address, follow(own, later.chain))
+        else:
+            rules = self.honest[address]
+            latest = follow(own, later.chain, rules.core.tables.recoveries.epoch_of)
+            if latest.number > own.number:
+                rules.move(latest)
+                node.wake()
+
+    def _client_follows(self, address: int, configuration: ClusterConfiguration) -> None:
+        if configuration.number > self.configurations[address].number:
+            self.configurations[address] = configuration
+            self.clients[address - self.plan.replicas].follow(configuration)
+
+    def _move(self, node: ReplicaNode, effect: Move) -> None:
+        """What the runtime does when a core has ended."""
+        address, configuration = node.address, effect.configuration
+        if self._dies_at_border(node):
+            return
+        was_member, self.configurations[address] = self._is_member(address), configuration
+        self.latest = max(self.latest, configuration, key=lambda one: one.number)
+        self.tell(address, f"enters configuration {configuration.number}")
+        self.count("configuration entered")
+        node.disk.results = None  # the window may have another size
+        if was_member and not self._is_member(address):
+            self._leave(node)
+        elif not self._dies_at_border(node):
+            if address in self._heirs and self._is_member(address):
+                self._liars[address], node.is_correct = self._heirs.pop(address), False
+                self.judge.distrust(address)
+            node.succeed(self._start(node, (), False, self.honest[address]))
+
+    def _dies_at_border(self, node: ReplicaNode) -> bool:
+        dies = node.is_correct and not self._is_healed and self._draws.random() < DEATH_SHARE
+        if dies:
+            self.count("death at the border")
+            node.crash()
+            self.schedule(self.now + self._draws.choice((1, 5_000, 300_000)), partial(self._restart, node))
+        return dies
+
+    def _leave(self, node: ReplicaNode) -> None:
+        if node.is_correct:
+            self._leavers[node.address] = set()
+        node.crash()
+        node.is_correct, node.has_failed = False, True
+        self._inform(node.address)
+
+    def _inform(self, address: int) -> None:
+        """MEMBER-12. A traitor says that it has the transition."""
+        configuration, informed = self.configurations[address], self._leavers.get(address)
+        if informed is None or is_handed_over(configuration, informed):
+            self._leavers.pop(address, None)
+            return
+        for replica_id in range(configuration.replica_count):
+            member = self.address_in(configuration, replica_id)
+            if member in self._liars or self.configurations[member].number >= configuration.number:
+                informed.add(replica_id)
+            self._hand_chain(address, member)
+        self.schedule(self.now + GREET_EVERY, partial(self._inform, address))
+
+    # Processes
+
+    def _make_judge(self) -> Judge:
+        keys, plan = self._cluster.client_keys, self.plan
+        clients = {keys[at].public_key for at, client in enumerate(plan.clients) if not client.strategies}
+        return ChangingJudge(self, set(range(plan.replicas)) - set(self._liars), clients)
+
+    def _behave(self, node: ReplicaNode, records: Iterable[Record], lost_votes: bool) -> Behaviour:
+        return self._start(node, records, lost_votes, None)
+
+    def _start(
+        self, node: ReplicaNode, records: Iterable[Record], lost: bool, predecessor: Replica | None
+    ) -> Behaviour:
+        address, configuration = node.address, self.configurations[node.address]
+        entropy = Random(f"{self.plan.seed} entropy {address} {node.incarnation} {configuration.number}").randbytes
+        known = self._opened.setdefault(configuration.number, {})
+        node.authenticator = Remembering(authenticator_of(self._keys[address], configuration), known)  # type: ignore[arg-type]
+        strategies = self._liars.get(address)
+        rules = self.rules if strategies is None else Rules(lambda replica: False)
+        honest = rules.start(configuration, node.service, node.authenticator, records, lost, entropy, predecessor)
+        self.honest[address] = honest
+        if strategies is None:
+            honest.core.replay = node.replay(configuration.settings.window)
+            return honest
+        tools = Tools(self.id_at(address), node.authenticator, configuration, self._random, self._conspiracy)
+        return make_traitor(strategies, tools, lambda: honest)
+
+    def _newcomer(self) -> Member:
+        address = len(self._keys)
+        key = self._keys[address] = key_pair("newcomer", address)
+        self._addresses[key.public_key], self.configurations[address] = address, self.latest
+        machine = Machine(self._new_service, ClockPlan(), 0, Disk(Random(f"{self.plan.seed} disk {address}")))
+        known = Remembering(authenticator_of(key, self.latest), {})
+        node = self._nodes[address] = ReplicaNode(self, self.judge, known, self._behave, machine, True)
+        node.address, node.when_moved = address, self._move
+        self.replicas.append(node)
+        self.judge.trust(address)
+        node.start()
+        if self._draws.random() < 2 * DEATH_SHARE:
+            self.schedule(self.now + self._draws.randrange(300_000), partial(self._dies_at_border, node))  # type: ignore[arg-type]
+        return Member(f"newcomer-{address}", address, key.public_key.hex(), f"newcomer-{address}")
+
+    # The administrator
+
+    def _next_change(self) -> None:
+        if self._changes_left:
+            self.schedule(max(self.now, self._changes_left[0].at), lambda: self._ask(self._wish(self._changes_left[0])))
+
+    def _wish(self, change: MemberChange) -> Wish:
+        count = self.latest.replica_count
+        leaving = sorted({place % count for place in change.leaving})[: count + change.joining - self.plan.replicas]
+        joining = tuple(self._newcomer() for _ in range(change.joining))
+        traitors = [at for at in leaving if self.address_in(self.latest, at) in self._liars]
+        for heir, at in zip(joining, traitors if len(leaving) == 1 else (), strict=False):
+            self._heirs[self._addresses[bytes.fromhex(heir.public_key)]] = self._liars[self.address_in(self.latest, at)]
+        return Wish(tuple(self.latest.replicas[at].public_key for at in leaving), joining, (), change.settings)
+
+    def _ask(self, wish: Wish, asked: tuple[int, bytes] = (-1, b"")) -> None:
+        """Ask for the next step of a wish again and again, until some replica is in its configuration."""
+        latest = self.latest
+        if asked[0] < latest.number:
+            working = [member.public_key for member in latest.replicas]
+            self._draws.shuffle(working)
+            if (step := next_step(latest, latest.settings, wish, working)) is None:
+                del self._changes_left[0]
+                self._next_change()
+                return
+            authenticator = ClientAuthenticator(self._cluster.client_keys[0], latest)
+            timestamp = FIRST_TIMESTAMP + latest.number * BETWEEN_CHANGES
+            request = Request(
+                authenticator.client_id, 0, timestamp, (encode_access(ChangeMembers(encode_members(step))),)
+            )
+            asked = latest.number, authenticator.seal(request, True)
+        for replica_id in range(latest.replica_count):
+            self.transmit(self.plan.replicas, ~self.address_in(latest, replica_id), asked[1])
+        self._pause_primary_at_border()
+        self.schedule(self.now + ASK_AGAIN_EVERY // 4, partial(self._ask, wish, asked))
+
+    def _pause_primary_at_border(self) -> None:
+        for node in self.replicas if not self._is_healed else ():
+            core = self.honest[node.address].core if node.behaviour is not None and node.is_correct else None
+            if core is not None and core.is_primary and core.log.border and self._draws.random() < 0.5:
+                self.count("pause at the border")
+                node.pause(self.now + 2_000 * core.settings.view_change_timeout_ms)
+
+    # The end
+
+    def _what_is_missing(self) -> Pending | None:
+        """A client that knows too few of the present members gets a new `cluster.toml` from its operator."""
+        members = {self.address_in(self.latest, at) for at in range(self.latest.replica_count)}
+        for client in self.clients:
+            own = self.configurations[client.address]
+            known = {self.address_in(own, at) for at in range(own.replica_count)}
+            if len(known & members) <= quorums_of(self.latest.replica_count).faults:
+                self._client_follows(client.address, self.latest)
+        for node in self.replicas:  # one that was replaced while it was away is switched off
+            is_overtaken = self.configurations[node.address].number < self.latest.number and self._is_member(
+                node.address
+            )
+            if is_overtaken and node.address not in members:
+                node.is_correct = False
+        missing = super()._what_is_missing()
+        reasons = [f"{len(self._changes_left)} changes are not made"] if self._changes_left else []
+        behind = [at for at in members - set(self._liars) if self.configurations[at].number < self.latest.number]
+        reasons += [f"node {address} is not in configuration {self.latest.number}" for address in sorted(behind)]
+        described = [node.describe() for node in self.replicas] if missing is None else missing.reasons
+        return Pending((*reasons, *described)) if reasons else missing
+
+
+def _is_new_configuration(frame: bytes) -> bool:
+    try:
+        return isinstance(decode(decode_envelope(frame).payload), NewConfiguration)
+    except MalformedMessage:
+        return False
+
+
+def world_of(plan: Plan, recorder: Recorder | None = None) -> World:
+    """The world that runs a plan."""
+    return (ChangingWorld if plan.changes else World)(plan, recorder)

@@ -1,0 +1,129 @@
+"""What a change of members does to folders: a newcomer gets one, all write down the new configuration, and one that has
+left destroys its key.
+
+FOLDER/member.toml   the public part of a replica that was made by itself: its name, address and key
+FOLDER/left          it is no member any more; the file has its last address
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import secrets
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+import tomli_w
+
+from quorate.auth.files import is_free, new_folder, replace_file, write_new
+from quorate.auth.keyfile import new_salt, render_key
+from quorate.auth.keys import SEED_BYTES, KeyPair
+from quorate.config import NEWEST_FORMAT, ClusterConfiguration, Member
+from quorate.errors import ConfigurationError
+from quorate.folder import (
+    CLUSTER_FILE,
+    KEY_FILE,
+    LEFT_FILE,
+    MEMBER_FILE,
+    REPLICA_FILE,
+    ReplicaFolder,
+    is_behind,
+    load_configuration,
+    render_configuration,
+)
+from quorate.folder_sync import sync_folder
+
+_REPLICA_SETTINGS = (
+    f"# What this replica alone has. Its id is its key's place in {CLUSTER_FILE}.\nformat = {NEWEST_FORMAT}\n"
+    '# listen_host = "0.0.0.0"  # what to bind, where it is not the host that the others know this replica by\n'
+)
+
+
+def create_member(
+    folder: Path,
+    wanted: Member,
+    configuration: ClusterConfiguration | None,
+    passphrase: str | None = None,
+    certify: Callable[[Path, KeyPair], None] | None = None,
+) -> Member:
+    """Make the folder of a replica with a new key pair. Returns *wanted* with the public key. With TLS, *certify* puts
+    into a folder what its owner proves itself with."""
+    key_pair = KeyPair(seed := secrets.token_bytes(SEED_BYTES))
+    member = msgspec.structs.replace(wanted, public_key=key_pair.public_key.hex())
+    if not is_free(folder):
+        raise ConfigurationError(f"{folder} exists and is not an empty folder; choose another, or remove it yourself")
+    try:
+        with new_folder(folder, last=REPLICA_FILE) as temporary:
+            write_new(temporary / KEY_FILE, render_key(seed, passphrase, new_salt()), 0o600)
+            write_new(temporary / MEMBER_FILE, _render_member(member), 0o644)
+            write_new(temporary / REPLICA_FILE, _REPLICA_SETTINGS, 0o644)
+            if configuration is not None:
+                write_new(temporary / CLUSTER_FILE, render_configuration(configuration), 0o644)
+            if certify is not None:
+                certify(temporary, key_pair)
+            sync_folder(temporary)
+        sync_folder(folder.absolute().parent)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{folder} could not be made: {error.strerror or error}; choose a place that you may write to"
+        ) from error
+    return member
+
+
+def _render_member(member: Member) -> str:
+    return "# A replica of a Quorate cluster. This file is public.\n" + tomli_w.dumps(msgspec.to_builtins(member))
+
+
+def save_configuration(folder: Path, configuration: ClusterConfiguration) -> None:
+    """Replace a member's `cluster.toml` by a later configuration. It never goes back, whichever of the processes that
+    share the folder comes last, and a file of another incarnation stays. Raises OSError and ConfigurationError."""
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        present = load_configuration(folder)
+        if is_behind(present, configuration):
+            text = render_configuration(msgspec.structs.replace(configuration, clients=present.clients))
+            replace_file(folder / CLUSTER_FILE, text, 0o644)
+    finally:
+        os.close(descriptor)
+
+
+def enter(folder: ReplicaFolder, configuration: ClusterConfiguration) -> ReplicaFolder:
+    """Write down that a replica goes on in a later configuration. From then on it never runs an earlier one."""
+    entered = folder._replace(configuration=configuration)
+    try:
+        if folder.is_member and not entered.is_member:
+            mark_left(folder.path, folder.member)
+        save_configuration(folder.path, configuration)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{folder.path / CLUSTER_FILE} cannot be replaced: {error.strerror}; the cluster has a new configuration, "
+            "and a replica has to write that down: let it, or copy the file from another replica"
+        ) from error
+    if load_configuration(folder.path).voting_domain() != configuration.voting_domain():
+        raise ConfigurationError(f"{folder.path / CLUSTER_FILE} was changed while the replica ran: start it again")
+    return entered
+
+
+def mark_left(folder: Path, member: Member) -> None:
+    """Write down that a replica is no member any more. Raises OSError."""
+    replace_file(folder / LEFT_FILE, _render_member(member), 0o644)
+
+
+def destroy_key(folder: Path) -> None:
+    """Overwrite and remove a private key. A disk may keep old copies of a block, and so may its backups."""
+    path = folder / KEY_FILE
+    try:
+        if not path.is_symlink():
+            path.chmod(0o600)
+            with path.open("r+b") as file:
+                file.write(bytes(path.stat().st_size))
+                file.flush()
+                os.fsync(file.fileno())
+        path.unlink()
+        sync_folder(folder)
+    except OSError as error:
+        raise ConfigurationError(
+            f"this replica has left the cluster, but {path} cannot be destroyed: {error.strerror}; do that yourself"
+        ) from error

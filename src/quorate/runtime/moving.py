@@ -1,0 +1,51 @@
+"""How a running replica hears of a later configuration, and what it takes along (MEMBER-7, MEMBER-8)."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Final
+
+from quorate.config import ClusterConfiguration
+from quorate.core.ports import Service
+from quorate.core.quorum import quorums_of
+from quorate.net.handshake import Identity
+from quorate.net.probe import probe
+from quorate.net.tls import Credentials
+from quorate.runtime.durable_service import KeptService
+from quorate.runtime.open_links import Roster
+from quorate.services.loading import source_of
+from quorate.services.objects import ObjectsService
+from quorate.services.versions import staged
+
+SETTINGS_OF_SERVICES: Final = ("request_bytes_max", "reply_bytes_max", "operation_work_ms")
+"""A service is made with these (`services.loading`). If one changes, the replica reads its state into a new one."""
+ALONE_SECONDS: Final = 3.0
+
+
+def keeps_service(before: ClusterConfiguration, after: ClusterConfiguration) -> bool:
+    """Whether the next configuration can go on with the same service."""
+    return all(getattr(before.settings, name) == getattr(after.settings, name) for name in SETTINGS_OF_SERVICES)
+
+
+async def ask_when_alone(identity: Identity, own_id: int, roster: Roster, credentials: Credentials | None) -> None:
+    """A replica waits for those with higher ids to connect. They never will if it was replaced while it was away. So
+    it asks them now and then, for as long as it hears no quorum."""
+    replicas = identity.configuration.replicas
+    while True:
+        await asyncio.sleep(ALONE_SECONDS)
+        if 1 + len(tuple(roster.replicas())) < quorums_of(len(replicas)).quorum:
+            unheard = [one for at, one in enumerate(replicas) if at > own_id and roster.replica(at) is None]
+            await asyncio.gather(*(probe(identity, one.host, one.port, credentials) for one in unheard))
+
+
+def lacking_version(name: str, service: Service) -> str | None:
+    """The version of the replicated classes that is in force and not on this machine. Versions do not travel with the
+    state, and a member without it would execute nothing."""
+    service = service.inner if isinstance(service, KeptService) else service
+    if (path := source_of(name)) is None or not isinstance(service, ObjectsService):
+        return None
+    version = service.version_in_force
+    try:
+        return None if version in staged(path) else version
+    except OSError:
+        return version

@@ -1,0 +1,135 @@
+"""Members and settings change on real processes, while clients go on."""
+
+import asyncio
+import importlib
+import json
+import shutil
+import sys
+from contextlib import ExitStack, contextmanager
+from functools import partial
+
+import pytest
+
+import quorate
+from end_to_end.conftest import eventually, is_alive, run_quorate
+from end_to_end.counting import Counting, by_appending, by_redis
+from files.fuse.rig import unmount, why_no_mount
+from quorate.folder import load_configuration
+from quorate.lab.attack.control import Lie, ask
+from quorate.local.addresses import free_ports
+
+pytestmark = pytest.mark.processes
+
+TALLY = """
+import quorate
+
+@quorate.replicated
+class Tally:
+    count: int = 0
+
+    def increment(self) -> int:
+        self.count += 1
+        return self.count
+"""
+
+
+def done(*arguments, code=0):
+    completed = run_quorate(*map(str, arguments), seconds=180)
+    assert completed.returncode == code, completed.stdout + completed.stderr
+    return completed.stdout + completed.stderr if code else completed.stdout
+
+
+def names(directory):
+    return [row["name"] for row in json.loads(done("member", "list", directory, "--json"))["replicas"]]
+
+
+def test_a_replica_is_replaced_and_settings_change_under_load_and_all_survives_a_restart(start_cluster, tmp_path):
+    cluster = start_cluster("--tls").wait_until_up()
+    directory, asleep = cluster.directory, tmp_path / "asleep"
+    shutil.copytree(directory / "client", asleep)
+    with Counting(partial(by_redis, cluster.redis_port)) as counting:
+        said = done("member", "replace", directory, "0")
+        counting.go_on()
+        done("settings", directory, "checkpoint_interval=64", "request_bytes_max=500000")
+        counting.go_on()
+    assert "afterwards: 4 replicas, of which 1 may crash or lie" in said
+    assert not is_alive(cluster.pids()[0])
+    assert not (directory / "replica-0" / "private.key").exists()
+    assert "has left" in done("replica", directory / "replica-0", code=4)
+    assert done("invoke", asleep, "--", "GET", "counter").strip() == str(len(counting.calls))
+    assert load_configuration(asleep).settings.checkpoint_interval == 64
+    done("backup", directory, tmp_path / "backup")
+    cluster.end()
+
+    again = start_cluster(directory=directory).wait_until_up()
+    assert again.redis().incr("counter") == len(counting.calls) + 1
+    assert names(directory) == ["replica-4", "replica-1", "replica-2", "replica-3"]
+
+
+@contextmanager
+def by_class(directory):
+    with quorate.connect_sync(directory / "client") as cluster:
+        yield cluster.open(importlib.import_module("tally").Tally, "one").increment
+
+
+@pytest.fixture(params=["redis", "tally", "files"])
+def laboratory(request, start_cluster, helpers, tmp_path, monkeypatch):
+    """A cluster whose replicas can lie, and how to connect to its counter."""
+    service, folder = request.param, tmp_path / "mounted"
+    if service == "files" and (reason := why_no_mount(tmp_path / "probe")):
+        pytest.skip(reason)
+    (tmp_path / "tally.py").write_text(TALLY)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    options = "--lab", "--durability", "sync", "--service", service
+    cluster = start_cluster(*options, with_redis=service == "redis").wait_until_up()
+    connect = {
+        "redis": partial(by_redis, cluster.redis_port),
+        "tally": partial(by_class, cluster.directory),
+        "files": partial(by_appending, folder / "counter"),
+    }
+    with ExitStack() as stack:
+        stack.callback(sys.modules.pop, "tally", None)
+        if service == "files":
+            helpers.quorate_in_background("mount", str(cluster.directory / "client"), str(folder))
+            eventually(folder.is_mount, "the mount")
+            stack.callback(unmount, folder, is_lazy=True)
+        yield cluster.directory, connect[service]
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_all_are_replaced_and_four_grow_to_seven_and_shrink_beside_a_traitor(laboratory):
+    directory, connect = laboratory
+    with Counting(connect) as counting:
+        asyncio.run(ask(directory / "replica-3", Lie(("wrong-replies", "equivocate", "lying-checkpoint"), 1)))
+        for replica in range(4):
+            done("member", "replace", directory, replica)
+            counting.go_on()
+        asyncio.run(ask(directory / "replica-5", Lie(("stale-answers", "double-vote", "wrong-replies"), 2)))
+        done("member", "add", directory, "--count", 3)
+        counting.go_on()
+        assert names(directory) == [f"replica-{number}" for number in range(4, 11)]
+        done("member", "remove", directory, 0, 2, 3)
+        counting.go_on()
+    assert names(directory) == ["replica-5", "replica-8", "replica-9", "replica-10"]
+    print(f"{len(counting.calls)} increments, longest pause {counting.longest_pause():.2f} s")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("durability", ["sync", "memory"])
+def test_a_dead_replica_is_replaced_and_another_moves(start_cluster, durability):
+    cluster = start_cluster("--durability", durability).wait_until_up()
+    directory, (port,) = cluster.directory, free_ports(1)
+    with Counting(partial(by_redis, cluster.redis_port)) as counting:
+        cluster.kill_replica(2)
+        done("member", "replace", directory, "replica-2")
+        assert not (directory / "replica-2" / "private.key").exists()
+        done("member", "move", directory, 1, f"127.0.0.1:{port}")
+        done("settings", directory, "operation_work_ms=700", "replica_authentication=signature")
+        counting.go_on()
+    report = cluster.status()
+    assert [row["status"] for row in report["replicas"]] == ["normal"] * 4
+    assert report["replicas"][1]["address"] == f"127.0.0.1:{port}"
+    print(f"{len(counting.calls)} increments, longest pause {counting.longest_pause():.2f} s")
