@@ -283,6 +283,35 @@ def test_a_mapping_does_not_overwrite_what_is_written_beside_its_bytes(a, b, fla
     assert (b / "beside").read_bytes() == b"m" + b"w" * 99
 
 
+MAPS_AND_STORES = """
+import mmap, select, sys
+with open(sys.argv[1], "r+b") as file:
+    while not select.select([sys.stdin], [], [], 0.005)[0]:
+        with mmap.mmap(file.fileno(), 1) as memory:
+            memory[0] = ord("m")
+"""
+
+
+@pytest.mark.parametrize("mapper", [MAPS_AND_STORES, STORES_TO_THE_FIRST_BYTE], ids=["remaps", "stays"])
+@pytest.mark.parametrize("how", ["overwrites", "extends", "appends", "appends since fcntl", "is direct"])
+def test_no_write_is_lost_to_a_write_back_of_its_page(a, b, how, mapper):
+    """Since Linux 6.17 a write-back clears its page behind the old end, even while a `write` is putting bytes there."""
+    path, is_inside = a / "racing", how in ("overwrites", "is direct")
+    path.write_bytes(b"." * (3001 if is_inside else 1))
+    flags = os.O_RDWR | {"appends": os.O_APPEND, "is direct": os.O_DIRECT}.get(how, 0)
+    with program(sys.executable, "-c", mapper, path) as mapping, open(os.open(path, flags), "wb", 0) as file:
+        if how == "appends since fcntl":
+            fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
+        eventually(lambda: path.read_bytes().startswith(b"m"), "the first store", SECONDS)
+        for offset in range(1, 3001, 100):
+            os.pwrite(file.fileno(), b"w" * 100, offset)
+            os.fsync(file.fileno())
+        mapping.stdin.close()
+        assert mapping.wait(SECONDS) == 0
+        assert os.pread(file.fileno(), 4000, 0) == b"m" + b"w" * 3000
+    assert (b / "racing").read_bytes() == b"m" + b"w" * 3000
+
+
 def test_a_file_that_is_closed_last_is_as_old_as_its_write(a, b):
     with (a / "output").open("wb", buffering=0) as output:
         output.write(b"made")

@@ -106,12 +106,12 @@ async def _open_as_if_new(job: Job, name: bytes, flags: int) -> tuple[Handle, At
 async def _hand_over(job: Job, handle: Handle, flags: int) -> bytes:
     """The answer to an `open`, which says whether the handle goes around the kernel's cache.
 
-    That cache would cut appends up, guess where they land, and give readers zeros (see `reading`). Other writes have to
-    go through it, or a page that a mapping has changed would be written back over them."""
+    That cache would cut appends up, guess where they land, and give readers zeros (see `reading`). And the write-back
+    of a mapped page clears it behind the file's end, even if a `write` has just put bytes there."""
     job.second_tries.end(job.request.pid)
     if job.is_abandoned:  # the kernel will never release what it has not got
         await job.open_files.remove(handle)
-    is_direct = flags & os.O_APPEND or (job.open_files.are_direct and not handle.may_write)
+    is_direct = flags & os.O_APPEND or job.open_files.are_direct
     return wire.opened(handle.number, _DIRECT_IO if is_direct else 0)
 
 
@@ -159,7 +159,12 @@ async def write(job: Job) -> bytes:
                 answered, is_cached = asyncio.Event(), False
                 file.latest_write = answered
             file.pages.note_write(offset, len(data), is_cached=is_cached)
-            await _write_for_program(job, handle, offset, data, flags)
+            with file.pages.overtaken(offset, len(data)) as are_cached:
+                await _write_for_program(job, handle, offset, data, flags)
+                answered.set()
+                if are_cached and origin & _AROUND_THE_CACHE:
+                    with suppress(OSError):  # the write is done, and newer kernels drop these pages by themselves
+                        await job.drop_pages(offset, len(data))
         finally:
             answered.set()
     return wire.size(len(data))

@@ -107,7 +107,7 @@ class OpenFiles:
         self.closing = 0
         """How many handles are being removed."""
         self.are_direct = False
-        """Whether files that are only read go around the kernel's cache. Before Linux 6.6 that forbids mappings."""
+        """Whether `read` and `write` go around the kernel's cache. Before Linux 6.6 that forbids mappings."""
 
     def __getitem__(self, number: int) -> Handle:
         return self._handles[number]

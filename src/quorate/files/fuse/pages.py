@@ -4,6 +4,7 @@ A mapping writes whole pages back, so bytes that the kernel only believes to be 
 
 - Padding: the zeros with which it fills a page up where it takes the file to end. An append goes around the cache, so
   the file may grow while such a page stays. The padding is left out of write-backs.
+- Pages that were read just before a `write` went around them. Its range is left out until they are dropped.
 - Pages behind the end, after another mount has truncated the file. They are dropped before it grows (`contents`).
 """
 
@@ -16,6 +17,8 @@ from typing import Final
 
 PAGES_MAX: Final = 64
 """Of so many pages of a file the padding is remembered: those in which it has ended last."""
+READ_PAGES_MAX: Final = 4096
+"""If the kernel has read more pages of a file, it is taken to have all up to the last."""
 
 
 class CachedPages:
@@ -30,6 +33,10 @@ class CachedPages:
         """Of the padding, by the end of each page that has some."""
         self._is_bypassed = False
         """Whether the last write of a program went around the cache."""
+        self._read: set[int] | None = set()
+        """The numbers of the pages that the kernel has read since they were last written; None: too many."""
+        self._newer: list[range] = []
+        """The bytes of writes under way that cached pages may lack."""
 
     def note_read(self, offset: int, count: int, size: int) -> None:
         """The kernel has asked for *count* bytes to fill pages with, and has got *size*. It takes zeros for the rest,
@@ -38,6 +45,22 @@ class CachedPages:
         self.read_until = max(self.read_until, offset + count)
         self._starts = {end: start for end, start in self._starts.items() if not offset < end <= offset + size}
         self._begin_at(offset + size)
+        if self._read is not None:
+            self._read.update(_pages_of(offset, count))
+            self._read = None if len(self._read) > READ_PAGES_MAX else self._read
+
+    @contextmanager
+    def overtaken(self, offset: int, size: int) -> Iterator[bool]:
+        """A write goes around the cache. Gives whether pages of its range may be cached, and have to be dropped."""
+        pages, written = _pages_of(offset, size), range(offset, offset + size)
+        are_cached = offset < self.read_until if self._read is None else not self._read.isdisjoint(pages)
+        if self._read:
+            self._read.difference_update(pages)
+        self._newer.append(written)
+        try:
+            yield are_cached
+        finally:
+            self._newer.remove(written)
 
     def note_write(self, offset: int, size: int, *, is_cached: bool) -> None:
         """A program writes so many bytes."""
@@ -60,7 +83,7 @@ class CachedPages:
             raise
 
     def strip(self, offset: int, data: bytes) -> list[tuple[int, bytes]]:
-        """The pieces of pages that are written back, with their offsets, and without their padding."""
+        """The pieces of pages that are written back, with their offsets, and without what the kernel only believes."""
         pieces, position, stop = [], offset, offset + len(data)
         for end, start in sorted(self._starts.items()):
             if offset <= start < min(end, stop):
@@ -71,6 +94,8 @@ class CachedPages:
         pieces.append((position, data[position - offset :]))
         if self._is_bypassed:  # the kernel clears the rest of the page, and may not know the new size yet
             self._begin_at(min(stop, self._starts.get(_end_of_page(stop), stop)))
+        for written in self._newer:
+            pieces = [part for piece in pieces for part in _around(written, *piece)]
         return [piece for piece in pieces if piece[1]]
 
     def _begin_at(self, start: int) -> None:
@@ -79,6 +104,15 @@ class CachedPages:
             self._starts[_end_of_page(start)] = start
         if len(self._starts) > PAGES_MAX:
             del self._starts[next(iter(self._starts))]
+
+
+def _pages_of(offset: int, size: int) -> range:
+    return range(offset // PAGESIZE, _end_of_page(offset + size) // PAGESIZE)
+
+
+def _around(left_out: range, offset: int, data: bytes) -> list[tuple[int, bytes]]:
+    start, stop = max(0, left_out.start - offset), max(0, left_out.stop - offset)
+    return [(offset, data[:start]), (offset + stop, data[stop:])]
 
 
 def _end_of_page(position: int) -> int:
