@@ -35,6 +35,7 @@ from quorate.messages.protocol import (
     Inspect,
     Inspection,
     Message,
+    NewConfiguration,
     NewKey,
     NewView,
     Prepare,
@@ -78,6 +79,7 @@ def of_replica(sender: int) -> list[Message]:
         FetchState(0, (), sender),
         StatePieces(0, (), sender),
         NewKey(1, D, sender),
+        NewConfiguration(D, sender, 0),
     ]
 
 
@@ -94,7 +96,7 @@ def test_every_type_has_a_scheme() -> None:
     policy = policy_of(configuration_of(4))
     assert set(policy) == set(get_args(Message))
     signed = {kind for kind, scheme in policy.items() if scheme is Scheme.SIGNATURE}
-    assert signed == {Request, Checkpoint, ViewChange, NewView, NewKey}
+    assert signed == {Request, Checkpoint, ViewChange, NewView, NewKey, NewConfiguration}
     everything = policy_of(configuration_of(4, SIGNED))
     assert {kind for kind, scheme in everything.items() if scheme is not Scheme.SIGNATURE} == {
         Inspect,

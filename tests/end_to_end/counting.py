@@ -14,6 +14,7 @@ from typing import NamedTuple
 import redis
 
 from end_to_end.conftest import eventually
+from quorate import QuorateError
 
 Increment = Callable[[], int]
 
@@ -39,7 +40,7 @@ class Counting:
                 while not self._stop.wait(0.005):
                     invoked = time.monotonic()
                     self.calls.append(Counted(increment(), invoked, time.monotonic()))
-        except Exception as error:
+        except (OSError, redis.RedisError, QuorateError) as error:
             self.failures.append(error)
 
     def __enter__(self) -> Counting:

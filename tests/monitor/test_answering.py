@@ -32,7 +32,7 @@ def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch,
 
     async def scenario():
         client = SimpleNamespace(connected=[0, 1, 2], inspect=inspect, configuration=SimpleNamespace(replica_count=4))
-        client.link_progress = progress
+        client.link_progress, client.next_configuration = progress, asyncio.Event().wait
         with answering.answering(client) as known:
             frozen.add(1)
             assert await next_count(lambda: known.heard) == {0, 2}

@@ -46,7 +46,9 @@ def answers_with(failing: dict[int, ssl.SSLError]) -> list[Any]:
             raise RequestTimeout(f"no answer from replica {replica_id}: {_refusal_of(failing[replica_id])}")
         return answers_of(4)[replica_id]
 
-    return asyncio.run(ask_all(SimpleNamespace(inspect=inspect), 4, 1))
+    client = SimpleNamespace(inspect=inspect, configuration=SimpleNamespace(replica_count=4))
+    client.next_configuration = asyncio.Event().wait
+    return asyncio.run(ask_all(client, 1))
 
 
 def denied(cluster: ClusterFolder, answers: list[Any]) -> dict[str, str]:

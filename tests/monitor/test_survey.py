@@ -27,13 +27,14 @@ def status(cluster_folder: ClusterFolder, monkeypatch: pytest.MonkeyPatch) -> Ca
         clock.now += seconds
 
     monkeypatch.setattr(survey, "time", SimpleNamespace(monotonic=lambda: clock.now))
-    monkeypatch.setattr(survey, "asyncio", SimpleNamespace(sleep=sleep, gather=asyncio.gather))
+    monkeypatch.setattr(survey, "asyncio", SimpleNamespace(**vars(asyncio) | {"sleep": sleep}))
 
     def ask(executed: Executed) -> Any:
         async def inspect(replica_id: int, timeout: float) -> dict[str, Any]:
             return answers_of(4)[replica_id] | {"last_executed": executed(replica_id, clock.now)}
 
         client: Any = SimpleNamespace(inspect=inspect, configuration=cluster_folder.configuration)
+        client.next_configuration = asyncio.Event().wait
         return assess(cluster_folder.configuration, asyncio.run(survey.survey(client, 1)))
 
     return ask

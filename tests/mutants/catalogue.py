@@ -8,6 +8,7 @@ from __future__ import annotations
 from mutants.mutation import Edit, Mutant, mutant
 from mutants.of_fast_paths import OF_FAST_PATHS
 from mutants.of_liveness import OF_LIVENESS
+from mutants.of_members import OF_MEMBERS
 from mutants.of_recovery import OF_RECOVERY
 
 LOG = "core.log:MessageLog."
@@ -535,6 +536,7 @@ MUTANTS = [
     *OF_FAST_PATHS,
     *OF_RECOVERY,
     *OF_LIVENESS,
+    *OF_MEMBERS,
     # The client
     mutant(
         "a client believes one reply",

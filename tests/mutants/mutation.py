@@ -16,9 +16,9 @@ from functools import cache
 from types import CodeType, FunctionType
 from typing import Any, NamedTuple
 
+from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.checkers import Verdict
 from quorate.lab.sim.profiles import draw_plan
-from quorate.lab.sim.world import World
 
 EVENTS_MAX = 400_000
 """More events than any of these worlds has without a mutant. The simulator's own limit would take each much longer."""
@@ -136,7 +136,7 @@ def run_unmutated(mutant: Mutant, seed: int) -> Verdict | None:
 
 def _run(seed: int, profile: str, replicas: int, strategies: tuple[str, ...], reads: bool) -> Verdict | None:
     plan = draw_plan(seed, profile, replicas, strategies, reads=reads, defaults=False)
-    outcome = World(plan, events_max=EVENTS_MAX).run()
+    outcome = world_of(plan, events_max=EVENTS_MAX).run()
     return outcome.verdicts[0] if outcome.verdicts else None
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from mutants import test_counterexamples, test_fast_paths, test_own_tests
+from mutants import test_counterexamples, test_fast_paths, test_members, test_own_tests
 from mutants.catalogue import MUTANTS
 from mutants.mutation import Mutant, mutated
 from mutants.page import PAGE, page, rules_of_functions
@@ -23,7 +23,8 @@ def test_the_seed_that_killed_a_mutant_kills_it_and_breaks_no_rule_without_it(mu
 
 @pytest.mark.parametrize("mutant", [m for m in MUTANTS if m.played], ids=lambda mutant: mutant.name)
 def test_what_no_seed_notices_is_played_by_hand(mutant: Mutant) -> None:
-    assert any(hasattr(module, mutant.played) for module in (test_counterexamples, test_fast_paths, test_own_tests))
+    modules = test_counterexamples, test_fast_paths, test_members, test_own_tests
+    assert any(hasattr(module, mutant.played) for module in modules)
 
 
 def test_there_are_many_mutants_with_names_of_their_own() -> None:

@@ -53,11 +53,11 @@ def test_cp_1_the_digest_covers_service_tables_time_and_seed() -> None:
     epochs"."""
     group = Group(4, SMALL)
     session = group.open_session()
-    base = checkpoints.hold(group.core(0), 100).digest
+    base = checkpoints.hold(group.core(0), 100, group.core(0).tables.snapshot()).digest
     core = group.core(0)
 
     def changed() -> bool:
-        return checkpoints.hold(core, 101).digest != base
+        return checkpoints.hold(core, 101, core.tables.snapshot()).digest != base
 
     assert not changed()
     time = core.tables.time

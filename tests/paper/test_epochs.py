@@ -120,12 +120,12 @@ def test_rec_1_a_replica_asks_for_nothing_else() -> None:
 def test_epoch_4_the_digest_covers_the_recoveries() -> None:
     group = Group(4, SMALL, has_entropy=True)
     core = group.core(0)
-    digests = {checkpoints.hold(core, 0).digest}
+    digests = {checkpoints.hold(core, 0, core.tables.snapshot()).digest}
     for counter, epoch in ((1, 1), (1, 2), (2, 2)):
         request = recovery_request(key_pair(3).public_key, counter, WRONG)
         core.tables.recoveries.rows.clear()
         assert core.tables.recoveries.execute(request, epoch, 0) is not None
-        digests.add(checkpoints.hold(core, 0).digest)
+        digests.add(checkpoints.hold(core, 0, core.tables.snapshot()).digest)
     assert len(digests) == 4
 
 

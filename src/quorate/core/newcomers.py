@@ -34,7 +34,8 @@ def on_fetch_backup(core: Core, opened: Opened) -> None:
     message = opened.message
     assert isinstance(message, FetchBackup)
     if message.client not in core.succession.newcomers:
-        if core.tables.may_use(message.client):  # else it may be a newcomer of whom nothing is known here yet
+        # A newcomer asks with the nonce 0, and this replica may know nothing of it yet. That is no incident.
+        if message.nonce or core.tables.may_use(message.client):
             backup.on_fetch_backup(core, opened)
         return
     asker, number = backup.READER - 1 - core.succession.newcomers.index(message.client), message.sequence_number

@@ -99,20 +99,16 @@ class Inspector:
         """How this replica is, as a JSON object."""
         folder, replica, _, roster, refusals, driver, clock, found, lookout = self._parts
         own = folder.replica_id
-        member = folder.member
         others = [other for other in range(folder.configuration.replica_count) if other != own]
         told = replica.report()
         wall, (turns, native_turns) = clock.wall(), driver.turn_counts or (None, None)
         return {
             **msgspec.structs.asdict(told),
+            **_place_of(folder, told.change),
             "checkpoints": {str(number): digest for number, digest in told.checkpoints.get(own, {}).items()},
             "incidents": {**told.incidents, **driver.damages},
-            "change": msgspec.to_builtins(told.change),
-            "replica_count": folder.configuration.replica_count,
             "pid": os.getpid(),
-            "address": f"{member.host}:{member.port}",
             "uptime_seconds": (clock.now() - self._started) / 1_000_000,
-            "durability": folder.configuration.settings.durability,
             "links": {str(other): self._link_state(other) for other in others},
             "client_links": roster.client_link_count(),
             "dropped_frames": driver.dropped_frames,
@@ -180,6 +176,15 @@ def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
         "service": configuration.service,
         "replicas": _digest_of(configuration.replicas),
         "clients": _digest_of(configuration.clients),
+    }
+
+
+def _place_of(folder: ReplicaFolder, change: object) -> dict[str, object]:
+    return {
+        "change": msgspec.to_builtins(change),
+        "replica_count": folder.configuration.replica_count,
+        "address": f"{folder.member.host}:{folder.member.port}",
+        "durability": folder.configuration.settings.durability,
     }
 
 

@@ -333,6 +333,6 @@ def _is_new_configuration(frame: bytes) -> bool:
         return False
 
 
-def world_of(plan: Plan, recorder: Recorder | None = None) -> World:
+def world_of(plan: Plan, recorder: Recorder | None = None, events_max: int = EVENTS_MAX) -> World:
     """The world that runs a plan."""
-    return (ChangingWorld if plan.changes else World)(plan, recorder)
+    return (ChangingWorld if plan.changes else World)(plan, recorder, events_max)

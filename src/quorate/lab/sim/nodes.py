@@ -119,14 +119,12 @@ class ReplicaNode:
         self.address = authenticator.replica_id
         self.authenticator = authenticator
         self.is_correct = is_correct
-        self.has_failed = False
-        self.has_lost_votes = False
+        self.has_failed = self.has_lost_votes = False
         self.stay_alive()
         self.clock = Clock(machine.clock)
         self.service: Witness
         self.behaviour: Behaviour | None = None
-        self.incarnation = 0
-        self.unauthentic = 0
+        self.incarnation = self.unauthentic = 0
         self.when_moved: Callable[[ReplicaNode, Move], None] = lambda node, effect: None
         self._world = world
         self._judge = judge
