@@ -31,6 +31,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
     "auth": {"config", "core", "errors", "folder_sync", "messages", "native"},
     "folder": {"auth", "config", "errors", "messages"},
+    "member_folders": {"auth", "config", "errors", "folder", "folder_sync", "messages"},
     "net": {"auth", "config", "core", "errors", "messages", "native"},
     "state": {"errors", "messages", "native"},
     "storage": {"config", "errors", "folder_sync", "messages", "native"},
@@ -46,9 +47,12 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files": {"files.protocol", "services"},
     "files.protocol": set(),
     "files.engine": {"core", "files.protocol", "services", "store"},
-    "client": {"auth", "config", "core", "errors", "folder", "messages", "native", "net", "objects", "service_import"},
+    "client": {
+        *("auth", "config", "core", "errors", "folder", "member_folders", "messages", "native", "net", "objects"),
+        "service_import",
+    },
     "runtime": {
-        "own_command",
+        *("member_folders", "own_command"),
         *("auth", "compiled_replica", "config", "core", "errors", "folder", "messages", "native", "net", "services"),
         *("folder_sync", "storage", "store"),
     },
@@ -121,8 +125,9 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("auth", "client", "config", "core", "errors", "folder", "messages", "runtime", "service_import"),
         *("folder_sync", "services", "storage", "store"),
     },
+    "founding": {"auth", "backup", "config", "core", "errors", "folder", "net"},
     "cli": {
-        *("files.fuse", "files.paths", "files.protocol", "own_command"),
+        *("files.fuse", "files.paths", "files.protocol", "founding", "member_folders", "own_command"),
         *("auth", "backup", "client", "config", "core", "errors", "folder", "gateways", "generals", "local"),
         *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
         *(
@@ -180,10 +185,12 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "backup": {
         *CORE_PORTS,
         "access",
+        "approvals",
         "context",
         "execution",
         "guard",
         "log",
+        "members",
         "replay",
         "replica",
         "tables",

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from quorate.client.timeouts import timeout
     from quorate.core.ports import Context, Service
     from quorate.errors import (
+        AwaitsApproval,
         ClusterUnreachable,
         ConfigurationError,
         LeaseLost,
@@ -63,6 +64,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "AsyncClient",
+    "AwaitsApproval",
     "Client",
     "ClusterUnreachable",
     "ConfigurationError",

@@ -19,15 +19,16 @@ from quorate.messages.access import (
     Grant,
     encode_access,
 )
+from quorate.messages.approvals import ApprovalCount
 from quorate.messages.members import CHAIN_BYTES_MAX, Membership, Transition, decode_members, encode_members
 from quorate.messages.members import HexKey as HexKey
 from quorate.messages.members import Member as Member
-from quorate.messages.protocol import REPLICAS_MAX, WINDOW_MAX
+from quorate.messages.protocol import REPLICAS_MAX, WINDOW_MAX, Natural
 
 FORMAT: Final = 2
 """The version of the configuration file of a new cluster. Format 1 has no `state_format`."""
 NEWEST_FORMAT: Final = 3
-"""The version from the first change of members or settings on. It has names and a chain. A newer one is refused."""
+"""That of a cluster without a dealer, and of any from its first change of members or settings on."""
 
 KEY_PREFIX_MAX: Final = 128
 KeyPrefix = Annotated[str, Meta(min_length=1, max_length=KEY_PREFIX_MAX)]
@@ -245,6 +246,20 @@ class ClientEntry(Struct, frozen=True, forbid_unknown_fields=True):
         return Grant(bytes.fromhex(self.public_key), self.name, self.administrator, self.read_only, prefixes)
 
 
+class Beginning(Struct, frozen=True, forbid_unknown_fields=True):
+    """The first checkpoint of a cluster that was restored without a dealer, and how it follows from a backup."""
+
+    sequence_number: Annotated[int, Meta(ge=0, lt=2**62)]
+    digest: HexKey
+    time: Annotated[int, Meta(ge=0, lt=2**62)]
+    """Fencing tokens go on from here. In microseconds since 1970."""
+    source: HexKey
+    """The fingerprint of the backup's cluster."""
+    is_certified_only: bool = False
+    skipped: tuple[Natural, ...] = ()
+    adopts: bool = False
+
+
 class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     """The members of a cluster, in the order of their ids, and its settings."""
 
@@ -265,6 +280,13 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     format: int = FORMAT
     chain: tuple[bytes, ...] = ()
     """The transitions that have led to it, the oldest first. Members hand them to those who know an older one."""
+    approvals: ApprovalCount = 1
+    """So many administrators have to approve a change, until they decide otherwise."""
+    has_dealer: bool = True
+    """Whether `quorate init` made its first keys and its certificate authority. Otherwise `quorate found` wrote it."""
+    beginning: Beginning | None = None
+    endorsements: dict[HexKey, Annotated[str, Meta(pattern=r"^[0-9a-f]{128}\Z")]] = {}
+    """By their keys the signatures with which replicas of the backup's cluster name this one its successor."""
 
     def __post_init__(self) -> None:
         if not 1 <= self.format <= NEWEST_FORMAT:
@@ -288,6 +310,8 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         check_settings(self.settings)
         if self.chain:
             self._check_chain()
+        if self.approvals > 1 and self.state_format < 3:
+            raise ConfigurationError("approvals need state format 3")
 
     def _check_chain(self) -> None:
         try:
@@ -317,6 +341,21 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     def number(self) -> int:
         """How many changes of members or settings have led to it."""
         return 0 if (membership := self.membership) is None else membership.number
+
+    @property
+    def first_checkpoint(self) -> tuple[int, bytes]:
+        """The sequence number and the digest of the checkpoint that needs no certificate, as the configuration itself
+        names it. 0: there is none."""
+        if (transition := self.transition) is not None:
+            return transition.border, transition.checkpoint
+        beginning = self.beginning
+        return (0, b"") if beginning is None else (beginning.sequence_number, bytes.fromhex(beginning.digest))
+
+    def anew(self, incarnation: str, restored: bool) -> ClusterConfiguration:
+        """The same members and settings in another history."""
+        return structs.replace(
+            self, incarnation=incarnation, restored=restored, chain=(), beginning=None, endorsements={}
+        )
 
     @property
     def first_view(self) -> int:
@@ -360,9 +399,10 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         return frozenset(bytes.fromhex(member.public_key) for member in self.replicas)
 
     def as_json(self) -> bytes:
-        """What a backup holds of it."""
-        fields = structs.asdict(self) | {"settings": stated_settings(self.settings)}
-        return json.encode({name: value for name, value in fields.items() if name != "chain" or value})
+        """What a backup holds of it. Fields that older versions lack are left out while they have their defaults."""
+        fields = structs.asdict(self) | {"settings": stated_settings(self.settings), "endorsements": {}}
+        newer = {"chain": (), "approvals": 1, "has_dealer": True, "beginning": None, "endorsements": {}}
+        return json.encode({name: value for name, value in fields.items() if (name, value) not in newer.items()})
 
     def domain(self) -> bytes:
         """The cluster and its incarnation. The signature of a request covers them, so it holds in every

@@ -108,6 +108,14 @@ class PermissionDenied(RequestRefused):
     Safe to retry: Yes, but it fails again until the client has the permission."""
 
 
+class AwaitsApproval(RequestFailed):
+    """The cluster requires several administrators for this change. It is proposed, and has this client's approval.
+
+    Executed: No. It will be with the last approval.
+
+    Safe to retry: Yes. An administrator counts once."""
+
+
 class OperationFailed(RequestFailed):
     """The service raised while it executed the operation, which is a defect of the service. Or its result was above
     `reply_bytes_max`.

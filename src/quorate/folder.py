@@ -3,7 +3,8 @@
 DIR/replica-0/cluster.toml   who the members are and how the cluster behaves; equal at every member
 DIR/replica-0/replica.toml   which of them this is
 DIR/replica-0/private.key    what proves it; readable by its owner alone
-DIR/client/cluster.toml, private.key
+DIR/client/cluster.toml, private.key        an administrator
+DIR/application/cluster.toml, private.key   a client that is none
 With TLS also, in each:  tls.pem, authority.pem; and in DIR/authority the key that signs certificates
 """
 
@@ -45,8 +46,11 @@ CLUSTER_FILE: Final = "cluster.toml"
 REPLICA_FILE: Final = "replica.toml"
 KEY_FILE: Final = "private.key"
 MEMBER_FILE: Final = "member.toml"
+CLIENT_FILE: Final = "client.toml"
 LEFT_FILE: Final = "left"
+ENDORSED_FILE: Final = "endorsed"
 CLIENT_FOLDER: Final = "client"
+APPLICATION_FOLDER: Final = "application"
 AUTHORITY_FOLDER: Final = "authority"
 DEFAULT_DURABILITY: Final = "sync"
 """Of a `cluster.toml` that names none. Only who asks for `memory` may lose data at a restart."""
@@ -96,6 +100,12 @@ class ReplicaFolder(NamedTuple):
         return not self.is_member and (self.path / LEFT_FILE).exists()
 
     @property
+    def has_endorsed(self) -> bool:
+        """Whether it has signed that another cluster takes the place of this incarnation."""
+        path = self.path / ENDORSED_FILE
+        return path.exists() and self.configuration.incarnation.encode() in path.read_bytes()
+
+    @property
     def member(self) -> Member:
         """Its address, key and name. Raises ConfigurationError."""
         if self.is_member:
@@ -126,6 +136,12 @@ class ClusterFolder(NamedTuple):
         """The client's folder."""
         return self.path / CLIENT_FOLDER
 
+    def clients(self) -> list[Path]:
+        """That one, and the application's if it is here."""
+        application = self.path / APPLICATION_FOLDER
+        is_listed = any(client.name == APPLICATION_FOLDER for client in self.configuration.clients)
+        return [self.client(), application] if is_listed and application.is_dir() else [self.client()]
+
     def authority(self) -> Path:
         """The folder of what signs certificates. Only a cluster with TLS has one, and it may be kept elsewhere."""
         return self.path / AUTHORITY_FOLDER
@@ -137,7 +153,7 @@ class ClusterFolder(NamedTuple):
             (folder, f"replica {number}", host)
             for number, (folder, host) in enumerate(zip(self.replicas(), hosts, strict=True))
         ]
-        return [*replicas, (self.client(), f"client {CLIENT_FOLDER}", None)]
+        return [*replicas, *((folder, f"client {folder.name}", None) for folder in self.clients())]
 
 
 # ------------------------------------------------------------------------------------------------ making
@@ -149,6 +165,7 @@ def create_cluster(
     service: str,
     settings: Settings,
     passphrase: str | None = None,
+    has_application: bool = False,
 ) -> ClusterFolder:
     """Make the folders of a new cluster, a replica an address. Nothing is left behind when that fails.
 
@@ -159,7 +176,8 @@ def create_cluster(
     if len(set(addresses)) != len(addresses):
         raise ConfigurationError("two replicas share an address; give each a port of its own")
     seeds = [secrets.token_bytes(SEED_BYTES) for _ in addresses]
-    client_seed = secrets.token_bytes(SEED_BYTES)
+    names = (CLIENT_FOLDER, APPLICATION_FOLDER) if has_application else (CLIENT_FOLDER,)
+    clients = {name: secrets.token_bytes(SEED_BYTES) for name in names}
     configuration = ClusterConfiguration(
         cluster_id=secrets.token_hex(16),
         incarnation=secrets.token_hex(16),
@@ -168,13 +186,13 @@ def create_cluster(
             Member(host, port, KeyPair(seed).public_key.hex())
             for (host, port), seed in zip(addresses, seeds, strict=True)
         ),
-        clients=(ClientEntry(CLIENT_FOLDER, KeyPair(client_seed).public_key.hex(), administrator=True),),
+        clients=tuple(ClientEntry(name, KeyPair(clients[name]).public_key.hex(), name == names[0]) for name in names),
         settings=settings,
     )
     cluster = ClusterFolder(directory, configuration)
     _refuse_existing(directory)
     try:
-        _make_whole(cluster, [*seeds, client_seed], passphrase)
+        _make_whole(cluster, [*seeds, *clients.values()], passphrase)
     except OSError as error:
         raise ConfigurationError(
             f"{directory} could not be made: {error.strerror or error}; choose a place that you may write to"
@@ -224,6 +242,8 @@ def _make_whole(cluster: ClusterFolder, seeds: Sequence[bytes], passphrase: str 
     with new_folder(cluster.path, last=CLIENT_FOLDER) as temporary:
         made = cluster._replace(path=temporary)
         salt = new_salt()
+        for client in cluster.configuration.clients:
+            (temporary / client.name).mkdir()
         for (folder, _, _), seed in zip(made.members(), seeds, strict=True):
             _make_folder(folder, render_key(seed, passphrase, salt))
             write_new(folder / CLUSTER_FILE, text, 0o644)
@@ -239,7 +259,7 @@ def _make_whole(cluster: ClusterFolder, seeds: Sequence[bytes], passphrase: str 
 
 
 def _make_folder(folder: Path, key: str) -> None:
-    folder.mkdir()
+    folder.mkdir(exist_ok=True)
     folder.chmod(0o700)
     write_new(folder / KEY_FILE, key, 0o600)
 
@@ -254,6 +274,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         tomli_w.dumps({"restored": configuration.restored}),
         *_render_state_format(configuration),
         *_render_chain(configuration),
+        *_render_founding(configuration),
         '\n# What is replicated: "redis", "counter", "quorate.files", or "module:Class".',
         tomli_w.dumps({"service": configuration.service}),
         "\n# One value for the whole cluster. docs/reference/settings.md says how each can be changed.",
@@ -269,6 +290,10 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
     for client in configuration.clients:
         lines.append("\n[[clients]]  # from the beginning; who is let in later stands in the replicated access table\n")
         lines.append(tomli_w.dumps(msgspec.structs.asdict(client)))
+    if configuration.beginning is not None:
+        lines.append("\n# The restored state that it begins with, and who of the old cluster has signed for that.")
+        lines.append(tomli_w.dumps({"beginning": msgspec.to_builtins(configuration.beginning)}))
+        lines.append("\n" + tomli_w.dumps({"endorsements": configuration.endorsements}))
     return "".join(line if line.endswith("\n") else line + "\n" for line in lines)
 
 
@@ -292,6 +317,15 @@ def _render_chain(configuration: ClusterConfiguration) -> list[str]:
     ]
 
 
+def _render_founding(configuration: ClusterConfiguration) -> list[str]:
+    if configuration.has_dealer and configuration.approvals == 1:
+        return []
+    return [
+        "\n# How many administrators have to approve a change at first, and whether one party made all keys.",
+        tomli_w.dumps({"approvals": configuration.approvals, "has_dealer": configuration.has_dealer}),
+    ]
+
+
 def _render_replica_settings(replica_id: int) -> str:
     return (
         f"# What this replica alone has.\nformat = {FORMAT}\nreplica_id = {replica_id}\n"
@@ -308,10 +342,8 @@ def renew_incarnation(cluster: ClusterFolder, restored: str | None = None) -> Cl
     """
     incarnation = restored or secrets.token_hex(16)
     lines = rf'\g<1>"{incarnation}"' + f"\nrestored = {'true' if restored else 'false'}"
-    begun = msgspec.structs.replace(
-        cluster.configuration, incarnation=incarnation, restored=restored is not None, chain=()
-    )
-    for folder in [*cluster.replicas(), cluster.client()]:
+    begun = cluster.configuration.anew(incarnation, restored is not None)
+    for folder in [*cluster.replicas(), *cluster.clients()]:
         path = folder / CLUSTER_FILE
         before = render_configuration(begun) if begun.format >= NEWEST_FORMAT else _read_text(path)
         text, replaced = re.subn(
@@ -334,7 +366,7 @@ def renew_incarnation(cluster: ClusterFolder, restored: str | None = None) -> Cl
 # ----------------------------------------------------------------------------------------------- reading
 
 _COPY_REMEDY: Final = "correct it, or copy the file from another member: all have the same"
-_Loaded = TypeVar("_Loaded", ClusterConfiguration, ReplicaSettings, Member)
+_Loaded = TypeVar("_Loaded", ClusterConfiguration, ReplicaSettings, Member, ClientEntry)
 
 
 def client_folder_of(path: str | os.PathLike[str]) -> Path:
@@ -368,7 +400,7 @@ def load_replica(path: str | os.PathLike[str], passphrase_of: PassphraseSource |
             f"{folder} holds a whole cluster; name one replica's folder, such as {folder}/replica-0"
         )
     configuration = load_configuration(folder)
-    settings = _load(folder / REPLICA_FILE, ReplicaSettings, "correct it")
+    settings = load_replica_settings(folder)
     if (folder / LEFT_FILE).exists() and not (folder / KEY_FILE).exists():
         raise HasLeft(f"{folder} has left the cluster, and has destroyed its key: the folder can be removed")
     if settings.replica_id is None or configuration.format >= NEWEST_FORMAT:
@@ -385,6 +417,11 @@ def load_replica(path: str | os.PathLike[str], passphrase_of: PassphraseSource |
             "restore the folder that `quorate init` made for it"
         )
     return ReplicaFolder(folder, settings, key_pair, configuration)
+
+
+def load_replica_settings(folder: Path) -> ReplicaSettings:
+    """What one replica alone has."""
+    return _load(folder / REPLICA_FILE, ReplicaSettings, "correct it")
 
 
 def _with_its_key(replica: ReplicaFolder) -> ReplicaFolder:
@@ -404,6 +441,15 @@ def load_member(path: Path) -> Member:
     if not path.exists():
         raise ConfigurationError(f"{path} does not exist; `quorate member prepare` makes such a file")
     return _load(path, Member, "have it sent again")
+
+
+def load_client_file(path: Path) -> ClientEntry:
+    """The name and the key in a client's public file. *path* may be its folder."""
+    path = path / CLIENT_FILE if path.is_dir() else path
+    if not path.exists():
+        raise ConfigurationError(f"{path} does not exist; `quorate client prepare` makes such a file")
+    entry = _load(path, ClientEntry, "it has to be the file that `quorate client prepare` made")
+    return ClientEntry(entry.name, entry.public_key)  # its owner does not choose its rights
 
 
 def load_cluster(path: str | os.PathLike[str], passphrase_of: PassphraseSource | None = None) -> ClusterFolder:
@@ -440,12 +486,17 @@ def latest_configuration(directory: Path, known: ClusterConfiguration) -> Cluste
 
 
 def _without_history(configuration: ClusterConfiguration) -> ClusterConfiguration:
-    return msgspec.structs.replace(configuration, incarnation="0" * 32, restored=False, chain=())
+    return configuration.anew("0" * 32, restored=False)
 
 
 def load_configuration(folder: Path) -> ClusterConfiguration:
     """What a member's folder says of the cluster, for those who have no key of it."""
-    return _load(folder / CLUSTER_FILE, ClusterConfiguration, _COPY_REMEDY)
+    return load_configuration_file(folder / CLUSTER_FILE)
+
+
+def load_configuration_file(path: Path) -> ClusterConfiguration:
+    """The same of a file with any name."""
+    return _load(path, ClusterConfiguration, _COPY_REMEDY)
 
 
 def _load(path: Path, kind: type[_Loaded], remedy: str) -> _Loaded:
@@ -490,6 +541,8 @@ def _remedy_for_missing(path: Path) -> str:
         return "this is no replica's folder: name one, such as replica-0; or the file is lost: restore it"
     if path.name == REPLICA_FILE:
         return "restore it: it says which replica this is"
+    if any((path.parent / name).exists() for name in (MEMBER_FILE, CLIENT_FILE)):
+        return "`quorate join` gives a new folder this file; if it was lost, copy it from another member"
     if any((path.parent / name).exists() for name in (KEY_FILE, REPLICA_FILE)):
         return "copy the file from another member: all have the same"
     return "`quorate init` makes the folders of a cluster, `quorate up` makes them and starts it; then name that folder"

@@ -2,6 +2,7 @@
 left destroys its key.
 
 FOLDER/member.toml   the public part of a replica that was made by itself: its name, address and key
+FOLDER/client.toml   that of a client: its name and key
 FOLDER/left          it is no member any more; the file has its last address
 """
 
@@ -10,7 +11,8 @@ from __future__ import annotations
 import fcntl
 import os
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import msgspec
@@ -19,9 +21,10 @@ import tomli_w
 from quorate.auth.files import is_free, new_folder, replace_file, write_new
 from quorate.auth.keyfile import new_salt, render_key
 from quorate.auth.keys import SEED_BYTES, KeyPair
-from quorate.config import NEWEST_FORMAT, ClusterConfiguration, Member
+from quorate.config import NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
 from quorate.folder import (
+    CLIENT_FILE,
     CLUSTER_FILE,
     KEY_FILE,
     LEFT_FILE,
@@ -49,26 +52,41 @@ def create_member(
 ) -> Member:
     """Make the folder of a replica with a new key pair. Returns *wanted* with the public key. With TLS, *certify* puts
     into a folder what its owner proves itself with."""
-    key_pair = KeyPair(seed := secrets.token_bytes(SEED_BYTES))
-    member = msgspec.structs.replace(wanted, public_key=key_pair.public_key.hex())
+    with _with_new_key(folder, passphrase, REPLICA_FILE) as (temporary, key_pair):
+        member = msgspec.structs.replace(wanted, public_key=key_pair.public_key.hex())
+        write_new(temporary / MEMBER_FILE, _render_member(member), 0o644)
+        write_new(temporary / REPLICA_FILE, _REPLICA_SETTINGS, 0o644)
+        if configuration is not None:
+            write_new(temporary / CLUSTER_FILE, render_configuration(configuration), 0o644)
+        if certify is not None:
+            certify(temporary, key_pair)
+    return member
+
+
+def prepare_client(folder: Path, name: str, passphrase: str | None = None) -> ClientEntry:
+    """Make the folder of a client that belongs to no cluster yet."""
+    with _with_new_key(folder, passphrase, CLIENT_FILE) as (temporary, key_pair):
+        public = {"name": name, "public_key": key_pair.public_key.hex()}
+        text = "# A client of a Quorate cluster. This file is public.\n" + tomli_w.dumps(public)
+        write_new(temporary / CLIENT_FILE, text, 0o644)
+    return ClientEntry(name, public["public_key"])
+
+
+@contextmanager
+def _with_new_key(folder: Path, passphrase: str | None, last: str) -> Iterator[tuple[Path, KeyPair]]:
     if not is_free(folder):
         raise ConfigurationError(f"{folder} exists and is not an empty folder; choose another, or remove it yourself")
+    seed = secrets.token_bytes(SEED_BYTES)
     try:
-        with new_folder(folder, last=REPLICA_FILE) as temporary:
+        with new_folder(folder, last) as temporary:
             write_new(temporary / KEY_FILE, render_key(seed, passphrase, new_salt()), 0o600)
-            write_new(temporary / MEMBER_FILE, _render_member(member), 0o644)
-            write_new(temporary / REPLICA_FILE, _REPLICA_SETTINGS, 0o644)
-            if configuration is not None:
-                write_new(temporary / CLUSTER_FILE, render_configuration(configuration), 0o644)
-            if certify is not None:
-                certify(temporary, key_pair)
+            yield temporary, KeyPair(seed)
             sync_folder(temporary)
         sync_folder(folder.absolute().parent)
     except OSError as error:
         raise ConfigurationError(
             f"{folder} could not be made: {error.strerror or error}; choose a place that you may write to"
         ) from error
-    return member
 
 
 def _render_member(member: Member) -> str:

@@ -22,8 +22,8 @@ from quorate.messages.protocol import Message
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "internals" / "protocol.md").read_text()
 ID = re.compile(
-    r"\b(?:ACCESS|BACKUP|COM|CP|DEC|DIG|DISK|EPOCH|EXEC|FETCH|FRAME|GC|GUARD|INV|KEY|LINK|NV|PP|PREP|REC|REQ|RO|SEP|SESS|ST"
-    r"|STAT|TENT|TIME|TIMER|VC|VOTE)-(?:\d+|A|B)\b"
+    r"\b(?:ACCESS|BACKUP|COM|CP|DEC|DIG|DISK|EPOCH|EXEC|FETCH|FRAME|GC|GUARD|INV|KEY|LINK|MEMBER|NV|PP|PREP|REC|REQ|RO|SEP"
+    r"|SESS|ST|STAT|TENT|TIME|TIMER|VC|VOTE)-(?:\d+|A|B)\b"
 )
 KINDS = {kind.__name__: kind for kind in get_args(Message)}
 NOT_FOR_REPLICAS = {"Reply", "ReadReply", "Inspect", "Inspection", "BackupPieces"}

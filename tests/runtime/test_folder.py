@@ -76,7 +76,9 @@ def test_every_setting_has_a_comment() -> None:
 def test_the_text_is_toml_and_says_everything(cluster_folder: ClusterFolder) -> None:
     content = tomllib.loads(render_configuration(cluster_folder.configuration))
 
-    assert content == msgspec.json.decode(msgspec.json.encode(cluster_folder.configuration))
+    assert content == msgspec.json.decode(cluster_folder.configuration.as_json()) | {
+        "settings": msgspec.to_builtins(cluster_folder.configuration.settings)
+    }
 
 
 def test_a_filled_folder_is_left_alone(tmp_path: Path) -> None:
@@ -174,8 +176,8 @@ def test_impossible_groups_are_refused(tmp_path: Path, addresses: list[tuple[str
         ("[settings]", "[settings", "is not TOML"),
         (
             "\nformat = 2",
-            "\nformat = 3",
-            "has format 3; this version of Quorate reads formats 1 to 2: use a newer version",
+            "\nformat = 4",
+            "has format 4; this version of Quorate reads formats 1 to 3: use a newer version",
         ),
         ("\nformat = 2", "\nformat = 0", "has format 0"),
         ('"\nrestored', '\\n"\nrestored', "incarnation: Expected `str` matching regex"),  # a line's end in it

@@ -294,7 +294,11 @@ impl Replica {
                 (pyo3::types::PyTuple::empty(py).into_any(), pyo3::types::PyBool::new(py, false).to_owned().into_any())
             }
         };
-        let fields = (client, state.time.now, seed, number, prefixes, state.state_format, is_administrator);
+        let permitted = match grant {
+            Some(_) => get!(get!(self.python.objects.tables.bind(py), approvals), permitted_version),
+            None => py.None().into_bound(py),
+        };
+        let fields = (client, state.time.now, seed, number, prefixes, state.state_format, is_administrator, permitted);
         self.python.tuple(py, &self.python.known.context, fields)
     }
 

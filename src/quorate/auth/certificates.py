@@ -10,6 +10,7 @@ from __future__ import annotations
 import ipaddress
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -104,6 +105,13 @@ class Authority:
         usage = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
         builder = builder.add_extension(usage, critical=True)
         return builder.sign(self._key, None)
+
+
+def public_authority(cluster_id: str) -> Authority:
+    """The authority of a cluster without a dealer. Anybody can compute its key, so each member signs for itself.
+
+    That loses nothing, as a certificate makes nobody a member. Python's `ssl` just cannot do without an authority."""
+    return Authority(sha256(b"quorate public authority" + cluster_id.encode()).digest())
 
 
 def _private_key(seed: bytes) -> Ed25519PrivateKey:

@@ -15,6 +15,7 @@ from quorate.auth.certificates import AUTHORITY_FILE
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes
 from quorate.backup.certificate import Epochs, Voucher, public_part
+from quorate.backup.copies import has_key, load_copy
 from quorate.backup.file import BackupWriter, describe
 from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.live import Progress, Result, Tell
@@ -28,7 +29,7 @@ from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.core.vouchers import Target
 from quorate.errors import BackupRefused, ConfigurationError, StorageDamaged
-from quorate.folder import REPLICA_FILE, ReplicaFolder, load_replica
+from quorate.folder import KEY_FILE, REPLICA_FILE, ReplicaFolder, load_replica
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, Record, RecoveryRecord, StableRecord
 from quorate.runtime.agreement import name_replicas
@@ -135,10 +136,12 @@ def _load_all(folders: Sequence[FilePath], passphrase_of: PassphraseSource, rema
     replicas: list[ReplicaFolder] = []
     for folder in folders:
         try:
-            replicas.append(load_replica(folder, passphrase_of))
+            is_copy = not (folder / KEY_FILE).exists() and is_replicas_folder(folder)
+            replicas.append(load_copy(folder) if is_copy else load_replica(folder, passphrase_of))
         except ConfigurationError as error:
             remarks.append(f"{folder} cannot be used: {error}")
-    if not replicas:
+    if not any(has_key(replica) for replica in replicas):
+        remarks += (f"{replica.path} lacks its {KEY_FILE}, and one folder has to sign" for replica in replicas)
         raise ConfigurationError("; ".join(remarks))
     return replicas
 
@@ -293,7 +296,9 @@ def _write(owner: _Kept, base: _Base, kept: Sequence[_Kept], file: BinaryIO, tel
     supplement = _supplement(tail, owner, kept, remarks)
     file.seek(0)
     file.truncate()
-    writer = BackupWriter(file, description, base.tables, supplement, [one.replica.key_pair for one in kept])
+    if not (makers := [one.replica.key_pair for one in kept if has_key(one.replica)]):
+        raise _UnusableState("no folder that could be read has its private key, and one has to sign")
+    writer = BackupWriter(file, description, base.tables, supplement, makers)
     try:
         for count, node in enumerate(nodes_of(base.service, base.target.sequence_number, base.service_digest), 1):
             writer.add(node.kind, node.data)

@@ -54,7 +54,8 @@ def first_tables(configuration: ClusterConfiguration) -> TablesSnapshot:
     """The tables with which a cluster begins that was not restored."""
     access = AccessTable(configuration.grants())
     sessions = configuration.settings.sessions_per_client
-    return ReplicatedTables(access, sessions, state_format=configuration.state_format).snapshot()
+    needed = configuration.approvals
+    return ReplicatedTables(access, sessions, None, configuration.state_format, None, needed).snapshot()
 
 
 class Difference(NamedTuple):

@@ -26,7 +26,7 @@ from quorate.backup.file import BackupReader, canonical_tables
 from quorate.backup.replay import Difference, Executor, State
 from quorate.backup.verification import Anchor, Summary, verify
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration, Settings
-from quorate.core.members import for_new_incarnation
+from quorate.core import approvals, members
 from quorate.core.replica import Replica
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
@@ -83,6 +83,8 @@ class Choices(NamedTuple):
     """The numbers of batches that are not executed, as after `quorate skip`."""
     adopts: bool = False
     """The present code of the service is put into force, even if it gives the batches other results."""
+    time: int = 0
+    """What counts as the present, in microseconds since 1970, so that several get the same state. 0: this clock's."""
 
 
 class Restored(NamedTuple):
@@ -170,7 +172,7 @@ class Restorer:
                 stack.enter_context(hold_folder(folder))
             _refuse_unfit(cluster, self._reader.configuration.service, may_replace)
             summary, state = self.state(stack.enter_context(stored.filling(self._anchor.configuration, directory)))
-            configuration = replace(cluster.configuration, incarnation=secrets.token_hex(16), restored=True, chain=())
+            configuration = cluster.configuration.anew(secrets.token_hex(16), restored=True)
             try:
                 restored = self._begin(cluster, configuration, summary, state)
                 has_new_authority = trust.believe_too(cluster, self._authorities())
@@ -214,7 +216,7 @@ class Restorer:
         if isinstance(service, ObjectsService):
             classes.end_with(service, configuration.service, self._choices.adopts, self._module)
             # Tokens grow by one, and no cluster gives out one in each microsecond: the time is above all of them.
-            service.raise_token_floor(max(time.time_ns() // 1000, executor.time))
+            service.raise_token_floor(max(self._choices.time or time.time_ns() // 1000, executor.time))
         return summary, executor.state()
 
     def _begin(
@@ -224,7 +226,7 @@ class Restorer:
         interval = configuration.settings.checkpoint_interval
         number = max(1, -(-state.sequence_number // interval)) * interval
         client, _ = load_client(cluster.client(), self._passphrase_of)
-        tables, administrator = _let_in(state.tables, client.public_key)
+        tables, administrator = _let_in(state.tables, client.public_key, number)
         clients, left_out = _list_clients(tables)
         if set(clients) != set(configuration.clients):
             configuration = replace(configuration, clients=clients)
@@ -244,10 +246,10 @@ class Restorer:
             StableRecord(number, digest, certificate),
         ]
         for replica in replicas:
-            _write(replica, number, state, records)
+            write_storage(replica, number, state, records)
         state.leaves.clear()  # a replica's rules need the memory now: they read the same state from the disk
         for replica in replicas:
-            _read_back(replica, number, digest)
+            read_back(replica, number, digest)
         begun = cluster._replace(configuration=configuration)
         skipped = tuple(sorted(set(self._choices.skipped)))
         return Restored(begun, summary, digest, administrator, left_out, False, self._module, skipped, self._different)
@@ -317,10 +319,11 @@ def _authenticator(replica: ReplicaFolder) -> ReplicaAuthenticator:
     return ReplicaAuthenticator(replica.replica_id, replica.key_pair, replica.configuration)
 
 
-def _let_in(tables: TablesSnapshot, client: bytes) -> tuple[TablesSnapshot, str | None]:
+def _let_in(tables: TablesSnapshot, client: bytes, number: int) -> tuple[TablesSnapshot, str | None]:
     """The tables in which the client of the restored folder is an administrator, and its new name; no name when it may
-    use the cluster anyway. In the new incarnation nobody has recovered yet."""
-    tables = replace(tables, recoveries=b"", members=for_new_incarnation(tables.members))
+    use the cluster anyway. In the new incarnation nobody has recovered yet. A new administrator needs no approval:
+    it has the keys of all replicas."""
+    tables = replace(tables, recoveries=b"", members=members.for_new_incarnation(tables.members))
     rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
     present = rows.get(client)
     if present is not None and present.revoked_at:
@@ -339,10 +342,13 @@ def _let_in(tables: TablesSnapshot, client: bytes) -> tuple[TablesSnapshot, str 
             "the backup's access table is full, so the folder's client cannot be let in: restore into the folder "
             "of the cluster itself, whose client is in it"
         )
+    if tables.state_format >= 3:
+        log = approvals.for_new_incarnation(tables.approvals, 1, number, tables.time, f"administrator {name}")
+        tables = replace(tables, approvals=log)
     return replace(tables, access=encoded), name
 
 
-def _write(replica: ReplicaFolder, number: int, state: State, records: list[Record]) -> None:
+def write_storage(replica: ReplicaFolder, number: int, state: State, records: list[Record]) -> None:
     """What the replica finds when it starts; on disk when this returns."""
     place = storage_of(replica)
     make_place(place)
@@ -360,7 +366,7 @@ def _write(replica: ReplicaFolder, number: int, state: State, records: list[Reco
         sync_folder(folder)
 
 
-def _read_back(replica: ReplicaFolder, number: int, digest: bytes) -> None:
+def read_back(replica: ReplicaFolder, number: int, digest: bytes) -> None:
     """Start the replica's rules from what was written: they have to hold just this checkpoint."""
     found = find(replica)
     try:

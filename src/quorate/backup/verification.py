@@ -53,6 +53,8 @@ class Uncertified(NamedTuple):
     """The highest sequence number of which a folder knew."""
     versions: list[str]
     """The versions of the replicated classes that the batches put into force."""
+    copies: list[int]
+    """Further whole folders that were read, as the signers say. They had no keys."""
 
 
 class Summary(NamedTuple):
@@ -102,6 +104,8 @@ class Summary(NamedTuple):
         needed = witnesses_needed(self.configuration.replica_count)
         if self.tail is None or len(self.tail.witnesses) >= needed:
             return None
+        if len(self.tail.witnesses) + len(self.tail.copies) >= needed:
+            return "it is complete if its maker is to be believed, who read copies of folders that could not sign"
         known = f", and the cluster had come to {self.tail.highest:,}" if self.tail.highest > self.last else ""
         return (
             f"acknowledged operations may be missing: to be sure of all takes the whole folders of {needed} replicas, "
@@ -243,7 +247,8 @@ def _check_supplement(reader: BackupReader, believed: ClusterConfiguration) -> U
         raise BackupRefused(f"one of its batches is none: {error}") from None
     witnesses = sorted(read_from.intersection(tail.witnesses))
     versions = _versions_named(tail, reader.tables) if classes.has_versions(believed.service) else []
-    return Uncertified(len(tail.batches), operations, sorted(read_from), witnesses, tail.highest, versions)
+    copies = sorted(set(tail.witnesses).intersection(replicas.values()) - read_from)
+    return Uncertified(len(tail.batches), operations, sorted(read_from), witnesses, tail.highest, versions, copies)
 
 
 def _versions_named(tail: Tail, tables: TablesSnapshot) -> list[str]:

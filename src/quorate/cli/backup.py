@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
@@ -12,7 +12,7 @@ from typing import Any, Final, Literal, NamedTuple
 import click
 from msgspec.structs import replace
 from rich.console import Console
-from rich.progress import BarColumn, Progress, TextColumn
+from rich.progress import Progress, TextColumn
 
 from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
@@ -26,11 +26,13 @@ from quorate.backup.restore import Choices, Restored, Restorer, Wanted, other_re
 from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
+from quorate.cli import refounding
 from quorate.cli.init import addresses_of, describe_group
 from quorate.cli.monitors import load_requester
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
+from quorate.cli.reading_bar import reading_bar
 from quorate.cli.signals import signals_as_ctrl_c
 from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
@@ -84,7 +86,8 @@ def backup(
     fetched is verified against what a quorum signed.
 
     Of a stopped cluster: name the folders that its replicas ran from, as many as you have. If f + 1 of them are whole,
-    all that was acknowledged is in the backup; otherwise it says what may be missing.
+    all that was acknowledged is in the backup; otherwise it says what may be missing. All but one may be copies
+    without their private keys.
 
     For replicated classes, run it where their file is: its versions go into the backup. FILE is readable by you alone.
     No private key is in it.
@@ -159,7 +162,7 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     Exit codes: 0 it is valid; 1 it is damaged, or not vouched for by these keys; 2 it is no backup, or an option is
     wrong.
     """
-    with open_backup(file) as reader, _bar("verifying", reader.size, not as_json) as tell:
+    with open_backup(file) as reader, reading_bar("verifying", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)
         summary = verify(reader, anchor, _nothing, tell)
     if certified and not _is_all_certified(summary):
@@ -190,6 +193,11 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     type=click.Path(path_type=Path),
     help="With TLS, the old cluster's folder `authority`, for a new folder.  [that of --keys, if it is there]",
 )
+@click.option(
+    "--cluster",
+    type=click.Path(path_type=Path),
+    help="DIRECTORY is one replica's, and this is the endorsed file of `quorate found --backup`.",
+)
 @click.option("--certified", is_flag=True, help="Only what a quorum signed: no batches after the checkpoint.")
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="Do not execute this batch (`quorate skip`).")
 @click.option("--adopt", is_flag=True, help="Go on with the service's present code, even if results differ.")
@@ -201,6 +209,7 @@ def restore(
     keys: Path | None,
     wanted: str | None,
     may_replace: bool,
+    cluster: Path | None,
     certified: bool,
     skip: tuple[int, ...],
     adopt: bool,
@@ -216,6 +225,8 @@ def restore(
     Whoever could use the cluster that was backed up can use the restored one, with the key that they have and the new
     cluster.toml; so can the client in DIRECTORY, as an administrator. What was executed after the backup is gone.
 
+    With --cluster each member restores its own replica, and --fingerprint is that of the new cluster.
+
     For replicated classes, run it where their file is, or is to be: the backup's versions of it are put there.
 
     \b
@@ -226,6 +237,13 @@ def restore(
     cluster runs.
     """
     wishes = _Wishes(**new)
+    if cluster is not None:
+        if any((*wishes, keys, certified, skip, adopt)):
+            raise ConfigurationError(f"{cluster} says how it is restored: leave out the other options")
+        _restore_own(file, directory, cluster, wanted, as_json)
+        return
+    if is_replicas_folder(directory):
+        raise ConfigurationError(f"{directory} is one replica's: name the folder of a whole cluster, or give --cluster")
     exists = directory.is_dir() and not is_empty(directory)
     if exists and any(wishes):
         raise ConfigurationError(
@@ -233,7 +251,7 @@ def restore(
         )
     if exists and keys is None and wanted is None:
         keys = directory
-    with signals_as_ctrl_c(), open_backup(file) as reader, _bar("restoring", reader.size, not as_json) as tell:
+    with signals_as_ctrl_c(), open_backup(file) as reader, reading_bar("restoring", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)
         restorer = Restorer(reader, anchor, tell, ask_passphrase, Choices(certified, skip, adopt))
         restorer.on_batch = lambda number: tell(reader.size, f"executing batch {number:,}")
@@ -247,6 +265,16 @@ def restore(
         _print_restored(file, restored, anchor, not exists)
         if certified and reader.supplement.tail is not None and reader.supplement.tail.batches:
             say("WARNING: --certified left out the batches after the checkpoint, which may have been acknowledged")
+
+
+def _restore_own(file: Path, folder: Path, cluster: Path, wanted: str | None, as_json: bool) -> None:
+    replica, summary = refounding.restore(file, folder, cluster, wanted, not as_json)
+    begun = fingerprint(replica.configuration)
+    if as_json:
+        print_json({"directory": str(folder), "fingerprint": begun, "backup": _summary_as_object(file, summary)})
+    else:
+        say(f"{folder} begins with {file}, in the cluster with the fingerprint {begun}")
+        say(f"  start it: quorate replica {folder}")
 
 
 class _Wishes(NamedTuple):
@@ -345,7 +373,7 @@ def _print_restored(file: Path, restored: Restored, anchor: Anchor, is_new: bool
     _print_summary(restored.summary, anchor, not restored.skipped and not restored.different)
     say(f"  begins with      digest {restored.digest.hex()[:16]}…, equal at all replicas")
     if restored.administrator is not None:
-        say(f"{cluster.client()} was let in as the administrator {restored.administrator}")
+        say(f"{cluster.client()} was let in as the administrator {restored.administrator}; one approval is enough")
     for name in restored.left_out:
         say(f"client {name} may use the cluster, but cannot be written into cluster.toml: its prefixes do not fit")
     if restored.module is not None:
@@ -399,17 +427,6 @@ def _steps(visible: bool) -> Iterator[Tell]:
             progress.update(task, description=step.what + size)
 
         yield tell
-
-
-@contextmanager
-def _bar(what: str, total: int, visible: bool) -> Iterator[Callable[..., None]]:
-    """Shows how much of a file was read."""
-    console = Console(stderr=True)
-    hidden = not (visible and console.is_terminal)
-    columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.percentage:>3.0f} %"))
-    with Progress(*columns, console=console, disable=hidden, transient=True) as progress:
-        task = progress.add_task(what, total=total)
-        yield lambda position, step=what: progress.update(task, completed=position, description=step)
 
 
 # ----------------------------------------------------------------------------------------------- for programs

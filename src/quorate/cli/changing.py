@@ -27,6 +27,7 @@ from quorate.client.changes import Wish, all_steps, named_replicas, next_step
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
 from quorate.errors import MalformedMessage, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.folder import client_folder_of
+from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
 from quorate.monitor.health import NORMAL, Answer, NoAnswer, assess, may_vote
 from quorate.monitor.survey import ask_all
@@ -216,6 +217,7 @@ class Change:
 
     async def _take(self, client: AsyncClient, step: Membership, under_way: UnderWay | None) -> None:
         """Submit one step, and wait until the client is in its configuration."""
+        step = await in_time(_as_proposed(client, step), self._options.timeout)
         try:
             asked = client.access.change_members(step)
             since = await in_time(asked, self._options.timeout)
@@ -225,6 +227,15 @@ class Change:
             raise
         if under_way is None:
             self._tell(f"configuration {step.number} is accepted at sequence number {since:,}")
+        await self._until_begun(client, step, since)
+
+    async def watch(self, client: AsyncClient, step: Membership, since: int) -> None:
+        """Wait for a change that was accepted at a sequence number, until its newcomers vote."""
+        before = {member.public_key for member in client.configuration.replicas}
+        await self._until_begun(client, step, since)
+        await self._until_all_vote(client, [one.public_key for one in step.replicas if one.public_key not in before])
+
+    async def _until_begun(self, client: AsyncClient, step: Membership, since: int) -> None:
         while client.configuration.number < step.number:
             standing = await standing_of(client, GLANCE_SECONDS)
             if standing.configuration.number < step.number and standing.has_given_up(since):
@@ -276,6 +287,16 @@ class Change:
     def _forget(self) -> None:
         with suppress(OSError):
             (self._folder / WISH_FILE).unlink()
+
+
+async def _as_proposed(client: AsyncClient, step: Membership) -> Membership:
+    """Another administrator may have proposed the same, with another first primary."""
+    for proposal in (await client.access.proposals()).rows:
+        if isinstance(operation := decode_operation(proposal.operation), ChangeMembers):
+            proposed = decode_members(operation.membership, Membership)
+            if msgspec.structs.replace(proposed, view=step.view) == step:
+                return proposed
+    return step
 
 
 def _refuse_old_format(standing: Standing) -> None:

@@ -14,7 +14,7 @@ import click
 from msgspec.structs import replace
 
 from quorate.auth.certificates import AUTHORITY_FILE, open_authority, renew_certificate
-from quorate.auth.files import write_new
+from quorate.auth.files import replace_file
 from quorate.auth.keyfile import read_seed
 from quorate.auth.keys import KeyPair
 from quorate.cli import added_clients, monitors
@@ -23,9 +23,21 @@ from quorate.cli.output import own_name, print_json, print_table, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.client.administration import Administration
 from quorate.client.aio import connect
-from quorate.config import KEY_PREFIX_MAX, ClientEntry
+from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration
 from quorate.errors import ConfigurationError, PermissionDenied, RequestTimeout
-from quorate.folder import AUTHORITY_FOLDER, KEY_FILE, ClusterFolder, client_folder_of, create_client, load_client
+from quorate.folder import (
+    AUTHORITY_FOLDER,
+    CLIENT_FILE,
+    CLUSTER_FILE,
+    KEY_FILE,
+    ClusterFolder,
+    client_folder_of,
+    create_client,
+    load_client,
+    load_client_file,
+)
+from quorate.founding import certify_self
+from quorate.member_folders import prepare_client
 from quorate.messages.access import CLIENT_NAME, PREFIXES_MAX, AccessRow
 
 _Answer = TypeVar("_Answer")
@@ -56,8 +68,9 @@ def client() -> None:
 @client.command()
 @_directory
 @click.argument("name")
+@click.option("--out", type=click.Path(path_type=Path), help="Where the new client's folder is made, with its key.")
 @click.option(
-    "--out", required=True, type=click.Path(path_type=Path), help="Where the new client's folder is made, with its key."
+    "--key", type=click.Path(path_type=Path), help="In place of --out: the client.toml of a client that has its key."
 )
 @click.option("--read-only", is_flag=True, help="It may only read.")
 @click.option(
@@ -87,7 +100,8 @@ def client() -> None:
 def add(
     directory: Path,
     name: str,
-    out: Path,
+    out: Path | None,
+    key: Path | None,
     read_only: bool,
     prefixes: tuple[str, ...],
     admin: bool,
@@ -99,26 +113,30 @@ def add(
     """Add the client NAME: make its folder, with a new key pair, and submit the public key.
 
     The private key is made here and never leaves the folder. When no answer came in time, the same command again
-    submits the key that is in the folder.
+    submits the key that is in the folder. With --key the client has made its own, by `quorate client prepare`.
 
     \b
     Example:  quorate client add quorate-data shop --out shop --prefix cart: --prefix stock:
 
-    Exit codes: 0 it may use the cluster; 1 it was refused, or no answer came in time; 2 an option or a folder is wrong.
+    Exit codes: 0 it may use the cluster; 1 it was refused, or no answer came in time; 2 an option or a folder is wrong;
+    5 it is proposed.
     """
     _, configuration = load_client(directory, ask_passphrase)
-    if not re.match(CLIENT_NAME, name):
-        raise ConfigurationError(f"{name!r} is no client's name: up to 63 letters, digits, and _ . - inside")
+    _need_name(name)
     if monitor and (admin or read_only or prefixes):
         raise ConfigurationError(
             "a monitor sees no data and changes nothing: leave out --admin, --read-only and --prefix"
         )
     wanted = ClientEntry(name, _NO_KEY, admin, read_only, _checked(prefixes))
+    if key is not None and not (out or monitor or encrypt_keys or authority):
+        _submit(directory, replace(wanted, public_key=load_client_file(key).public_key), None, timeout, is_new=False)
+        say(f"  send it a {CLUSTER_FILE}; its owner runs: {own_name()} join FOLDER {CLUSTER_FILE}")
+        return
+    if out is None or key is not None:
+        raise ConfigurationError("give --out for a new folder; or --key, which takes no options for a folder")
     is_new = not (out / KEY_FILE).exists()
     if is_new:
-        certify = (
-            None if configuration.settings.transport == "tcp" else certifier(directory, authority, f"client {name}")
-        )
+        certify = certifier(configuration, directory, authority, f"client {name}")
         passphrase = choose_passphrase() if encrypt_keys else None
         entry = create_client(out, configuration, wanted, passphrase, certify)
     else:
@@ -128,22 +146,54 @@ def add(
     else:
         _submit(directory, entry, out, timeout, is_new=is_new)
         (out / monitors.LINE_FILE).unlink(missing_ok=True)
-    if configuration.settings.transport == "tls":
+    if configuration.settings.transport == "tls" and configuration.has_dealer:
         with suppress(OSError):  # the authority may be on a read-only medium; renewing has --client for that
             added_clients.note(_authority_of(directory, authority), name, out)
     say(f"  {out}  its folder; for example: {own_name()} status {out}")
 
 
-def _submit(directory: Path, entry: ClientEntry, out: Path, timeout: float, *, is_new: bool) -> None:
+def _need_name(name: str) -> None:
+    if not re.match(CLIENT_NAME, name):
+        raise ConfigurationError(f"{name!r} is no client's name: up to 63 letters, digits, and _ . - inside")
+
+
+@client.command()
+@click.argument("folder", type=click.Path(path_type=Path))
+@click.option("--name", help="The name that it asks for.  [default: the name of FOLDER]")
+@click.option("--encrypt-keys", is_flag=True, help="Encrypt its private key with a passphrase, which is asked for.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@passphrase_option
+def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -> None:
+    """Make FOLDER for a new client or administrator, on the machine where it will be used.
+
+    Give the public FOLDER/client.toml to an administrator, for `quorate client add --key`, or to whoever runs
+    `quorate found`. Then `quorate join` gives the folder its cluster.
+
+    \b
+    Example:  quorate client prepare shop
+
+    Exit codes: 0 made; 2 the name is wrong, or FOLDER exists.
+    """
+    _need_name(name := name or folder.absolute().name)
+    entry = prepare_client(folder, name, choose_passphrase() if encrypt_keys else None)
+    if as_json:
+        print_json({"name": entry.name, "public_key": entry.public_key})
+    else:
+        say(f"{folder}: the client {name}, with the key {entry.public_key[:KEY_DIGITS]}…")
+        say(f"  {folder / CLIENT_FILE} is public: give it to an administrator, or to the other founders")
+
+
+def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: float, *, is_new: bool) -> None:
     """Put a client into the access table. If that is refused, a folder that was made for it is removed."""
     try:
-        number = _administer(directory, timeout, lambda access: access.add(entry.grant()))
+        number = administer(directory, timeout, lambda access: access.add(entry.grant()))
     except PermissionDenied:
-        if is_new:
+        if is_new and out is not None:
             shutil.rmtree(out)
         raise
     except RequestTimeout as error:
-        raise RequestTimeout(f"{error}; {out} is kept: the same command again submits its key") from error
+        kept = "" if out is None else f"; {out} is kept"
+        raise RequestTimeout(f"{error}{kept}: the same command again submits its key") from error
     say(f"{entry.name} may use the cluster since sequence number {number}: it may {describe(AccessRow(entry.grant()))}")
 
 
@@ -152,9 +202,12 @@ def _authority_of(directory: Path, named: Path | None) -> Path:
 
 
 def certifier(
-    directory: Path, authority: Path | None, name: str, host: str | None = None
+    configuration: ClusterConfiguration, directory: Path, authority: Path | None, name: str, host: str | None = None
 ) -> Callable[[Path, KeyPair], None]:
-    """Makes the certificate of a new client or replica, and says which authorities the administrator believes."""
+    """With TLS, makes the certificate of a new client or replica, and says which authorities it believes: those that
+    the member in *directory* does."""
+    if configuration.settings.transport == "tcp" or not configuration.has_dealer:
+        return lambda folder, key_pair: certify_self(folder, key_pair, configuration, name)
     administrator = client_folder_of(directory)
     place = _authority_of(directory, authority)
     if not (place / KEY_FILE).exists():
@@ -167,7 +220,7 @@ def certifier(
     believed = (administrator / AUTHORITY_FILE).read_text(encoding="utf-8")
 
     def certify(folder: Path, key_pair: KeyPair) -> None:
-        write_new(folder / AUTHORITY_FILE, believed, 0o644)
+        replace_file(folder / AUTHORITY_FILE, believed, 0o644)
         renew_certificate(folder, signs, name, host, key_pair)
 
     return certify
@@ -207,7 +260,7 @@ def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
 
     Exit codes: 0 listed; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong.
     """
-    rows = _administer(directory, timeout, lambda access: access.rows())
+    rows = administer(directory, timeout, lambda access: access.rows())
     rows.sort(key=lambda row: (bool(row.revoked_at), row.grant.name))
     if as_json:
         print_json([_as_object(row) for row in rows])
@@ -230,14 +283,15 @@ def revoke(directory: Path, name_or_key: str, timeout: float) -> None:
     \b
     Example:  quorate client revoke quorate-data reports
 
-    Exit codes: 0 it is revoked; 1 it was refused, or no answer came in time; 2 there is no such client.
+    Exit codes: 0 it is revoked; 1 it was refused, or no answer came in time; 2 there is no such client;
+    5 it is proposed.
     """
 
     async def find_and_revoke(access: Administration) -> tuple[AccessRow, int]:
         row = find_client(await access.rows(), name_or_key)
         return row, await access.revoke(row.grant.public_key)
 
-    row, number = _administer(directory, timeout, find_and_revoke)
+    row, number = administer(directory, timeout, find_and_revoke)
     key = row.grant.public_key.hex()[:KEY_DIGITS]
     say(f"{row.grant.name}, key {key}…, is shut out since sequence number {number}")
 
@@ -279,7 +333,7 @@ def _as_object(row: AccessRow) -> dict[str, object]:
     }
 
 
-def _administer(directory: Path, timeout: float, ask: Callable[[Administration], Awaitable[_Answer]]) -> _Answer:
+def administer(directory: Path, timeout: float, ask: Callable[[Administration], Awaitable[_Answer]]) -> _Answer:
     """Send a change as the client of *directory*."""
     monitors.load_requester(directory)
 

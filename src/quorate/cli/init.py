@@ -101,10 +101,11 @@ def init(
     renew_certificates: bool,
     clients: tuple[Path, ...],
 ) -> None:
-    """Make DIRECTORY with a folder for each replica and one for a client.
+    """Make DIRECTORY with a folder for each replica, one for an administrator, and one for applications.
 
-    Copy replica-0 to the machine of replica 0, and so on, and the client's folder to where the clients run. Each
-    holds its owner's private key, everyone's public keys and addresses, and the settings.
+    Copy replica-0 to the machine of replica 0, and so on, and `application` to where the clients run. Each
+    holds its owner's private key, everyone's public keys and addresses, and the settings. All keys are made on this
+    machine: `quorate found` is for parties that do not trust each other so far.
 
     With --durability memory a cluster whose replicas were all stopped can only be started anew, empty. --renew
     prepares that, for any cluster: it writes a new incarnation into every folder of DIRECTORY, removes what its
@@ -112,7 +113,7 @@ def init(
 
     --tls makes a certificate authority in DIRECTORY/authority, and a certificate for each member that it signs.
     --renew-certificates has it sign new ones, also for added clients, while the cluster runs or not. Keep that folder
-    somewhere safe.
+    somewhere safe. In a cluster of `quorate found`, each member runs that with its own folder.
 
     \b
     Example:  quorate init shop --replicas 4 --host 10.0.0.1 --host 10.0.0.2 --host 10.0.0.3 --host 10.0.0.4
@@ -141,7 +142,7 @@ def init(
     )
     addresses = addresses_of(replicas, hosts, port_base)
     passphrase = choose_passphrase() if encrypt_keys else None
-    cluster = create_cluster(directory, addresses, service, settings, passphrase)
+    cluster = create_cluster(directory, addresses, service, settings, passphrase, has_application=True)
     say(f"{directory}: {describe_group(replicas)}")
     _explain(cluster)
 
@@ -214,7 +215,9 @@ def describe_group(replicas: int) -> str:
 def _explain(cluster: ClusterFolder) -> None:
     for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):
         say(f"  {folder}  replica {replica_id} at {member.host}:{member.port}; start it: quorate replica {folder}")
-    say(f"  {cluster.client()}  a client; for example: quorate status {cluster.client()}")
+    say(f"  {cluster.client()}  a client that is an administrator; for example: quorate status {cluster.client()}")
+    say(f"  {cluster.clients()[-1]}  a client that is none: give this one to applications and gateways")
     if cluster.configuration.settings.transport == "tls":
         say(f"  {cluster.authority()}  signs certificates: no member needs it; keep it where no replica runs")
     say("Every private.key is a secret of its folder's owner: copy the folders over a safe channel.")
+    say(f"Whoever steals {cluster.path} has all keys, and can read, change and forge everything: lock it away.")

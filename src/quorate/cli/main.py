@@ -14,7 +14,7 @@ import click
 
 import quorate
 from quorate.cli.output import printable
-from quorate.errors import ConfigurationError, QuorateError
+from quorate.errors import AwaitsApproval, ConfigurationError, QuorateError
 from quorate.local.parent import end_with_parent
 
 _UNWRITABLE: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF})
@@ -32,6 +32,10 @@ class BadInput(click.ClickException):
     """The command line, a file or a folder is wrong."""
 
     exit_code = 2
+
+
+AWAITS_APPROVAL: Final = 5
+"""The exit code of a command whose change is only proposed."""
 
 
 class _Command(NamedTuple):
@@ -67,6 +71,13 @@ GROUPS: Final = {
         "upgrade": _Command("quorate.cli.upgrade:upgrade", "Switch to staged classes, or finish a rolling upgrade."),
         "recover": _Command("quorate.cli.recover:recover", "Recover a replica that was compromised or lost its disk."),
         "skip": _Command("quorate.cli.skip:skip", "Skip a batch of operations that crashes every replica."),
+    },
+    "Run it with others": {
+        "found": _Command("quorate.cli.founding:found", "Assemble a cluster from its members' public files."),
+        "join": _Command("quorate.cli.founding:join", "Give the folder of a replica or a client its cluster."),
+        "proposal": _Command("quorate.cli.proposals:proposal", "Require approvals; list, approve and withdraw."),
+        "audit": _Command("quorate.cli.proposals:audit", "Show which administrators have changed what."),
+        "endorse": _Command("quorate.cli.founding:endorse", "Sign for the successor of a cluster that is lost."),
     },
     "Back it up": {
         "backup": _Command("quorate.cli.backup:backup", "Write a signed backup of a cluster to a file."),
@@ -130,6 +141,9 @@ class LazyGroup(click.Group):
         """Run the command. An error of Quorate becomes one line and an exit code."""
         try:
             return super().invoke(ctx)
+        except AwaitsApproval as waiting:
+            click.echo(f"{waiting}; the others run `quorate proposal approve`", err=True)
+            ctx.exit(AWAITS_APPROVAL)
         except QuorateError as error:
             kind = BadInput if isinstance(error, ConfigurationError) else Failure
             raise kind(printable(str(error))) from error
@@ -152,14 +166,15 @@ def cli() -> None:
               redis-cli set greeting hello
 
     Exit codes: 0 all is well; 1 the cluster is unhealthy, or what was asked of it failed; 2 the command line,
-    a file or a folder is wrong; 3 a replica stopped because of a defect.
+    a file or a folder is wrong; 3 a replica stopped because of a defect; 4 it has left the cluster; 5 a change is
+    proposed, and awaits approvals.
     """
 
 
 def main() -> None:
     """The entry point of the command `quorate`."""
     end_with_parent()
-    if sys.argv[1:2] == ["restore"]:  # it executes batches, and has to get the results that the replicas had
+    if sys.argv[1:2] in (["restore"], ["found"], ["endorse"]):  # they have to get the results that the replicas had
         from quorate.runtime.lifetime import use_common_hash_seed
 
         use_common_hash_seed(None)

@@ -12,7 +12,7 @@ from typing import Any, Final
 import click
 import msgspec
 
-from quorate.backup.verification import member_folder_of
+from quorate.backup.verification import configuration_at
 from quorate.cli import newcomers
 from quorate.cli.changing import Change, Options, Standing, describe, in_time, standing_of
 from quorate.cli.client import KEY_DIGITS, certifier
@@ -24,7 +24,14 @@ from quorate.client.aio import connect
 from quorate.client.changes import Wish, named_replicas
 from quorate.config import Member
 from quorate.errors import ConfigurationError, RequestFailed
-from quorate.folder import AUTHORITY_FOLDER, CLIENT_FOLDER, MEMBER_FILE, load_configuration, load_member
+from quorate.folder import (
+    APPLICATION_FOLDER,
+    AUTHORITY_FOLDER,
+    CLIENT_FOLDER,
+    MEMBER_FILE,
+    load_configuration_file,
+    load_member,
+)
 from quorate.member_folders import create_member
 from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX
@@ -36,7 +43,7 @@ _timeout = click.option(
 )
 _json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _files = click.argument("files", nargs=-1, type=click.Path(path_type=Path))
-_RESERVED: Final = (CLIENT_FOLDER, AUTHORITY_FOLDER)
+_RESERVED: Final = (CLIENT_FOLDER, APPLICATION_FOLDER, AUTHORITY_FOLDER)
 
 
 def change_options(command: Callable[..., None]) -> Callable[..., None]:
@@ -64,6 +71,8 @@ def member() -> None:
     Example:  quorate member list quorate-data
               quorate member replace quorate-data 2
               quorate member add quorate-data --count 3
+
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong; 5 it is proposed.
     """
 
 
@@ -126,7 +135,8 @@ def add(options: Options, files: tuple[Path, ...], count: int | None) -> None:
     Example:  quorate member add quorate-data --count 3
               quorate member add admin oslo.toml riga.toml bern.toml
 
-    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop.
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
+    5 it is proposed.
     """
     if files and count is not None:
         raise ConfigurationError("--count is for replicas that are made here: leave it out, or the files")
@@ -142,7 +152,8 @@ def remove(options: Options, replicas: tuple[str, ...]) -> None:
     \b
     Example:  quorate member remove quorate-data 4 5 6
 
-    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop.
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
+    5 it is proposed.
     """
     _change_replicas(options, ["remove"], replicas, (), 0)
 
@@ -160,7 +171,8 @@ def replace(options: Options, replica: str, file: Path | None) -> None:
     \b
     Example:  quorate member replace quorate-data 2
 
-    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop.
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
+    5 it is proposed.
     """
     _change_replicas(options, ["replace"], (replica,), () if file is None else (file,), 1)
 
@@ -216,7 +228,8 @@ def move(options: Options, replica: str, address: str) -> None:
     \b
     Example:  quorate member move admin 2 10.0.0.7:7102
 
-    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop.
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
+    5 it is proposed.
     """
     host, port = address_of(address, "HOST:PORT")
 
@@ -239,7 +252,8 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
     \b
     Example:  quorate member cancel quorate-data
 
-    Exit codes: 0 none is under way any more; 1 it is too late, or no answer came in time; 2 DIRECTORY is wrong.
+    Exit codes: 0 none is under way any more; 1 it is too late, or no answer came in time; 2 DIRECTORY is wrong;
+    5 it is proposed.
     """
 
     async def run() -> int | None:
@@ -260,11 +274,12 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
 @click.option("--name", help="Its name in the cluster.  [default: the name of FOLDER]")
 @click.option(
     "--cluster",
-    required=True,
     type=click.Path(path_type=Path),
-    help="The cluster.toml of a replica, or a folder with it. With TLS, authority.pem lies beside it.",
+    help="The cluster.toml of a running cluster, or a folder with it. Without it the replica is for `quorate found`.",
 )
-@click.option("--authority", type=click.Path(path_type=Path), help="With TLS, the folder of the certificate authority.")
+@click.option(
+    "--authority", type=click.Path(path_type=Path), help="In a TLS cluster of `quorate init`: its authority's folder."
+)
 @click.option("--encrypt-keys", is_flag=True, help="Encrypt its private key with a passphrase, which is asked for.")
 @_json
 @passphrase_option
@@ -272,15 +287,15 @@ def prepare(
     folder: Path,
     address: str,
     name: str | None,
-    cluster: Path,
+    cluster: Path | None,
     authority: Path | None,
     encrypt_keys: bool,
     as_json: bool,
 ) -> None:
     """Make FOLDER for a new replica, on the machine where it will run. Its private key never leaves that folder.
 
-    Then start it with `quorate replica FOLDER`, and give the public FOLDER/member.toml to an administrator, for
-    `quorate member add` or `replace`.
+    With --cluster, start it with `quorate replica FOLDER`, and give the public FOLDER/member.toml to an administrator,
+    for `quorate member add` or `replace`. Otherwise give that file to whoever runs `quorate found`.
 
     \b
     Example:  quorate member prepare oslo --address 10.0.0.5:7100 --cluster cluster.toml
@@ -290,14 +305,16 @@ def prepare(
     (host, port), name = address_of(address, "--address"), name or folder.absolute().name
     if not re.match(MEMBER_NAME, name) or name in _RESERVED or name.isdecimal():
         raise ConfigurationError(f"{name!r} is no replica's name: give --name, of letters, digits, and _ . - inside")
-    beside = member_folder_of(cluster)
-    configuration = load_configuration(beside)
-    certify = None if configuration.settings.transport == "tcp" else certifier(beside, authority, name, host)
+    configuration = certify = None
+    if cluster is not None:
+        configuration = load_configuration_file(cluster) if cluster.is_file() else configuration_at(cluster)
+        certify = certifier(configuration, cluster.parent if cluster.is_file() else cluster, authority, name, host)
     passphrase = choose_passphrase() if encrypt_keys else None
     made = create_member(folder, Member(host, port, newcomers.NO_KEY, name), configuration, passphrase, certify)
     if as_json:
         print_json(msgspec.to_builtins(made))
         return
     say(f"{folder}: the replica {name} at {address}, with the key {made.public_key[:KEY_DIGITS]}…")
-    say(f"  start it: {own_name()} replica {folder}")
-    say(f"  and give {folder / MEMBER_FILE} to an administrator; it is public")
+    if cluster is not None:
+        say(f"  start it: {own_name()} replica {folder}")
+    say(f"  {folder / MEMBER_FILE} is public: give it to {'an administrator' if cluster else 'the other founders'}")

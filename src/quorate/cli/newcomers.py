@@ -38,7 +38,7 @@ def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted:
     names = (name for number in count(len(beside)) if not (directory / (name := f"replica-{number}")).exists())
     made = []
     for port, name in zip(ports, (name for name in names if name not in taken), strict=False):
-        certify = None if configuration.settings.transport == "tcp" else certifier(directory, None, name, host)
+        certify = certifier(configuration, directory, None, name, host)
         made.append(
             create_member(directory / name, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
         )

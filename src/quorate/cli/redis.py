@@ -18,7 +18,7 @@ from quorate.backup.place import put_in_place, refuse_existing
 from quorate.cli.monitors import load_requester
 from quorate.cli.output import print_json, printable, say
 from quorate.cli.passphrase import passphrase_option
-from quorate.cli.redis_scripts import scripts
+from quorate.cli.redis_scripts import erasing, scripts
 from quorate.client.aio import connect
 from quorate.client.request_sizes import largest_operation
 from quorate.errors import ConfigurationError, QuorateError
@@ -38,7 +38,7 @@ _HOW_TO_SKIP: Final = "With --skip-unsupported, everything else is copied"
 
 @click.group()
 def redis() -> None:
-    """Migrate data: import it from a Redis server or an RDB file, or export it to one. Say who may run scripts.
+    """Migrate data: import it from a Redis server or an RDB file, or export it to one. Say who may run what.
 
     \b
     Example:  quorate redis import redis://localhost:6379 quorate-data
@@ -47,6 +47,7 @@ def redis() -> None:
 
 
 redis.add_command(scripts)
+redis.add_command(erasing)
 
 
 def _options(command: Callable[..., None]) -> Callable[..., None]:

@@ -1,9 +1,11 @@
-"""`quorate redis scripts`: which clients may run Lua scripts."""
+"""`quorate redis scripts` and `quorate redis erasing`: which clients may run Lua scripts, and which may erase all."""
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import click
 import msgspec
@@ -16,17 +18,30 @@ from quorate.cli.passphrase import passphrase_option
 from quorate.client.aio import connect
 from quorate.errors import ConfigurationError, MalformedMessage, QuorateError, RequestTimeout
 from quorate.messages.access import Grant
-from quorate.redis.engine.script_access import ScriptAccess, decode_denied
+from quorate.redis.engine.script_access import EraseAccess, ScriptAccess, decode_denied
+
+
+def _options(what: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
+    def decorate(command: Callable[..., None]) -> Callable[..., None]:
+        for option in (
+            passphrase_option,
+            click.option(
+                "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the answers."
+            ),
+            click.option("--json", "as_json", is_flag=True, help="Print JSON."),
+            click.option("--allow", metavar="CLIENT", multiple=True, help="This client may run them again."),
+            click.option("--deny", metavar="CLIENT", multiple=True, help=f"This client may no longer run {what}."),
+            click.argument("directory", type=click.Path(path_type=Path)),
+        ):
+            command = option(command)
+        return command
+
+    return decorate
 
 
 @click.command()
-@click.argument("directory", type=click.Path(path_type=Path))
-@click.option("--deny", metavar="CLIENT", multiple=True, help="This client may no longer run scripts or functions.")
-@click.option("--allow", metavar="CLIENT", multiple=True, help="This client may run them again.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@click.option("--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the answers.")
-@passphrase_option
-def scripts(directory: Path, deny: tuple[str, ...], allow: tuple[str, ...], as_json: bool, timeout: float) -> None:
+@_options("scripts or functions")
+def scripts(**options: Any) -> None:
     """Deny Lua scripts to a client of the cluster, or allow them again, and list who may run them.
 
     DIRECTORY is the folder of an administrator, or a whole cluster's folder. A new client may run scripts.
@@ -36,29 +51,60 @@ def scripts(directory: Path, deny: tuple[str, ...], allow: tuple[str, ...], as_j
 
     Exit codes: 0 done; 1 it was refused, or no answer came in time; 2 an option or DIRECTORY is wrong.
     """
+    _run(ScriptAccess, "scripts", "may_run_scripts", **options)
+
+
+@click.command()
+@_options("FLUSHALL or FLUSHDB")
+def erasing(**options: Any) -> None:
+    """Deny FLUSHALL and FLUSHDB to a client of the cluster, or allow them again, and list who may run them.
+
+    The replicas refuse them, also in scripts and transactions. DIRECTORY is the folder of an administrator, or a whole
+    cluster's folder. A new client may run them.
+
+    \b
+    Example:  quorate redis erasing shop --deny application
+
+    Exit codes: 0 done; 1 it was refused, or no answer came in time; 2 an option or DIRECTORY is wrong.
+    """
+    _run(EraseAccess, "erasing", "may_erase", **options)
+
+
+def _run(
+    kind: type[ScriptAccess],
+    column: str,
+    field: str,
+    directory: Path,
+    deny: tuple[str, ...],
+    allow: tuple[str, ...],
+    as_json: bool,
+    timeout: float,
+) -> None:
     _, configuration = load_requester(directory)
     if configuration.service != "redis":
         raise ConfigurationError(f"{directory} is a cluster of the service {configuration.service}, not of redis")
     if set(deny) & set(allow):
         raise ConfigurationError("a client cannot be named with both --deny and --allow")
     try:
-        grants, denied = asyncio.run(asyncio.wait_for(_change(directory, deny, allow), timeout))
+        grants, denied = asyncio.run(asyncio.wait_for(_change(kind, directory, deny, allow), timeout))
     except TimeoutError:
         raise RequestTimeout(f"no answer that enough replicas vouch for came within {timeout:g} seconds") from None
     rows = [(grant.name, grant.public_key.hex(), grant.public_key not in denied) for grant in grants]
     if as_json:
-        print_json([{"name": name, "public_key": key, "may_run_scripts": may} for name, key, may in rows])
+        print_json([{"name": name, "public_key": key, field: may} for name, key, may in rows])
     else:
         cells = [[name, key[:KEY_DIGITS], "allowed" if may else "denied"] for name, key, may in rows]
-        print_table(["client", "key", "scripts"], cells)
+        print_table(["client", "key", column], cells)
 
 
-async def _change(directory: Path, deny: tuple[str, ...], allow: tuple[str, ...]) -> tuple[list[Grant], list[bytes]]:
-    """The clients that may use the cluster, and the keys of those that may not run scripts."""
+async def _change(
+    kind: type[ScriptAccess], directory: Path, deny: tuple[str, ...], allow: tuple[str, ...]
+) -> tuple[list[Grant], list[bytes]]:
+    """The clients that may use the cluster, and the keys of those to which this is denied."""
     async with connect(directory) as client:
         rows = await client.access.rows()
-        changes = [ScriptAccess(find_client(rows, name).grant.public_key, name in deny) for name in (*deny, *allow)]
-        for change in changes or [ScriptAccess(None, False)]:
+        changes = [kind(find_client(rows, name).grant.public_key, name in deny) for name in (*deny, *allow)]
+        for change in changes or [kind(None, False)]:
             try:
                 denied = decode_denied(await client.invoke(msgspec.msgpack.encode(change)))
             except MalformedMessage as error:

@@ -12,8 +12,18 @@ from quorate.auth.keyfile import read_seed
 from quorate.cli import added_clients
 from quorate.cli.output import say
 from quorate.cli.passphrase import ask_passphrase
+from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
-from quorate.folder import CLUSTER_FILE, KEY_FILE, ClusterFolder, load_cluster, load_key, renew_incarnation
+from quorate.folder import (
+    CLUSTER_FILE,
+    KEY_FILE,
+    ClusterFolder,
+    load_cluster,
+    load_configuration,
+    load_key,
+    renew_incarnation,
+)
+from quorate.founding import certify_self
 from quorate.runtime.durability import forget_storage
 from quorate.runtime.lifetime import forget_start, hold_folder
 
@@ -56,7 +66,10 @@ def _explain(cluster: ClusterFolder) -> None:
 
 def renew_certificates(directory: Path, clients: Sequence[Path] = ()) -> None:
     """Let the authority of the cluster in *directory* sign new certificates, also for the folders *clients*, and say
-    what to copy where."""
+    what to copy where. Without a dealer *directory* is one member's folder, which signs for itself."""
+    if (directory / CLUSTER_FILE).exists() and not (own := load_configuration(directory)).has_dealer:
+        _renew_own_certificate(directory, own)
+        return
     cluster = load_cluster(directory, ask_passphrase)
     if cluster.configuration.settings.transport != "tls":
         raise ConfigurationError(f"{directory} holds a cluster without TLS, which needs no certificates")
@@ -83,3 +96,13 @@ def renew_certificates(directory: Path, clients: Sequence[Path] = ()) -> None:
         )
     say("If `quorate client list` shows other clients, give their folders with --client.")
     say("A member that runs takes it for its next connections; it need not be stopped.")
+
+
+def _renew_own_certificate(folder: Path, configuration: ClusterConfiguration) -> None:
+    if configuration.settings.transport != "tls":
+        raise ConfigurationError(f"{folder} is of a cluster without TLS, which needs no certificates")
+    try:
+        certify_self(folder, load_key(folder / KEY_FILE, ask_passphrase), configuration, "member")
+    except OSError as error:
+        raise ConfigurationError(f"{folder}: a certificate cannot be written: {error.strerror}") from error
+    say(f"{folder} has a new certificate. If it runs, it takes that for its next connections.")

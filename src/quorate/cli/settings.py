@@ -29,10 +29,14 @@ def settings(options: Options, changes: tuple[str, ...]) -> None:
     Example:  quorate settings quorate-data
               quorate settings quorate-data view_change_timeout_ms=3000 checkpoint_interval=256
 
-    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 a name or a value is wrong.
+    Exit codes: 0 done; 1 it was refused, or is not done in time; 2 a name or a value is wrong; 5 it is proposed.
     """
     if changes:
-        wish = Wish(settings=dict(map(_parse, changes)))
+        wish = Wish(settings=dict(map(parse_setting, changes)))
+        for name in wish.settings.keys() & NEVER_LIVE:
+            raise ConfigurationError(
+                f"{name} does not change while the cluster runs: docs/reference/settings.md says how"
+            )
         Change(options, ["settings", *changes]).run(lambda standing: wish)
         return
     values = msgspec.structs.asdict(asyncio.run(look(options.directory, min(options.timeout, 2.0))).settings)
@@ -44,14 +48,13 @@ def settings(options: Options, changes: tuple[str, ...]) -> None:
         )
 
 
-def _parse(change: str) -> tuple[str, bool | int | str]:
+def parse_setting(change: str) -> tuple[str, bool | int | str]:
+    """The name and the value in NAME=VALUE."""
     name, is_given, text = change.partition("=")
     if name not in Settings.__struct_fields__:
         alike = get_close_matches(name, Settings.__struct_fields__, n=1)
         hint = f"is {alike[0]} meant?" if alike else "`quorate settings DIRECTORY` lists them"
         raise ConfigurationError(f"there is no setting {name}: {hint}")
-    if name in NEVER_LIVE:
-        raise ConfigurationError(f"{name} does not change while the cluster runs: docs/reference/settings.md says how")
     if not is_given:
         raise ConfigurationError(f"{change}: write {name}=VALUE")
     try:

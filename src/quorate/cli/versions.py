@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
@@ -85,28 +86,41 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
         async with asyncio.timeout(timeout):
             if await _ask(client, VERSION) == version:
                 return Switched(module, version, is_new=False)
-            answers = await ask_all(client, timeout / 2)
-            lacking = [
-                f"replica {number}"
-                for number, answer in enumerate(answers)
-                if isinstance(answer, NoAnswer) or version not in cast(list[str], answer.get("class_versions") or [])
-            ]
-            if lacking:
-                raise RequestFailed(
-                    f"nothing was changed: {' and '.join(lacking)} cannot be asked, or has no version {version} of "
-                    f"{module}: put the new file there, and run `quorate stage {module}` beside it"
-                )
-            await _ask(client, SWITCH, version)
-    except PermissionError as error:
-        raise PermissionDenied(str(error)) from None
-    except ValueError as error:
-        raise RequestFailed(f"nothing was changed: {error}") from None
+            await refuse_unless_staged(client, version, timeout / 2)
+            with suppress(PermissionDenied):  # the service says why, or the state's format knows no approvals
+                await client.access.permit_version(version)
+            await put_into_force(client, version)
     except TimeoutError:
         raise RequestTimeout(
             f"no answer that enough replicas vouch for came within {timeout:g} seconds; the same command again does no "
             "harm, and tells which version is in force"
         ) from None
     return Switched(module, version, is_new=True)
+
+
+async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float) -> None:
+    """Raise RequestFailed unless all replicas have a version."""
+    module = client.configuration.service
+    lacking = [
+        f"replica {number}"
+        for number, answer in enumerate(await ask_all(client, timeout))
+        if isinstance(answer, NoAnswer) or version not in cast(list[str], answer.get("class_versions") or [])
+    ]
+    if lacking:
+        raise RequestFailed(
+            f"nothing was changed: {' and '.join(lacking)} cannot be asked, or has no version {version} of "
+            f"{module}: put the new file there, and run `quorate stage {module}` beside it"
+        )
+
+
+async def put_into_force(client: AsyncClient, version: str) -> None:
+    """Have all replicas change to a version. Raises PermissionDenied and RequestFailed."""
+    try:
+        await _ask(client, SWITCH, version)
+    except PermissionError as error:
+        raise PermissionDenied(str(error)) from None
+    except ValueError as error:
+        raise RequestFailed(f"nothing was changed: {error}") from None
 
 
 async def _ask(client: AsyncClient, name: str, *arguments: Any) -> Any:

@@ -4,35 +4,50 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from typing import TypeVar
 
 from quorate.client.session import Completed, Failed, SendRequest, Session
 from quorate.config import ClusterConfiguration
-from quorate.errors import PermissionDenied, RequestFailed
+from quorate.errors import AwaitsApproval, PermissionDenied, RequestFailed
 from quorate.messages.access import (
+    NO_OPERATION,
     Accepted,
     AccessOperation,
     AccessResult,
     AccessRow,
     AddClient,
+    Audited,
     CancelChange,
     ChangeMembers,
     Grant,
+    ListAudit,
     ListClients,
     Listed,
+    ListProposals,
     Mark,
+    PermitVersion,
+    Proposals,
+    Proposed,
     RaiseStateFormat,
     Refused,
+    RequireApprovals,
     RevokeClient,
+    Withdraw,
     decode_result,
     encode_access,
 )
+from quorate.messages.approvals import PROPOSAL_SECONDS, AuditEntry, Proposal
 from quorate.messages.members import Membership, encode_members
 from quorate.messages.protocol import Reply
 from quorate.net.alarm import MICROSECONDS, microseconds_now
 
+_Result = TypeVar("_Result")
+
 
 class Administration:
-    """Sends operations on the access table, one at a time. Used inside one event loop."""
+    """Sends operations on the access table, one at a time. Used inside one event loop.
+
+    Where several administrators have to agree, a change raises AwaitsApproval until enough have asked for it."""
 
     def __init__(self, make_session: Callable[[], Session], send: Callable[[int, bytes], bool]) -> None:
         self._make_session = make_session
@@ -76,6 +91,36 @@ class Administration:
     async def cancel_change(self, since: int) -> int:
         """Give up the change that was accepted at this sequence number. Raises PermissionDenied."""
         return _accepted(await self._execute(CancelChange(since)))
+
+    async def require_approvals(self, count: int, seconds: int = PROPOSAL_SECONDS) -> int:
+        """Have a change need so many administrators, within so many seconds. Raises PermissionDenied."""
+        return _accepted(await self._execute(RequireApprovals(count, seconds)))
+
+    async def permit_version(self, version: str) -> int:
+        """Let any administrator put this version of the replicated classes into force."""
+        return _accepted(await self._execute(PermitVersion(version)))
+
+    async def approve(self, operation: AccessOperation) -> int:
+        """Approve the operation of a proposal. Returns the sequence number at which it is done."""
+        return _accepted(await self._execute(operation))
+
+    async def withdraw(self, number: int) -> int:
+        """Take back this client's approval of a proposal. Raises PermissionDenied."""
+        return _accepted(await self._execute(Withdraw(number)))
+
+    async def proposals(self) -> Proposals:
+        """How many approvals a change needs, and all open proposals."""
+        rows: tuple[Proposal, ...] = ()
+        while (some := _of_kind(Proposals, await self._execute(ListProposals(rows[-1].number if rows else 0)))).rows:
+            rows += some.rows
+        return Proposals(some.needed, some.lifetime, rows)
+
+    async def audit_log(self) -> list[AuditEntry]:
+        """What administrators have changed, the oldest first."""
+        rows: list[AuditEntry] = []
+        while (some := _of_kind(Audited, await self._execute(ListAudit(rows[-1].number if rows else 0)))).rows:
+            rows += some.rows
+        return rows
 
     async def rows(self) -> list[AccessRow]:
         """The access table, in the order of the keys."""
@@ -141,10 +186,17 @@ class Administration:
 
 
 def _accepted(result: AccessResult) -> int:
+    return _of_kind(Accepted, result).sequence_number
+
+
+def _of_kind(kind: type[_Result], result: AccessResult) -> _Result:
+    if isinstance(result, kind):
+        return result
     match result:
-        case Accepted(sequence_number):
-            return sequence_number
         case Refused(reason):
-            raise PermissionDenied(reason)
+            remedy = ": it needs format 3 of the state, so run `quorate upgrade`" if reason == NO_OPERATION else ""
+            raise PermissionDenied(reason + remedy)
+        case Proposed(number, approvals, needed):
+            raise AwaitsApproval(f"proposal {number} has {approvals} of the {needed} approvals that it needs")
         case _:
             raise RequestFailed(f"the replicas answered with {result}: use the client of their version")

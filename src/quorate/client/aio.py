@@ -86,7 +86,9 @@ class AsyncClient:
         self.configuration = configuration
         """The cluster's configuration. After a change of members or settings the client learns the next by itself."""
         self.when_moved: Callable[[ClusterConfiguration], None] = lambda configuration: None
-        self._has_moved, self._is_closed = asyncio.Event(), False
+        """Is told of each later configuration."""
+        self._has_moved = asyncio.Event()
+        self._is_closed = False
         self._loop = asyncio.get_running_loop()
         self._asks_directly = configuration.settings.read_only_path
         self._made_of = (key_pair, limits, link_limits, credentials)

@@ -21,8 +21,6 @@ from quorate.messages.access import (
     AccessResult,
     AccessRow,
     AddClient,
-    CancelChange,
-    ChangeMembers,
     Grant,
     ListClients,
     Listed,
@@ -54,6 +52,10 @@ class AccessTable:
         """Whether a key is or was a client's."""
         return key in self._rows
 
+    def administrators(self) -> set[bytes]:
+        """The keys of the administrators that are not revoked."""
+        return {key for key, row in self._rows.items() if row.grant.is_administrator and not row.revoked_at}
+
     def revoked(self) -> set[bytes]:
         """The keys that were revoked."""
         return {client for client, row in self._rows.items() if row.revoked_at}
@@ -77,10 +79,10 @@ class AccessTable:
                 return Accepted(sequence_number)
             case RaiseStateFormat():
                 return Refused("the format of the state is not part of the access table")
-            case ChangeMembers() | CancelChange():
-                return Refused(NO_OPERATION)
             case ListClients(after):
                 return Listed(tuple(self._rows[key] for key in sorted(self._rows) if key > after)[:LISTED_MAX])
+            case _:
+                return Refused(NO_OPERATION)
 
     def encode(self) -> bytes:
         """The rows in the order of their keys, as a checkpoint holds them."""
@@ -116,8 +118,7 @@ class AccessTable:
             return Refused("there is no client with this key")
         if row.revoked_at:
             return Accepted(row.revoked_at)
-        administrators = sum(row.grant.is_administrator and not row.revoked_at for row in self._rows.values())
-        if row.grant.is_administrator and administrators == 1:
+        if self.administrators() == {public_key}:
             return Refused("it is the last administrator: nobody could let a client in any more")
         self._put(AccessRow(row.grant, sequence_number))
         return Accepted(sequence_number)

@@ -95,12 +95,9 @@ class Core:
         """Random keys; None: this replica makes none."""
         access = AccessTable(configuration.grants(), frozenset(members.keys))
         recoveries = Recoveries(members.keys, self.settings.recovery_pause_ms * MILLISECOND, members.number)
-        self.tables = ReplicatedTables(
-            access, self.settings.sessions_per_client, recoveries, configuration.state_format, members
-        )
-        transition = configuration.transition
-        first = Target(0, b"") if transition is None else Target(transition.border, transition.checkpoint)
-        self.succession = Succession(first)
+        sessions, needed = self.settings.sessions_per_client, configuration.approvals
+        self.tables = ReplicatedTables(access, sessions, recoveries, configuration.state_format, members, needed)
+        self.succession = Succession(Target(*configuration.first_checkpoint))
         self.log = MessageLog(self.settings.window, self.quorums)
         room = (
             self.settings.waiting_requests_max,

@@ -288,6 +288,7 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
         grant.prefixes,
         tables.state_format,
         grant.is_administrator,
+        tables.approvals.permitted_version,
     )
     outcome = Outcome.EXECUTED
     results: list[bytes | None] = []

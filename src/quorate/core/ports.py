@@ -33,6 +33,9 @@ class Context(NamedTuple):
     replica after replica, they behave as its older replicas do."""
     is_administrator: bool = False
     """Whether the client may change who may use the cluster."""
+    permitted_version: str | None = None
+    """Where several administrators have to agree: the version of the replicated classes that they have permitted, or an
+    empty text. None: one administrator decides."""
 
 
 class Service(Protocol):

@@ -171,7 +171,7 @@ class Succession:
 
     def __init__(self, first: Target) -> None:
         self.first: Final = first
-        """The checkpoint with which it began. Sequence number 0: it is the first configuration."""
+        """The checkpoint with which it began. Sequence number 0: none, or one that has a certificate."""
         self.has_lost_votes = False
         """Whether this replica has to recover before it votes, in this configuration or a later one (MEMBER-11)."""
         self.newcomers: tuple[bytes, ...] = ()

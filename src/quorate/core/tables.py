@@ -1,8 +1,8 @@
 """The replicated tables of the core: what every correct replica has alike, besides the service's state.
 
-They are the client table (exactly-once execution, OSDI'99 4.1), the access table, the members, the recoveries, the
-agreed time and the seed. Every checkpoint's digest covers them (ACCESS-5, EPOCH-4, MEMBER-1). Views, replica ids and
-MACs are not in them, as these differ between correct replicas (facts 1.3).
+They are the client table (exactly-once execution, OSDI'99 4.1), the access table, the members, the approvals, the
+recoveries, the agreed time and the seed. Every checkpoint's digest covers them (ACCESS-5, EPOCH-4, MEMBER-1).
+Views, replica ids and MACs are not in them, as these differ between correct replicas (facts 1.3).
 """
 
 from __future__ import annotations
@@ -14,20 +14,15 @@ import msgspec
 from msgspec import Struct
 
 from quorate.core.access import AccessTable, access_digest
+from quorate.core.administration import administer
 from quorate.core.agreed_time import AgreedTime
+from quorate.core.approvals import Approvals
 from quorate.core.members import Members
 from quorate.core.recoveries import Recoveries
 from quorate.errors import MalformedMessage, UnknownStateFormat
 from quorate.messages.access import (
     STATE_FORMAT,
-    Accepted,
-    AccessResult,
-    AddClient,
-    CancelChange,
-    ChangeMembers,
-    RaiseStateFormat,
     Refused,
-    decode_operation,
     encode_access,
 )
 from quorate.messages.digests import reply_digest, results_bytes
@@ -72,6 +67,7 @@ class TablesSnapshot(Struct, frozen=True, array_like=True):
     proposed_time: Natural = 0
     """See `AgreedTime`."""
     members: bytes = b""
+    approvals: bytes = b""
 
     def digest(self, row_digests: dict[bytes, bytes] | None = None) -> bytes:
         """The digest of the tables, which a CHECKPOINT's digest covers. What the first format lacks counts only if it
@@ -86,6 +82,8 @@ class TablesSnapshot(Struct, frozen=True, array_like=True):
             hashed = sha256(b"quorate state format" + hashed.digest() + agreed)
         if self.members:
             hashed = sha256(b"quorate membership table" + hashed.digest() + sha256(self.members).digest())
+        if self.approvals:
+            hashed = sha256(b"quorate approvals" + hashed.digest() + sha256(self.approvals).digest())
         for client in sorted(row_digests):
             hashed.update(row_digests[client])
         return hashed.digest()
@@ -110,9 +108,11 @@ class ReplicatedTables:
         recoveries: Recoveries | None = None,
         state_format: int = STATE_FORMAT,
         members: Members | None = None,
+        approvals_needed: int = 1,
     ) -> None:
         """Without *members* the tables can be read, but no change is executed."""
         self._members = members
+        self.approvals: Final = Approvals(approvals_needed)
         self.access: Final = access
         self.recoveries: Final = recoveries or Recoveries()
         self.state_format = state_format
@@ -236,7 +236,7 @@ class ReplicatedTables:
         results: list[bytes | None] = []
         for operation in request.operations:
             if self.may_administer(request.client):
-                encoded = encode_access(self._administer(operation, sequence_number))
+                encoded = encode_access(administer(self, request.client, operation, sequence_number))
             else:
                 encoded = encode_access(Refused("this client revoked itself"))
             fits = len(encoded) <= room
@@ -250,34 +250,6 @@ class ReplicatedTables:
             self._digests.pop(client, None)
             self._changed.discard(client)
         return Verdict(True, Outcome.EXECUTED, tuple(results)), revoked
-
-    def _administer(self, operation: bytes, sequence_number: int) -> AccessResult:
-        try:
-            decoded = decode_operation(operation)
-        except MalformedMessage as error:
-            return Refused(str(error))
-        if isinstance(decoded, RaiseStateFormat):
-            return self._raise_state_format(decoded.state_format, sequence_number)
-        if self._members is not None and self.state_format >= 3:
-            match decoded:
-                case ChangeMembers(membership):
-                    return self._members.begin(membership, sequence_number, self.access.knows)
-                case CancelChange(since):
-                    return self._members.cancel(since, sequence_number)
-                case AddClient(grant) if self._members.is_taken(grant.public_key):
-                    return Refused("this key is a replica's: make another")
-        return self.access.execute(operation, sequence_number)
-
-    def _raise_state_format(self, state_format: int, sequence_number: int) -> AccessResult:
-        """FORMAT-1: all replicas switch to a newer format at the same request. The format never goes back, as the
-        older one may have no place for what the newer one holds.
-        """
-        if state_format > STATE_FORMAT:
-            return Refused("the replicas do not know this format: install a newer version of Quorate at all of them")
-        if state_format < self.state_format:
-            return Refused("the state has a newer format already, and there is no way back")
-        self.state_format = state_format
-        return Accepted(sequence_number)
 
     def _judge_opening(self, request: Request) -> Verdict | None:
         """How a request of session 0 is answered if it is not to be executed; None: it is to be executed."""
@@ -315,7 +287,8 @@ class ReplicatedTables:
     def _with_rows(self, rows: dict[bytes, bytes]) -> TablesSnapshot:
         members = b"" if self._members is None else self._members.encode()
         access, recoveries, time = self.access.encode(), self.recoveries.encode(), self._time
-        return TablesSnapshot(time.now, self.seed, rows, access, recoveries, self.state_format, time.proposed, members)
+        newer = self.state_format, time.proposed, members, self.approvals.encode()
+        return TablesSnapshot(time.now, self.seed, rows, access, recoveries, *newer)
 
     def restore(self, snapshot: TablesSnapshot) -> None:
         """Become what *snapshot* says. Raises MalformedMessage if it is damaged, and UnknownStateFormat if a newer
@@ -335,6 +308,7 @@ class ReplicatedTables:
         except msgspec.DecodeError as error:
             raise MalformedMessage(f"not a row of the client table: {error}") from None
         self.access.restore(snapshot.access)
+        self.approvals.restore(snapshot.approvals)
         is_present = self._members is None or self._members.restore(snapshot.members)
         self.recoveries.restore(snapshot.recoveries if is_present else b"")
         self._time = AgreedTime(snapshot.time, snapshot.proposed_time)
@@ -346,8 +320,9 @@ class ReplicatedTables:
 
 
 def encode_snapshot(snapshot: TablesSnapshot) -> bytes:
-    """The bytes of a snapshot, for the journal. Until the first change of members they are those of older versions."""
-    return msgspec.msgpack.encode(snapshot if snapshot.members else msgspec.structs.astuple(snapshot)[:-1])
+    """The bytes of a snapshot, for the journal. Without the two newest tables they are those of older versions."""
+    is_new = snapshot.members or snapshot.approvals
+    return msgspec.msgpack.encode(snapshot if is_new else msgspec.structs.astuple(snapshot)[:-2])
 
 
 def decode_snapshot(data: bytes) -> TablesSnapshot:

@@ -13,6 +13,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from quorate.errors import MalformedMessage
+from quorate.messages.approvals import ApprovalCount, AuditEntry, Lifetime, Proposal
 from quorate.messages.members import EncodedMembership
 from quorate.messages.protocol import ClientId, Natural
 
@@ -97,7 +98,51 @@ class CancelChange(Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     since: Natural
 
 
-AccessOperation = AddClient | RevokeClient | ListClients | Mark | RaiseStateFormat | ChangeMembers | CancelChange
+class RequireApprovals(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=8):
+    """So many administrators have to approve a change, within so many seconds. It needs format 3, as all below do."""
+
+    count: ApprovalCount
+    lifetime: Lifetime
+
+
+class PermitVersion(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=9):
+    """An administrator may put this version of the replicated classes into force, until another is permitted."""
+
+    version: Annotated[str, Meta(pattern=r"^[0-9A-Za-z]{1,128}\Z")]
+
+
+class Withdraw(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=10):
+    """Take back one's approval of a proposal."""
+
+    number: Natural
+
+
+class ListProposals(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=11):
+    """Return some open proposals whose numbers are above this one."""
+
+    after: Natural
+
+
+class ListAudit(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=12):
+    """Return some entries of the audit log whose numbers are above this one."""
+
+    after: Natural
+
+
+AccessOperation = (
+    AddClient
+    | RevokeClient
+    | ListClients
+    | Mark
+    | RaiseStateFormat
+    | ChangeMembers
+    | CancelChange
+    | RequireApprovals
+    | PermitVersion
+    | Withdraw
+    | ListProposals
+    | ListAudit
+)
 NO_OPERATION: Final = "not an operation on the access table"
 
 
@@ -119,7 +164,29 @@ class Listed(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, t
     rows: tuple[AccessRow, ...]
 
 
-AccessResult = Accepted | Refused | Listed
+class Proposed(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=4):
+    """It is not done, as it lacks approvals."""
+
+    number: Natural
+    approvals: Natural
+    needed: Natural
+
+
+class Proposals(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=5):
+    """How many approvals a change needs and within how many seconds, and open proposals."""
+
+    needed: Natural
+    lifetime: Natural
+    rows: tuple[Proposal, ...]
+
+
+class Audited(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag=6):
+    """Entries of the audit log, the oldest first."""
+
+    rows: tuple[AuditEntry, ...]
+
+
+AccessResult = Accepted | Refused | Listed | Proposed | Proposals | Audited
 
 _ERRORS: Final = (msgspec.DecodeError, RecursionError, UnicodeDecodeError)
 _operations: msgspec.msgpack.Decoder[AccessOperation] = msgspec.msgpack.Decoder(AccessOperation)

@@ -22,7 +22,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, stored_by
 from quorate.core.replica import Replica
-from quorate.errors import QuorateError
+from quorate.errors import ConfigurationError, QuorateError
 from quorate.folder import HasLeft, ReplicaFolder
 from quorate.member_folders import enter
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
@@ -257,6 +257,9 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
     """Run a replica until SIGTERM or SIGINT. Returns True if it stopped because it is its turn to recover: then
     start it again. Raises HasLeft when it is no member any more, and what stopped it otherwise."""
     with hold_folder(folder.path), _until_signal() as end:
+        if folder.has_endorsed:
+            remedy = "`quorate restore BACKUP FOLDER --cluster FILE` makes it a replica of that one"
+            raise ConfigurationError(f"{folder.path} has endorsed a successor of this cluster: {remedy}")
         _allow_many_files()
         if not folder.has_left:
             folder = await _run_configurations(folder, fittings or Fittings(), end)

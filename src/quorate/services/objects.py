@@ -343,6 +343,8 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             return self._version
         if not context.is_administrator:
             raise PermissionError("only an administrator may put another version of the classes into force")
+        if context.permitted_version not in (None, *arguments):
+            raise PermissionError("too few administrators have approved this version: `quorate upgrade` proposes it")
         if self._versions is None or self._version is None:
             raise LookupError("these classes come with Quorate, and have its version")
         kinds = self._versions.kinds(*arguments)  # a replica that lacks it stops here, and says so

@@ -1,5 +1,5 @@
-"""Which clients may not run scripts. An administrator says so with an operation of its own, which no Redis command
-can send. It needs format 3 of the state."""
+"""Which clients may not run scripts, and which may not erase everything. An administrator says so with an operation of
+its own, which no Redis command can send. It needs format 3 of the state."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ from quorate.redis.engine.operation import no_operation
 from quorate.state import Table
 
 DENIED: Final = "NOPERM this client may not run scripts or functions: an administrator has denied them"
-_KEY: Final = b"no scripts "
+ERASING_DENIED: Final = "NOPERM this client may not run FLUSHALL or FLUSHDB: an administrator has denied them"
 _TAG: Final = "script access"
-_HEAD: Final = b"\x93" + msgspec.msgpack.encode(_TAG)
+_ERASE_TAG: Final = "erase access"
+_HEADS: Final = tuple(b"\x93" + msgspec.msgpack.encode(tag) for tag in (_TAG, _ERASE_TAG))
 
 
 class ScriptAccess(msgspec.Struct, tag=_TAG, array_like=True, forbid_unknown_fields=True, frozen=True):
@@ -28,9 +29,16 @@ class ScriptAccess(msgspec.Struct, tag=_TAG, array_like=True, forbid_unknown_fie
     is_denied: bool
 
 
+class EraseAccess(ScriptAccess, tag=_ERASE_TAG, frozen=True):
+    """The same for FLUSHALL and FLUSHDB."""
+
+
+_KEYS: Final = {ScriptAccess: b"no scripts ", EraseAccess: b"no erasing "}
+
+
 def is_script_access(operation: bytes) -> bool:
-    """Whether an operation is meant as a `ScriptAccess`."""
-    return operation.startswith(_HEAD)
+    """Whether an operation is meant as one of the two."""
+    return operation.startswith(_HEADS)
 
 
 def decode_denied(result: bytes) -> list[bytes]:
@@ -49,24 +57,31 @@ class DeniedClients:
 
     def check(self, client: bytes) -> None:
         """Raise CommandError if the client may not run scripts."""
-        if self._table.get(_KEY + client):
+        if self._table.get(_KEYS[ScriptAccess] + client):
             raise CommandError(DENIED)
+
+    def check_erasing(self, client: bytes) -> None:
+        """Raise CommandError if the client may not erase everything."""
+        if self._table.get(_KEYS[EraseAccess] + client):
+            raise CommandError(ERASING_DENIED)
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """The result of a `ScriptAccess`. Raises MalformedMessage and CommandError."""
+        kind = ScriptAccess if operation.startswith(_HEADS[0]) else EraseAccess
         try:
-            asked = msgspec.msgpack.decode(operation, type=ScriptAccess)
+            asked = msgspec.msgpack.decode(operation, type=kind)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise no_operation(error, context.state_format) from None
         if not context.is_administrator:
-            raise CommandError("NOPERM only an administrator may say who runs scripts")
+            raise CommandError("NOPERM only an administrator may say who runs scripts, or erases")
+        prefix = _KEYS[kind]
         if asked.client is not None and not asked.is_denied:
-            self._table.delete(_KEY + asked.client)
+            self._table.delete(prefix + asked.client)
         elif asked.client is not None:
-            if len(self._all()) >= CLIENTS_MAX:
-                raise CommandError(f"ERR scripts are denied to {CLIENTS_MAX} clients already")
-            self._table.put(_KEY + asked.client, 1)
-        return msgspec.msgpack.encode(self._all())
+            if len(self._all(prefix)) >= CLIENTS_MAX:
+                raise CommandError(f"ERR this is denied to {CLIENTS_MAX} clients already")
+            self._table.put(prefix + asked.client, 1)
+        return msgspec.msgpack.encode(self._all(prefix))
 
-    def _all(self) -> list[bytes]:
-        return sorted(key.removeprefix(_KEY) for key in self._table.select(lambda key: key.startswith(_KEY)))
+    def _all(self, prefix: bytes) -> list[bytes]:
+        return sorted(key.removeprefix(prefix) for key in self._table.select(lambda key: key.startswith(prefix)))

@@ -60,20 +60,21 @@ def dbsize(call: Call, arguments: list[bytes]) -> bytes:
 
 def flushdb(call: Call, arguments: list[bytes]) -> bytes:
     """FLUSHDB [ASYNC | SYNC]"""
-    _check_flush_mode(arguments)
+    _check_flush(call, arguments)
     call.database.clear()
     return OK
 
 
 def flushall(call: Call, arguments: list[bytes]) -> bytes:
     """FLUSHALL [ASYNC | SYNC]"""
-    _check_flush_mode(arguments)
+    _check_flush(call, arguments)
     for database in call.keyspace.databases:
         database.clear()
     return OK
 
 
-def _check_flush_mode(arguments: list[bytes]) -> None:
+def _check_flush(call: Call, arguments: list[bytes]) -> None:
+    call.keyspace.denied_scripts.check_erasing(call.client)
     if len(arguments) > 2 or (len(arguments) == 2 and arguments[1].upper() not in (b"ASYNC", b"SYNC")):
         raise CommandError(SYNTAX)
 

@@ -1,0 +1,108 @@
+"""A restore without a dealer: each member restores its own replica (docs/operations/founding.md).
+
+Nobody has all keys, so nobody can sign a certificate for the first checkpoint. `cluster.toml` names its digest instead.
+Each member computes that state from the backup by itself, and compares.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from quorate.backup import stored
+from quorate.backup.file import BackupReader, canonical_tables
+from quorate.backup.replay import State
+from quorate.backup.restore import Choices, Restorer, read_back, write_storage
+from quorate.backup.verification import Anchor, Summary
+from quorate.config import Beginning, ClusterConfiguration
+from quorate.core import approvals, members
+from quorate.core.tables import TablesSnapshot
+from quorate.errors import BackupRefused, ConfigurationError
+from quorate.folder import ReplicaFolder
+from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, STATE_FORMAT, AccessRow, decode_rows, encode_access
+from quorate.messages.digests import checkpoint_digest
+from quorate.messages.records import CheckpointRecord, StableRecord
+from quorate.runtime.durability import storage_of
+
+
+class First(NamedTuple):
+    """The first checkpoint of a restored cluster."""
+
+    summary: Summary
+    state: State
+    digest: bytes
+
+
+@contextmanager
+def first_checkpoint(
+    reader: BackupReader, anchor: Anchor, new: ClusterConfiguration, near: Path, tell: Callable[[int], None]
+) -> Iterator[First]:
+    """Verify a backup, and compute the state with which a configuration begins. A store is filled beside *near*."""
+    beginning = new.beginning
+    assert beginning is not None
+    if (anchor.configuration.cluster_id, anchor.configuration.service) != (new.cluster_id, new.service):
+        raise BackupRefused(f"{reader.name} is of another cluster or service than the file that is to begin with it")
+    choices = Choices(beginning.is_certified_only, beginning.skipped, beginning.adopts, beginning.time)
+    with stored.filling(anchor.configuration, near) as filling:
+        summary, state = Restorer(reader, anchor, tell, lambda _: "", choices).state(filling)
+        interval = new.settings.checkpoint_interval
+        number = max(1, -(-state.sequence_number // interval)) * interval
+        state = state._replace(sequence_number=number, tables=_tables_for(new, state.tables, number))
+        yield First(summary, state, checkpoint_digest(state.service_digest, state.tables.digest()))
+
+
+def _tables_for(new: ClusterConfiguration, tables: TablesSnapshot, number: int) -> TablesSnapshot:
+    """The administrators are those of the new configuration. The others are revoked: a lost key may have been found."""
+    rows = {row.grant.public_key: row for row in decode_rows(tables.access)}
+    wanted = {grant.public_key: grant for grant in new.grants()}
+    for key, row in rows.items():
+        if key in wanted and (row.revoked_at or not row.grant.is_administrator):
+            raise ConfigurationError(f"the key of {wanted[key].name} was revoked, or is a client's: make another")
+        if row.grant.is_administrator and not row.revoked_at and key not in wanted:
+            rows[key] = AccessRow(row.grant, number)
+    taken = {row.grant.name for key, row in rows.items() if not row.revoked_at and key not in wanted}
+    if clashes := sorted(taken & {grant.name for grant in wanted.values()}):
+        raise ConfigurationError(f"there is a client {clashes[0]} already: give the administrator another name")
+    rows |= {key: AccessRow(grant) for key, grant in wanted.items()}
+    access = encode_access(tuple(rows[key] for key in sorted(rows)))
+    if len(rows) > CLIENTS_MAX or len(access) > ACCESS_BYTES_MAX:
+        raise ConfigurationError("the backup's access table is full: name only administrators that it has")
+    names = f"administrators {', '.join(grant.name for grant in wanted.values())}"
+    return replace(
+        tables,
+        rows={key: row for key, row in tables.rows.items() if key not in rows or not rows[key].revoked_at},
+        access=access,
+        recoveries=b"",
+        state_format=STATE_FORMAT,
+        members=members.for_new_incarnation(tables.members),
+        approvals=approvals.for_new_incarnation(tables.approvals, new.approvals, number, tables.time, names),
+    )
+
+
+def refuse_other_state(first: First, beginning: Beginning, name: str) -> None:
+    """Raise BackupRefused unless the backup gives the checkpoint that the file names."""
+    if (first.state.sequence_number, first.digest.hex()) != (beginning.sequence_number, beginning.digest):
+        raise BackupRefused(
+            f"{name} gives another state than the one that the file names. It ends at sequence number "
+            f"{first.summary.last:,}: were both made from the same folders, and is the service's code the same?"
+        )
+
+
+def restore_own(replica: ReplicaFolder, first: First) -> None:
+    """Write the storage with which a replica begins in its new configuration, and see that it does. What it has of
+    another incarnation is not touched."""
+    state, digest, number = first.state, first.digest, first.state.sequence_number
+    checkpoint = CheckpointRecord(number, digest, state.service_digest, canonical_tables(state.tables))
+    shutil.rmtree(storage_of(replica), ignore_errors=True)  # of a restore that was cut off
+    try:
+        write_storage(replica, number, state, [checkpoint, StableRecord(number, digest, ())])
+        state.leaves.clear()  # the replica's rules need the memory now
+        read_back(replica, number, digest)
+    except BaseException:
+        shutil.rmtree(storage_of(replica), ignore_errors=True)
+        raise

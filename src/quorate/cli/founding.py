@@ -1,0 +1,254 @@
+"""`quorate found` and `quorate join`: a cluster whose private keys never meet (docs/operations/founding.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import click
+from msgspec.structs import replace
+
+from quorate import founding
+from quorate.auth.files import write_new
+from quorate.auth.keys import KeyPair
+from quorate.backup.certificate import fingerprint
+from quorate.backup.verification import configuration_at
+from quorate.cli import refounding
+from quorate.cli.client import KEY_DIGITS, certifier
+from quorate.cli.init import describe_group
+from quorate.cli.output import own_name, print_json, say
+from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.settings import parse_setting
+from quorate.client.changes import named_replicas
+from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
+from quorate.errors import ConfigurationError
+from quorate.folder import (
+    CLIENT_FILE,
+    CLUSTER_FILE,
+    KEY_FILE,
+    REPLICA_FILE,
+    load_client,
+    load_client_file,
+    load_configuration,
+    load_key,
+    load_member,
+    render_configuration,
+)
+from quorate.messages.approvals import APPROVALS_MAX
+from quorate.services.loading import service_named
+from quorate.services.registry import DEFAULT_SERVICE
+
+_path = click.Path(path_type=Path)
+_json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+
+
+@click.command()
+@click.argument("replicas", nargs=-1, required=True)
+@click.option("--admin", "admins", multiple=True, required=True, type=_path, help="An administrator's client.toml.")
+@click.option(
+    "--approvals",
+    type=click.IntRange(1, APPROVALS_MAX),
+    default=1,
+    show_default=True,
+    help="So many administrators have to approve a change.",
+)
+@click.option("--out", default=CLUSTER_FILE, show_default=True, type=_path, help="The file that is written.")
+@click.option("--service", type=service_named, metavar="TEXT", help="As `quorate init` takes it.  [default: redis]")
+@click.option("--tls", is_flag=True, help="TLS 1.3 between all members. Each makes its own certificate.")
+@click.option("--set", "changes", multiple=True, metavar="NAME=VALUE", help="A setting; the option may be repeated.")
+@click.option("--backup", type=_path, help="The cluster follows an old one, and begins with this backup of it.")
+@click.option("--keys", type=_path, help="With --backup: a folder of a member of the old cluster.")
+@click.option("--certified", is_flag=True, help="With --backup: as `quorate restore` takes it.")
+@click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="With --backup: as `quorate restore` takes it.")
+@click.option("--adopt", is_flag=True, help="With --backup: as `quorate restore` takes it.")
+@_json
+def found(
+    replicas: tuple[str, ...],
+    admins: tuple[Path, ...],
+    approvals: int,
+    out: Path,
+    service: str | None,
+    tls: bool,
+    changes: tuple[str, ...],
+    as_json: bool,
+    **source: Any,
+) -> None:
+    """Assemble a cluster.toml from public files. That takes no secret, so anybody may do it.
+
+    REPLICAS are the member.toml files that `quorate member prepare` has made, and `quorate client prepare` makes those
+    of administrators. The same files and options give the same fingerprint. All compare it, and run `quorate join`.
+
+    With --backup it is the way out for a cluster that has lost its quorum or its administrators. A replica that stays
+    can be given by its name. Service and settings are the old ones, and administrators that are not named are revoked.
+
+    \b
+    Example:  quorate found oslo.toml riga.toml bern.toml lima.toml --admin a.toml --admin b.toml --approvals 2
+
+    Exit codes: 0 written; 1 the backup is damaged or not vouched for; 2 a file or an option is wrong, or --out exists.
+    """
+    if out.exists():
+        raise ConfigurationError(f"{out} exists: name another file with --out")
+    origin = refounding.Origin(**source)
+    old = _old_cluster(origin, service)
+    settings = replace(
+        Settings(durability="sync") if old is None else old.settings, **dict(map(parse_setting, changes))
+    )
+    settings = replace(settings, transport="tls") if tls else settings
+    members, clients = [_member(one, old) for one in replicas], list(map(load_client_file, admins))
+    service = service or (DEFAULT_SERVICE if old is None else old.service)
+    configuration = founding.assemble(members, clients, service, settings, approvals)
+    if old is not None:
+        configuration = refounding.begin_with_backup(configuration, origin, out, not as_json)
+    with writing(out):
+        write_new(out, render_configuration(configuration), 0o644)
+    show(configuration, as_json)
+    if not as_json:
+        step = f"join FOLDER {out}" if old is None else f"endorse FOLDER {out} --backup FILE"
+        say(f"Compare the fingerprint with all others. Then each runs: {own_name()} {step} --fingerprint HEX")
+
+
+def _old_cluster(origin: refounding.Origin, service: str | None) -> ClusterConfiguration | None:
+    if origin.backup is None:
+        if any(origin):
+            raise ConfigurationError("--keys, --certified, --skip and --adopt are for --backup")
+        return None
+    if origin.keys is None or service is not None:
+        raise ConfigurationError("--backup needs --keys, a folder of the old cluster, and has its own --service")
+    return configuration_at(origin.keys)
+
+
+def _member(named: str, old: ClusterConfiguration | None) -> Member:
+    staying = [] if old is None else [one for one in named_replicas(old) if one.name == named]
+    member = staying[0] if staying and not Path(named).exists() else load_member(Path(named))
+    if not member.name:
+        raise ConfigurationError(f"{named}: a replica needs a name; `quorate member prepare` makes such a file")
+    return member
+
+
+def show(configuration: ClusterConfiguration, as_json: bool) -> None:
+    """Print who a cluster's members are, and its fingerprint."""
+    replicas, beginning = named_replicas(configuration), configuration.beginning
+    admins = [one for one in configuration.clients if one.administrator and not configuration.chain]
+    if as_json:
+        print_json(
+            {
+                "fingerprint": fingerprint(configuration),
+                "replicas": [one.name for one in replicas],
+                "administrators": [one.name for one in admins],
+                "approvals": configuration.approvals,
+                "endorsements": len(configuration.endorsements),
+            }
+        )
+        return
+    settings = configuration.settings
+    say(f"{describe_group(len(replicas))}; {configuration.service}, {settings.durability}, {settings.transport}")
+    for one in replicas:
+        say(f"  replica        {one.name} at {one.host}:{one.port}, key {one.public_key[:KEY_DIGITS]}…")
+    for admin in admins:
+        say(f"  administrator  {admin.name}, key {admin.public_key[:KEY_DIGITS]}…")
+    if admins:
+        say(f"  approvals      {configuration.approvals} of {len(admins)} at the beginning")
+    if beginning is not None:
+        say(f"  begins with    a backup, at sequence number {beginning.sequence_number:,}")
+    say(f"  fingerprint    {fingerprint(configuration)}")
+
+
+@contextmanager
+def writing(path: Path) -> Iterator[None]:
+    """Turns the system's errors into one that names the place."""
+    try:
+        yield
+    except OSError as error:
+        raise ConfigurationError(f"{path} cannot be written: {error.strerror or error}") from error
+
+
+@click.command()
+@click.argument("folder", type=_path)
+@click.argument("file", type=_path)
+@click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")
+@click.option("--authority", type=_path, help="In a TLS cluster of `quorate init`: the folder of its authority.")
+@_json
+@passphrase_option
+def join(folder: Path, file: Path, wanted: str | None, authority: Path | None, as_json: bool) -> None:
+    """Give the folder of a replica or a client its cluster.toml, which is FILE, and with TLS a certificate.
+
+    FOLDER was made by `quorate member prepare` or `quorate client prepare`. A client that has a cluster already takes
+    only a file that follows from its own: by signed changes, or by the endorsements of more than f replicas.
+
+    \b
+    Example:  quorate join oslo cluster.toml --fingerprint 3f9c…
+
+    Exit codes: 0 done; 2 the file is not the one that is meant, or does not fit the folder.
+    """
+    configuration = refounding.read_cluster_file(file, wanted)
+    key_pair = load_key(folder / KEY_FILE, ask_passphrase)
+    with writing(folder):
+        if (folder / REPLICA_FILE).exists():
+            _join_replica(folder, key_pair, configuration, file)
+        else:
+            _join_client(folder, key_pair, configuration, file, authority)
+    show(configuration, as_json)
+    if wanted is None and not as_json:
+        say("Compare the fingerprint with the others before you use the folder: whoever wrote the file could lie.")
+
+
+def _join_replica(folder: Path, key_pair: KeyPair, configuration: ClusterConfiguration, file: Path) -> None:
+    if configuration.beginning is not None:
+        raise ConfigurationError(f"{file} begins with a backup: run `quorate restore BACKUP {folder} --cluster {file}`")
+    if (replica_id := configuration.id_of(key_pair.public_key)) == configuration.replica_count:
+        raise ConfigurationError(
+            f"{file} does not name the key of {folder}. For a cluster that runs already, make the folder with "
+            "`quorate member prepare --cluster`"
+        )
+    founding.refuse_unless_assembled(configuration, file)
+    if not (folder / CLUSTER_FILE).exists():
+        founding.certify_self(folder, key_pair, configuration, configuration.name_of(replica_id))
+        founding.install(folder, configuration)
+    elif load_configuration(folder).domain() != configuration.domain():
+        raise ConfigurationError(f"{folder} is a replica of another cluster: `quorate member prepare` makes a new one")
+
+
+def _join_client(
+    folder: Path, key_pair: KeyPair, configuration: ClusterConfiguration, file: Path, authority: Path | None
+) -> None:
+    if (folder / CLUSTER_FILE).exists():
+        _, old = load_client(folder, ask_passphrase)
+        founding.refuse_unless_successor(old, configuration, file)
+        known: tuple[ClientEntry, ...] = (*configuration.clients, *old.clients)
+    else:
+        known = (*configuration.clients, load_client_file(folder / CLIENT_FILE))
+    own = next((one for one in known if one.public_key == key_pair.public_key.hex()), None)
+    if own is None:
+        raise ConfigurationError(f"{folder / KEY_FILE} is not the key that {folder / CLIENT_FILE} names: restore both")
+    if not configuration.has_dealer or not (folder / CLUSTER_FILE).exists():
+        beside = file if file.is_dir() else file.parent
+        certifier(configuration, beside, authority, f"client {own.name}")(folder, key_pair)
+    founding.install(folder, replace(configuration, clients=(own,)))
+
+
+@click.command()
+@click.argument("folder", type=_path)
+@click.argument("file", type=_path)
+@click.option("--backup", required=True, type=_path, help="Your own backup of the old cluster.")
+@click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")
+@_json
+@passphrase_option
+def endorse(folder: Path, file: Path, backup: Path, wanted: str | None, as_json: bool) -> None:
+    """Sign that the cluster in FILE takes the place of the one whose stopped replica is in FOLDER.
+
+    FILE is what `quorate found --backup` wrote. It is signed only if your own backup gives the state that it names. The
+    signature is added to FILE: pass it on. More than f replicas have to sign. FOLDER never runs the old cluster again.
+
+    \b
+    Example:  quorate endorse oslo next.toml --backup oslo.backup
+
+    Exit codes: 0 signed; 1 the backup gives another state; 2 a file or the folder is wrong, or the replica runs.
+    """
+    successor = refounding.read_cluster_file(file, wanted)
+    with writing(file):
+        successor, signers, needed = refounding.endorse(folder, successor, file, backup, not as_json)
+    show(successor, as_json)
+    if not as_json:
+        say(f"{file} is endorsed by {', '.join(signers)}; it needs {needed}")

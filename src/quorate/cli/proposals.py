@@ -1,0 +1,303 @@
+"""`quorate proposal` and `quorate audit`: administration by k of m (docs/operations/founding.md)."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import sys
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final
+
+import click
+
+from quorate.cli.changing import GLANCE_SECONDS, Change, Options, describe, in_time, standing_of
+from quorate.cli.client import KEY_DIGITS, administer
+from quorate.cli.client import describe as describe_client
+from quorate.cli.member import change_options
+from quorate.cli.monitors import load_requester
+from quorate.cli.options import Seconds
+from quorate.cli.output import print_json, print_table, printable, say
+from quorate.cli.passphrase import passphrase_option
+from quorate.cli.versions import put_into_force, refuse_unless_staged
+from quorate.client.administration import Administration
+from quorate.client.aio import AsyncClient, connect
+from quorate.client.changes import preview
+from quorate.config import ClusterConfiguration, Settings, settings_in
+from quorate.errors import AwaitsApproval, ConfigurationError
+from quorate.messages.access import (
+    AccessOperation,
+    AccessRow,
+    AddClient,
+    CancelChange,
+    ChangeMembers,
+    PermitVersion,
+    RaiseStateFormat,
+    RequireApprovals,
+    RevokeClient,
+    decode_operation,
+)
+from quorate.messages.approvals import APPROVALS_MAX, HOUR, PROPOSAL_SECONDS, AuditEntry, subject_of_membership
+from quorate.messages.members import Membership, Transition, decode_members
+
+_SECOND: Final = 1_000_000
+_directory = click.argument("directory", type=click.Path(path_type=Path))
+_number = click.argument("number", type=click.IntRange(1, 2**62))
+_timeout = click.option(
+    "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for an answer."
+)
+_json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+
+
+class _Words:
+    """Says what operations would do to a cluster, and who its clients are."""
+
+    def __init__(self, configuration: ClusterConfiguration, settings: Settings, rows: list[AccessRow]) -> None:
+        self._configuration, self._settings = configuration, settings
+        self._names = {row.grant.public_key: row.grant.name for row in rows}
+
+    def names(self, keys: tuple[bytes, ...]) -> list[str]:
+        return [self._names.get(key, key.hex()[:KEY_DIGITS]) for key in keys]
+
+    def lines(self, operation: AccessOperation) -> list[str]:
+        match operation:
+            case ChangeMembers(encoded):
+                membership = decode_members(encoded, Membership)
+                if membership.number != self._configuration.number + 1:
+                    return ["a change that another one has overtaken"]
+                return describe(self._configuration, self._settings, membership) or ["a change of nothing"]
+            case AddClient(grant):
+                return [f"add {grant.name}, key {grant.public_key.hex()[:KEY_DIGITS]}…: {_rights(operation)}"]
+            case RevokeClient(key):
+                return [f"revoke the administrator {self.names((key,))[0]}"]
+            case RequireApprovals(count, lifetime):
+                return [f"require {count} approvals, within {lifetime / HOUR:g} hours"]
+            case PermitVersion(version):
+                return [f"put version {version} of the classes into force"]
+            case CancelChange(since):
+                return [f"cancel the change that was accepted at sequence number {since:,}"]
+            case _:
+                assert isinstance(operation, RaiseStateFormat)
+                return [f"raise the format of the state to {operation.state_format}"]
+
+
+def _rights(operation: AddClient) -> str:
+    return f"it may {describe_client(AccessRow(operation.grant))}"
+
+
+async def _words(client: AsyncClient, timeout: float) -> _Words:
+    rows = await in_time(client.access.rows(), timeout)
+    standing = await standing_of(client, GLANCE_SECONDS)
+    return _Words(standing.configuration, standing.settings, rows)
+
+
+def _time(microseconds: int) -> str:
+    try:
+        return datetime.fromtimestamp(microseconds / _SECOND, UTC).isoformat(timespec="seconds")
+    except (OverflowError, ValueError, OSError):
+        return f"{microseconds} µs since 1970"
+
+
+@click.group()
+def proposal() -> None:
+    """Let several administrators decide together: list, approve and withdraw proposals.
+
+    Where a cluster requires several approvals, a command that changes members, settings, administrators or the version
+    of the classes only makes a proposal, and exits with code 5. DIRECTORY is an administrator's folder.
+
+    \b
+    Example:  quorate proposal require admin 3
+              quorate proposal list admin
+              quorate proposal approve admin 1
+    """
+
+
+@proposal.command("list")
+@_directory
+@_timeout
+@_json
+@passphrase_option
+def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
+    """List the open proposals, and who has approved them.
+
+    \b
+    Example:  quorate proposal list admin
+
+    Exit codes: 0 listed; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong.
+    """
+    load_requester(directory)
+
+    async def run() -> None:
+        async with connect(directory) as client:
+            listed, words = await in_time(client.access.proposals(), timeout), await _words(client, timeout)
+        rows = [(one, words.lines(decode_operation(one.operation)), words.names(one.approvers)) for one in listed.rows]
+        if as_json:
+            objects = [
+                {"number": one.number, "what": what, "approved_by": names, "expires": _time(one.expires)}
+                for one, what, names in rows
+            ]
+            print_json({"needed": listed.needed, "lifetime_seconds": listed.lifetime, "proposals": objects})
+            return
+        say(f"approvals that a change needs: {listed.needed}; open proposals: {len(rows)}")
+        for one, what, names in rows:
+            say(f"proposal {one.number}, approved by {', '.join(names)}; it expires {_time(one.expires)}")
+            for line in what:
+                say(printable(f"  {line}"))
+
+    asyncio.run(run())
+
+
+@proposal.command()
+@change_options
+@_number
+def approve(options: Options, number: int) -> None:
+    """Show a proposal, and approve it. With the last approval it is carried out, and the command waits for that.
+
+    \b
+    Example:  quorate proposal approve admin 1
+
+    Exit codes: 0 it is approved; 1 it was refused, or is not done in time; 2 there is no such proposal.
+    """
+    load_requester(options.directory)
+    try:
+        asyncio.run(_approve(options, number))
+        outcome, is_done = f"proposal {number} is carried out", True
+    except AwaitsApproval as waiting:
+        outcome, is_done = str(waiting), False
+    if options.as_json:
+        print_json({"number": number, "is_done": is_done})
+    else:
+        say(outcome)
+
+
+async def _approve(options: Options, number: int) -> None:
+    async with connect(options.directory) as client:
+        listed = await in_time(client.access.proposals(), options.timeout)
+        found = [decode_operation(one.operation) for one in listed.rows if one.number == number]
+        if not found:
+            raise ConfigurationError(f"proposal {number} is done, has expired, or was withdrawn; or there was none")
+        operation = found[0]
+        for line in (await _words(client, options.timeout)).lines(operation):
+            click.echo(printable(line), err=options.as_json)
+        if isinstance(operation, ChangeMembers):
+            preview(client.configuration, decode_members(operation.membership, Membership))
+        if isinstance(operation, PermitVersion):
+            await refuse_unless_staged(client, operation.version, options.timeout / 2)
+        if sys.stdin.isatty() and not options.is_confirmed:
+            click.confirm("Approve?", err=True, abort=True)
+        since = await in_time(client.access.approve(operation), options.timeout)
+        if isinstance(operation, ChangeMembers):
+            await Change(options, []).watch(client, decode_members(operation.membership, Membership), since)
+        if isinstance(operation, PermitVersion):
+            await in_time(put_into_force(client, operation.version), options.timeout)
+
+
+@proposal.command()
+@_directory
+@_number
+@_timeout
+@_json
+@passphrase_option
+def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> None:
+    """Take back your approval. A proposal that has none left is gone.
+
+    \b
+    Example:  quorate proposal withdraw admin 1
+
+    Exit codes: 0 done; 1 it does not have your approval, or no answer came in time; 2 DIRECTORY is wrong.
+    """
+    since = administer(directory, timeout, lambda access: access.withdraw(number))
+    if as_json:
+        print_json({"number": number, "sequence_number": since})
+    else:
+        say(f"proposal {number} does not have your approval any more")
+
+
+@proposal.command()
+@_directory
+@click.argument("count", type=click.IntRange(1, APPROVALS_MAX))
+@click.option(
+    "--hours",
+    type=click.FloatRange(1 / HOUR, 366 * 24),
+    default=PROPOSAL_SECONDS // HOUR,
+    show_default=True,
+    help="A proposal expires after so many hours.",
+)
+@_timeout
+@_json
+@passphrase_option
+def require(directory: Path, count: int, hours: float, timeout: float, as_json: bool) -> None:
+    """Require the approvals of COUNT administrators for a change. That itself needs the present number.
+
+    \b
+    Example:  quorate proposal require admin 3
+
+    Exit codes: 0 done; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong; 5 it is proposed.
+    """
+    if math.isnan(hours):
+        raise ConfigurationError("--hours takes a number")
+    since = administer(directory, timeout, lambda access: access.require_approvals(count, max(1, round(hours * HOUR))))
+    if as_json:
+        print_json({"needed": count, "sequence_number": since})
+    else:
+        say(f"approvals that a change needs: {count}, since sequence number {since:,}")
+
+
+@click.command()
+@_directory
+@_timeout
+@_json
+@passphrase_option
+def audit(directory: Path, timeout: float, as_json: bool) -> None:
+    """Show the audit log: which administrators have changed what. It is part of the replicated state.
+
+    \b
+    Example:  quorate audit quorate-data
+
+    Exit codes: 0 shown; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong.
+    """
+
+    async def ask(access: Administration) -> tuple[list[AuditEntry], list[AccessRow]]:
+        return await access.audit_log(), await access.rows()
+
+    entries, clients = administer(directory, timeout, ask)
+    _, configuration = load_requester(directory)
+    words, details = _Words(configuration, configuration.settings, clients), _details_of(configuration)
+    if as_json:
+        print_json(
+            [
+                {
+                    **{name: getattr(one, name) for name in ("number", "sequence_number", "action", "subject")},
+                    "time": _time(one.time),
+                    "by": words.names(one.approvers),
+                    "keys": [key.hex() for key in one.approvers],
+                    "details": details.get(one.subject),
+                }
+                for one in entries
+            ]
+        )
+        return
+    cells = [
+        [str(one.number), _time(one.time), ", ".join(words.names(one.approvers)), one.action, printable(subject)]
+        for one in entries
+        for subject in (details.get(one.subject, one.subject),)
+    ]
+    print_table(["entry", "time", "by", "did", "what"], cells)
+
+
+def _details_of(configuration: ClusterConfiguration) -> dict[str, str]:
+    """By the audit log's name for it, what the chain says of each configuration: its replicas, and the settings that
+    differ from the one before, or in the first from the defaults."""
+    details, before = {}, Settings(durability=configuration.settings.durability)
+    for encoded in (decode_members(one, Transition).membership for one in configuration.chain):
+        membership = decode_members(encoded, Membership)
+        replicas = [
+            one.name + (f" (to {one.host}:{one.port})" if at in membership.moved else "")
+            for at, one in enumerate(membership.replicas)
+        ]
+        changed = [f"{name}={value}" for name, value in membership.settings.items() if getattr(before, name) != value]
+        details[subject_of_membership(encoded)] = (
+            f"configuration {membership.number}: {', '.join([*replicas, *changed])}"
+        )
+        before = settings_in(membership)
+    return details

@@ -1,0 +1,127 @@
+"""The steps of a restore without a dealer, for `quorate found --backup`, `endorse` and `restore --cluster`."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from quorate import founding
+from quorate.auth.files import replace_file
+from quorate.backup.certificate import fingerprint
+from quorate.backup.refounding import first_checkpoint, refuse_other_state, restore_own
+from quorate.backup.verification import Summary, anchor_of, open_backup
+from quorate.cli.output import say
+from quorate.cli.passphrase import ask_passphrase
+from quorate.cli.reading_bar import reading_bar
+from quorate.cli.signals import signals_as_ctrl_c
+from quorate.config import Beginning, ClusterConfiguration
+from quorate.errors import ConfigurationError
+from quorate.folder import (
+    CLUSTER_FILE,
+    KEY_FILE,
+    ReplicaFolder,
+    load_configuration,
+    load_configuration_file,
+    load_key,
+    load_replica,
+    load_replica_settings,
+    render_configuration,
+)
+from quorate.runtime.lifetime import hold_folder
+
+_DAY: Final = 24 * 3600 * 1_000_000
+_DAYS_MAX: Final = 30
+"""A file is endorsed for so long. Fencing tokens go on from its time, so that has to be about the present."""
+
+
+class Origin(NamedTuple):
+    """What the command line says about the backup that a cluster begins with."""
+
+    backup: Path | None
+    keys: Path | None
+    certified: bool
+    skip: tuple[int, ...]
+    adopt: bool
+
+
+def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
+    """The configuration in a file that somebody has sent, if it has the wanted fingerprint."""
+    configuration = load_configuration_file(path / CLUSTER_FILE if path.is_dir() else path)
+    if wanted is not None and wanted.strip().lower() != fingerprint(configuration):
+        raise ConfigurationError(f"{path} has the fingerprint {fingerprint(configuration)}, not {wanted}: ask why")
+    return configuration
+
+
+def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, shows: bool) -> ClusterConfiguration:
+    """The configuration that follows the backup's cluster, and begins with its state."""
+    assert origin.backup is not None
+    if new.settings.durability == "memory":
+        raise ConfigurationError("a restored cluster keeps its state on disk: add --set durability=sync")
+    with signals_as_ctrl_c(), open_backup(origin.backup) as reader, reading_bar("reading", reader.size, shows) as tell:
+        anchor, now = anchor_of(reader, origin.keys, None), time.time_ns() // 1000
+        source = fingerprint(reader.configuration)
+        beginning = Beginning(0, source, now, source, origin.certified, origin.skip, origin.adopt)
+        new = replace(new, cluster_id=anchor.configuration.cluster_id, restored=True, beginning=beginning)
+        with first_checkpoint(reader, anchor, new, near, tell) as first:
+            beginning = replace(beginning, sequence_number=first.state.sequence_number, digest=first.digest.hex())
+    if shows and first.summary.may_be_missing is not None:
+        say(f"WARNING: {first.summary.may_be_missing}")
+    return founding.with_its_ids(replace(new, beginning=beginning))
+
+
+def _beginning_of(configuration: ClusterConfiguration, file: Path) -> Beginning:
+    if configuration.beginning is None:
+        raise ConfigurationError(f"{file} begins with no backup: `quorate found --backup` writes one that does")
+    founding.refuse_unless_assembled(configuration, file)
+    return configuration.beginning
+
+
+def endorse(
+    folder: Path, successor: ClusterConfiguration, file: Path, backup: Path, shows: bool
+) -> tuple[ClusterConfiguration, list[str], int]:
+    """Check and sign. Returns what the file says now, who has signed, and how many have to."""
+    beginning, replica = _beginning_of(successor, file), load_replica(folder, ask_passphrase)
+    old = replica.configuration
+    if not replica.is_member or old.domain() == successor.domain():
+        raise ConfigurationError(f"{folder} is no replica of the old cluster, and only those endorse")
+    if abs(time.time_ns() // 1000 - beginning.time) > _DAYS_MAX * _DAY:
+        raise ConfigurationError(f"{file} was not written within {_DAYS_MAX} days of now: have it assembled anew")
+    with hold_folder(folder), signals_as_ctrl_c(), open_backup(backup) as reader:
+        with (
+            reading_bar("reading", reader.size, shows) as tell,
+            first_checkpoint(reader, anchor_of(reader, folder, None), successor, folder, tell) as first,
+        ):
+            refuse_other_state(first, beginning, reader.name)
+        successor = founding.endorse(replica, successor)
+    replace_file(file, render_configuration(successor), 0o644)
+    return successor, founding.endorsers(old, successor), founding.endorsements_needed(old)
+
+
+def restore(backup: Path, folder: Path, file: Path, wanted: str | None, shows: bool) -> tuple[ReplicaFolder, Summary]:
+    """Restore one replica. Its `cluster.toml` is replaced last, so until then it is as it was."""
+    new = read_cluster_file(file, wanted)
+    beginning, key_pair = _beginning_of(new, file), load_key(folder / KEY_FILE, ask_passphrase)
+    replica = ReplicaFolder(folder, load_replica_settings(folder), key_pair, new)
+    if not replica.is_member:
+        raise ConfigurationError(f"{file} does not name the key of {folder} as a replica's")
+    old = load_configuration(folder) if (folder / CLUSTER_FILE).exists() else None
+    if old is not None and old.domain() == new.domain():
+        raise ConfigurationError(f"{folder} is restored already: start it. A second time it would forget its votes")
+    with hold_folder(folder), signals_as_ctrl_c(), open_backup(backup) as reader:
+        anchor = anchor_of(reader, None if old is None else folder, beginning.source)
+        founding.refuse_unless_successor(anchor.configuration, new, file)
+        try:
+            with (
+                reading_bar("restoring", reader.size, shows) as tell,
+                first_checkpoint(reader, anchor, new, folder, tell) as first,
+            ):
+                refuse_other_state(first, beginning, reader.name)
+                restore_own(replica, first)
+            founding.certify_self(folder, key_pair, new, replica.member.name)
+            founding.install(folder, new)
+        except OSError as error:
+            raise ConfigurationError(f"{folder} cannot be written: {error.strerror or error}; do it again") from error
+    return replica, first.summary

@@ -1,0 +1,192 @@
+"""Executes the operations of administrators on the replicated tables (ACCESS-1, ACCESS-6).
+
+An operation is tried first. If it is refused or changes nothing, that is its result, so no proposal is made for it.
+If it lacks approvals, it is undone.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple, Protocol
+
+from msgspec.structs import replace
+
+from quorate.core.access import AccessTable
+from quorate.core.approvals import ORDINARY, Approvals, Policy
+from quorate.core.members import Members
+from quorate.errors import MalformedMessage
+from quorate.messages.access import (
+    STATE_FORMAT,
+    Accepted,
+    AccessOperation,
+    AccessResult,
+    AddClient,
+    CancelChange,
+    ChangeMembers,
+    ListAudit,
+    ListProposals,
+    PermitVersion,
+    RaiseStateFormat,
+    Refused,
+    RequireApprovals,
+    RevokeClient,
+    Withdraw,
+    decode_operation,
+    encode_access,
+)
+from quorate.messages.approvals import DIGITS, subject_of_membership
+
+
+class Tables(Protocol):
+    """What administrators change of `core.tables.ReplicatedTables`."""
+
+    state_format: int
+
+    @property
+    def access(self) -> AccessTable:
+        """The access table."""
+
+    @property
+    def approvals(self) -> Approvals:
+        """The approvals table."""
+
+    @property
+    def members(self) -> Members:
+        """The membership table."""
+
+    @property
+    def time(self) -> int:
+        """The agreed time."""
+
+    def may_administer(self, client: bytes) -> bool:
+        """Whether a client is an administrator."""
+
+
+class _Governed(NamedTuple):
+    access: bytes
+    members: bytes
+    policy: Policy
+    state_format: int
+
+
+def administer(tables: Tables, client: bytes, operation: bytes, sequence_number: int) -> AccessResult:
+    """Execute one operation of an administrator. Before state format 3 there are only clients and formats."""
+    try:
+        decoded = decode_operation(operation)
+    except MalformedMessage as error:
+        return Refused(str(error))
+    if tables.state_format < 3:
+        is_format = isinstance(decoded, RaiseStateFormat)
+        return (
+            _apply(tables, decoded, sequence_number) if is_format else tables.access.execute(operation, sequence_number)
+        )
+    tables.approvals.prune(tables.time, tables.may_administer)
+    match decoded:
+        case Withdraw(number):
+            return tables.approvals.withdraw(client, number, sequence_number)
+        case ListProposals(after):
+            return tables.approvals.proposals(after)
+        case ListAudit(after):
+            return tables.approvals.entries(after)
+        case _:
+            return change_if_approved(tables, client, decoded, sequence_number)
+
+
+def change_if_approved(tables: Tables, client: bytes, operation: AccessOperation, number: int) -> AccessResult:
+    """ACCESS-6: all changes but those of ordinary clients need the approvals of enough administrators."""
+    before = _governed(tables)
+    action, result = _action_of(tables, operation), _apply(tables, operation, number)
+    if (after := _governed(tables)) == before:
+        return result
+    _become(tables, before)
+    approvers = (
+        (client,) if action in ORDINARY else tables.approvals.approve(client, encode_access(operation), tables.time)
+    )
+    if not isinstance(approvers, tuple):
+        return approvers
+    tables.approvals.record(number, tables.time, approvers, action, _subject_of(tables, operation))
+    _become(tables, after)
+    return result
+
+
+def _governed(tables: Tables) -> _Governed:
+    return _Governed(tables.access.encode(), tables.members.encode(), tables.approvals.policy, tables.state_format)
+
+
+def _become(tables: Tables, governed: _Governed) -> None:
+    if governed.access != tables.access.encode():
+        tables.access.restore(governed.access)
+    tables.members.restore(governed.members)
+    tables.approvals.policy, tables.state_format = governed.policy, governed.state_format
+
+
+def _apply(tables: Tables, operation: AccessOperation, sequence_number: int) -> AccessResult:
+    policy, administrators = tables.approvals.policy, tables.access.administrators()
+    match operation:
+        case RaiseStateFormat(state_format):
+            return raise_state_format(tables, state_format, sequence_number)
+        case ChangeMembers(membership):
+            return tables.members.begin(membership, sequence_number, tables.access.knows)
+        case CancelChange(since):
+            return tables.members.cancel(since, sequence_number)
+        case AddClient(grant) if tables.members.is_taken(grant.public_key):
+            return Refused("this key is a replica's: make another")
+        case RevokeClient(key) if key in administrators and len(administrators) == policy.needed > 1:
+            return Refused(f"too few administrators would be left for {policy.needed} approvals: add one first")
+        case RequireApprovals(count) if count > len(administrators):
+            return Refused(f"{count} approvals need as many administrators, and there are {len(administrators)}")
+        case RequireApprovals(count, lifetime):
+            tables.approvals.policy = Policy(count, lifetime, policy.version if count == policy.needed else "")
+        case PermitVersion(version):
+            tables.approvals.policy = replace(policy, version=version)
+        case _:
+            return tables.access.execute(encode_access(operation), sequence_number)
+    return Accepted(sequence_number)
+
+
+def raise_state_format(tables: Tables, state_format: int, sequence_number: int) -> AccessResult:
+    """FORMAT-1: all replicas switch to a newer format at the same request. The format never goes back, as the older one
+    may have no place for what the newer one holds."""
+    if state_format > STATE_FORMAT:
+        return Refused("the replicas do not know this format: install a newer version of Quorate at all of them")
+    if state_format < tables.state_format:
+        return Refused("the state has a newer format already, and there is no way back")
+    tables.state_format = state_format
+    return Accepted(sequence_number)
+
+
+_ACTIONS: Final[dict[type, str]] = {
+    RaiseStateFormat: "raise-state-format",
+    ChangeMembers: "change-members",
+    CancelChange: "cancel-change",
+    RequireApprovals: "require-approvals",
+    PermitVersion: "permit-version",
+}
+
+
+def _action_of(tables: Tables, operation: AccessOperation) -> str:
+    match operation:
+        case AddClient(grant):
+            return "add-administrator" if grant.is_administrator else "add-client"
+        case RevokeClient(key):
+            return "revoke-administrator" if tables.may_administer(key) else "revoke-client"
+        case _:
+            return _ACTIONS.get(type(operation), "")
+
+
+def _subject_of(tables: Tables, operation: AccessOperation) -> str:
+    match operation:
+        case AddClient(grant):
+            return f"{grant.name} {grant.public_key.hex()[:DIGITS]}"
+        case RevokeClient(key):
+            revoked = tables.access.grant(key)
+            assert revoked is not None
+            return f"{revoked.name} {key.hex()[:DIGITS]}"
+        case ChangeMembers(membership):
+            return subject_of_membership(membership)
+        case RequireApprovals(count, lifetime):
+            return f"{count}, within {lifetime} seconds"
+        case CancelChange(value) | RaiseStateFormat(value):
+            return str(value)
+        case _:
+            assert isinstance(operation, PermitVersion)
+            return operation.version

@@ -1,0 +1,148 @@
+"""The approvals table (ACCESS-6, ACCESS-7): how many administrators have to agree, what they propose, and what they
+have done. It is part of the replicated tables.
+
+To approve is to submit the same operation. So an administrator signs what will happen, and not a number that could
+mean something else by the time it is executed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from quorate.errors import MalformedMessage
+from quorate.messages.access import Accepted, AccessResult, Audited, Proposals, Proposed, Refused
+from quorate.messages.approvals import PROPOSAL_SECONDS, AuditEntry, Proposal
+
+SECOND: Final = 1_000_000
+OPEN_MAX: Final = 16
+OPEN_BYTES_MAX: Final = 64 << 10
+"""Each administrator may have approved so many open proposals, with so many bytes. None can take another's room."""
+LOG_MAX: Final = 500
+"""The audit log keeps so many entries on ordinary clients, and as many others. One administrator alone can make the
+first kind, and must not be able to push out the second."""
+ORDINARY: Final = frozenset({"add-client", "revoke-client"})
+PROPOSALS_LISTED: Final = 4
+ENTRIES_LISTED: Final = 64
+
+
+class Policy(Struct, frozen=True, array_like=True):
+    """What only enough administrators together can change here."""
+
+    needed: int = 1
+    lifetime: int = PROPOSAL_SECONDS
+    version: str = ""
+    """The version of the replicated classes that was permitted last."""
+
+
+class _Rows(Struct, frozen=True, array_like=True):
+    policy: Policy = Policy()
+    proposed: int = 0
+    """How many proposals there have been."""
+    proposals: tuple[Proposal, ...] = ()
+    log: tuple[AuditEntry, ...] = ()
+
+
+class Approvals:
+    """The table. It begins with the number of approvals that the configuration names."""
+
+    def __init__(self, needed: int = 1) -> None:
+        self.permitted_version: str | None = None
+        """For `Context`. The native core reads it here."""
+        self._rows: _Rows
+        self._put(_Rows(Policy(needed)))
+
+    @property
+    def policy(self) -> Policy:
+        """The present one."""
+        return self._rows.policy
+
+    @policy.setter
+    def policy(self, policy: Policy) -> None:
+        self._put(replace(self._rows, policy=policy))
+
+    def prune(self, time: int, stands: Callable[[bytes], bool]) -> None:
+        """Drop the proposals that have expired, and the approvals of those who are no administrators any more."""
+        live = (one for one in self._rows.proposals if one.expires > time)
+        self._keep([replace(one, approvers=tuple(filter(stands, one.approvers))) for one in live])
+
+    def approve(self, client: bytes, operation: bytes, time: int) -> tuple[bytes, ...] | Proposed | Refused:
+        """ACCESS-6: count an approval. If there are enough, the proposal is closed, and they are returned."""
+        rows = self._rows
+        others = [one for one in rows.proposals if one.operation != operation]
+        fresh = Proposal(rows.proposed + 1, operation, time + rows.policy.lifetime * SECOND, ())
+        proposal = next((one for one in rows.proposals if one.operation == operation), fresh)
+        approvers = tuple(dict.fromkeys((*proposal.approvers, client)))
+        if len(approvers) >= rows.policy.needed:
+            self._keep(others)
+            return approvers
+        own = [len(one.operation) for one in others if client in one.approvers]
+        if len(own) >= OPEN_MAX or sum(own) + len(operation) > OPEN_BYTES_MAX:
+            return Refused("you have approved too many open proposals: withdraw from one first")
+        self._rows = replace(rows, proposed=max(rows.proposed, proposal.number))
+        self._keep(sorted((*others, replace(proposal, approvers=approvers)), key=lambda one: one.number))
+        return Proposed(proposal.number, len(approvers), rows.policy.needed)
+
+    def withdraw(self, client: bytes, number: int, sequence_number: int) -> AccessResult:
+        """Take back one's own approval. A proposal ends with its last one."""
+        proposals = self._rows.proposals
+        if not any(one.number == number and client in one.approvers for one in proposals):
+            return Refused("no open proposal with this number has your approval")
+        self._keep(
+            [
+                replace(one, approvers=tuple(key for key in one.approvers if (one.number, key) != (number, client)))
+                for one in proposals
+            ]
+        )
+        return Accepted(sequence_number)
+
+    def record(self, sequence_number: int, time: int, approvers: tuple[bytes, ...], action: str, subject: str) -> None:
+        """ACCESS-7: add an entry to the audit log."""
+        log = list(self._rows.log)
+        log.append(AuditEntry(log[-1].number + 1 if log else 1, sequence_number, time, approvers, action, subject))
+        alike = [entry for entry in log if (entry.action in ORDINARY) == (action in ORDINARY)]
+        if len(alike) > LOG_MAX:
+            log.remove(alike[0])
+        self._put(replace(self._rows, log=tuple(log)))
+
+    def proposals(self, after: int) -> Proposals:
+        """Some of the open proposals, from a number on."""
+        rows = tuple(one for one in self._rows.proposals if one.number > after)
+        return Proposals(self.policy.needed, self.policy.lifetime, rows[:PROPOSALS_LISTED])
+
+    def entries(self, after: int) -> Audited:
+        """Some of the audit log, from a number on."""
+        return Audited(tuple(entry for entry in self._rows.log if entry.number > after)[:ENTRIES_LISTED])
+
+    def encode(self) -> bytes:
+        """As a checkpoint holds it. It is empty until it is used, so the digests of older versions stay."""
+        return self._encoded
+
+    def restore(self, encoded: bytes) -> None:
+        """Become what `encode` returned. Raises MalformedMessage."""
+        try:
+            self._put(msgspec.msgpack.decode(encoded, type=_Rows) if encoded else _Rows())
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            raise MalformedMessage(f"not an approvals table: {error}") from None
+
+    def _keep(self, proposals: list[Proposal]) -> None:
+        self._put(replace(self._rows, proposals=tuple(one for one in proposals if one.approvers)))
+
+    def _put(self, rows: _Rows) -> None:
+        self._rows = rows
+        self._encoded = b"" if rows == _Rows() else msgspec.msgpack.encode(rows)
+        self.permitted_version = None if rows.policy.needed == 1 else rows.policy.version
+
+
+def for_new_incarnation(encoded: bytes, needed: int, sequence_number: int, time: int, subject: str) -> bytes:
+    """The table of a cluster that was restored with other administrators. The log says so."""
+    table = Approvals()
+    table.restore(encoded)
+    table.prune(time, lambda key: False)
+    table.policy = Policy(needed, table.policy.lifetime)
+    table.record(sequence_number, time, (), "restore", subject)
+    return table.encode()

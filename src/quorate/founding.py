@@ -1,0 +1,146 @@
+"""A cluster without a dealer (docs/operations/founding.md): each private key is made where it is used, and anybody puts
+`cluster.toml` together from the public files.
+
+The cluster's id follows from all that the file says, and the incarnation from the fingerprint. So whoever assembles it
+has no choice that the fingerprint would hide.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+
+import tomli_w
+from msgspec.structs import replace
+
+from quorate.auth.certificates import public_authority, write_certificate
+from quorate.auth.chain import follow
+from quorate.auth.files import replace_file
+from quorate.auth.keys import KeyPair, exchange_form
+from quorate.backup.certificate import fingerprint, is_signed
+from quorate.config import NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings
+from quorate.core.quorum import quorums_of
+from quorate.errors import AuthenticationFailed, ConfigurationError
+from quorate.folder import CLUSTER_FILE, ENDORSED_FILE, ReplicaFolder, render_configuration
+from quorate.net.framing import frame_bytes_max_of
+
+_NO_ID: Final = "0" * 32
+
+
+def assemble(
+    replicas: Sequence[Member], administrators: Sequence[ClientEntry], service: str, settings: Settings, approvals: int
+) -> ClusterConfiguration:
+    """The first configuration of a cluster. The order of the members does not matter."""
+    if approvals > len(administrators):
+        raise ConfigurationError(f"{approvals} approvals need as many administrators, not {len(administrators)}")
+    for what, values in (
+        ("replicas have the same name", [one.name for one in replicas]),
+        ("replicas have the same address", [(one.host, one.port) for one in replicas]),
+        ("administrators have the same name", [one.name for one in administrators]),
+    ):
+        if len(set(values)) < len(values):
+            raise ConfigurationError(f"two {what}: name each file once, and have one of the two made anew")
+    for name, key in (
+        *((one.name, one.public_key) for one in replicas),
+        *((one.name, one.public_key) for one in administrators),
+    ):
+        try:
+            exchange_form(bytes.fromhex(key))
+        except AuthenticationFailed:
+            raise ConfigurationError(f"the key of {name} is no public key: have its file sent again") from None
+    configuration = ClusterConfiguration(
+        cluster_id=_NO_ID,
+        incarnation=_NO_ID,
+        service=service,
+        replicas=tuple(sorted(replicas, key=lambda one: one.name)),
+        clients=tuple(replace(one, administrator=True) for one in sorted(administrators, key=lambda one: one.name)),
+        settings=settings,
+        format=NEWEST_FORMAT,
+        approvals=approvals,
+        has_dealer=False,
+    )
+    frame_bytes_max_of(configuration)
+    return with_its_ids(configuration)
+
+
+def with_its_ids(configuration: ClusterConfiguration) -> ClusterConfiguration:
+    """The configuration with the ids that follow from it. A restored cluster keeps its own, and the digest of its first
+    checkpoint covers the administrators."""
+    if configuration.beginning is None:
+        blank = replace(configuration, cluster_id=_NO_ID, incarnation=_NO_ID)
+        configuration = replace(blank, cluster_id=sha256(b"quorate founding" + blank.as_json()).hexdigest()[:32])
+    incarnation = sha256(b"quorate incarnation" + fingerprint(configuration).encode()).hexdigest()[:32]
+    return replace(configuration, incarnation=incarnation)
+
+
+def refuse_unless_assembled(configuration: ClusterConfiguration, path: Path) -> None:
+    """Raise ConfigurationError unless the file is as `quorate found` wrote it."""
+    is_restored = configuration.beginning is not None
+    is_first = not (configuration.has_dealer or configuration.chain) and configuration.restored == is_restored
+    if not is_first or with_its_ids(configuration) != configuration:
+        raise ConfigurationError(f"{path} is not as `quorate found` wrote it: assemble it anew, and do not edit it")
+
+
+def _statement(old: ClusterConfiguration, new: ClusterConfiguration) -> bytes:
+    return b"quorate endorsement" + old.domain() + new.domain() + bytes.fromhex(fingerprint(new))
+
+
+def endorse(folder: ReplicaFolder, successor: ClusterConfiguration) -> ClusterConfiguration:
+    """Sign that a restored cluster takes the place of this replica's. The replica never runs the old one again, and
+    signs for no other successor. Raises OSError and ConfigurationError."""
+    path, old = folder.path / ENDORSED_FILE, folder.configuration
+    text = tomli_w.dumps({"ended": old.incarnation, "successor": fingerprint(successor)})
+    if folder.has_endorsed and path.read_text(encoding="utf-8", errors="replace") != text:
+        raise ConfigurationError(
+            f"{folder.path} has endorsed another file, and two clusters must not follow one. If nobody has restored "
+            f"by that file, and nobody will, remove {path}"
+        )
+    replace_file(path, text, 0o644)
+    signature = folder.key_pair.sign(_statement(old, successor))
+    return replace(successor, endorsements=successor.endorsements | {folder.member.public_key: signature.hex()})
+
+
+def endorsers(old: ClusterConfiguration, new: ClusterConfiguration) -> list[str]:
+    """The names of the old replicas that have signed for the new cluster."""
+    statement, signatures = _statement(old, new), new.endorsements
+    return [
+        old.name_of(at)
+        for at, key in enumerate(one.public_key for one in old.replicas)
+        if key in signatures and is_signed(bytes.fromhex(key), statement, bytes.fromhex(signatures[key]))
+    ]
+
+
+def endorsements_needed(old: ClusterConfiguration) -> int:
+    """More than f, so that a correct replica is among them."""
+    return quorums_of(old.replica_count).faults + 1
+
+
+def refuse_unless_successor(old: ClusterConfiguration, new: ClusterConfiguration, path: Path) -> None:
+    """Raise ConfigurationError unless whoever knows the old configuration may go on with the new one: by the chain, or
+    by the endorsements of more than f replicas."""
+    if old.domain() == new.domain():
+        if follow(old, new.chain).identity() != new.identity():
+            raise ConfigurationError(f"{path} does not follow from the configuration that this folder has")
+    elif new.beginning is None or new.cluster_id != old.cluster_id:
+        raise ConfigurationError(
+            f"{path} is of another cluster or incarnation than this folder. If you mean that, move the folder's "
+            f"{CLUSTER_FILE} away first"
+        )
+    elif len(signed := endorsers(old, new)) < endorsements_needed(old):
+        raise ConfigurationError(
+            f"{path} is endorsed by {len(signed)} of the old replicas, and needs {endorsements_needed(old)}: their "
+            "owners run `quorate endorse`"
+        )
+
+
+def certify_self(folder: Path, key_pair: KeyPair, configuration: ClusterConfiguration, name: str) -> None:
+    """Give the owner of a folder a new TLS certificate, in a cluster without a dealer. Raises OSError."""
+    if configuration.settings.transport == "tls":
+        write_certificate(folder, public_authority(configuration.cluster_id), name, None, key_pair)
+
+
+def install(folder: Path, configuration: ClusterConfiguration) -> None:
+    """Make a configuration that of a folder. Raises OSError."""
+    replace_file(folder / CLUSTER_FILE, render_configuration(configuration), 0o644)

@@ -1,0 +1,48 @@
+"""Administration by k of m: proposals, and the audit log (docs/operations/founding.md)."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import Annotated, Final
+
+from msgspec import Meta, Struct
+
+from quorate.messages.members import Membership, decode_members
+from quorate.messages.protocol import ClientId, Natural
+
+HOUR: Final = 3600
+PROPOSAL_SECONDS: Final = 7 * 24 * HOUR
+"""By default a proposal expires after so many seconds."""
+APPROVALS_MAX: Final = 64
+DIGITS: Final = 16
+"""The audit log names a key or a digest by so many digits."""
+
+ApprovalCount = Annotated[int, Meta(ge=1, le=APPROVALS_MAX)]
+Lifetime = Annotated[int, Meta(ge=1, le=366 * 24 * HOUR)]
+
+
+class Proposal(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """An administrator's operation that lacks approvals."""
+
+    number: Natural
+    operation: bytes
+    expires: Natural
+    """In microseconds of the agreed time."""
+    approvers: tuple[ClientId, ...]
+
+
+class AuditEntry(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """What administrators have changed."""
+
+    number: Natural
+    """The entries are counted from 1, so a gap shows that old ones were dropped."""
+    sequence_number: Natural
+    time: Natural
+    approvers: tuple[ClientId, ...]
+    action: str
+    subject: str
+
+
+def subject_of_membership(encoded: bytes) -> str:
+    """How the audit log names a configuration. The chain has the rest."""
+    return f"configuration {decode_members(encoded, Membership).number} {sha256(encoded).hexdigest()[:DIGITS]}"

@@ -1,0 +1,154 @@
+"""docs/operations/founding.md as it is printed. For root each member is a system user that cannot read the others."""
+
+import json
+import os
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+from end_to_end.conftest import eventually
+from quorate.local.addresses import free_ports
+
+pytestmark = pytest.mark.processes
+
+PAGE = (Path(__file__).parents[2] / "docs" / "operations" / "founding.md").read_text()
+NAMES = ("oslo", "riga", "bern", "lima")
+FIRST_USER = 61_001
+
+
+def may_switch_users():
+    """Others also have to reach this Python and its packages."""
+    if os.geteuid() != 0:
+        return False
+    try:
+        command = [sys.executable, "-c", "import quorate"]
+        return not subprocess.run(command, user=FIRST_USER, cwd="/", capture_output=True, check=False).returncode
+    except OSError:
+        return False
+
+
+class Members:
+    def __init__(self, home):
+        self.home, self.fingerprint, self.replicas = home, "", {}
+        self.are_apart = may_switch_users()
+        *ports, self.new_port = free_ports(len(NAMES) + 1)
+        self.ports = dict(zip(NAMES, ports, strict=True))
+        home.chmod(0o755)
+        (home / "public").mkdir()
+        (home / "public").chmod(0o1777)
+        (home / "quorate").write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m quorate "$@"\n')
+        (home / "quorate").chmod(0o755)
+        for number, name in enumerate(NAMES, FIRST_USER):
+            (home / name).mkdir(0o700)
+            if self.are_apart:
+                os.chown(home / name, number, number)
+
+    def start(self, name, line, output=subprocess.PIPE):
+        user = FIRST_USER + NAMES.index(name)
+        variables = {
+            "NAME": name,
+            "ADDRESS": f"127.0.0.1:{self.ports[name]}",
+            "NEW_ADDRESS": f"127.0.0.1:{self.new_port}",
+            "FINGERPRINT": self.fingerprint,
+            "PATH": f"{self.home}:{os.environ['PATH']}",
+        }
+        return subprocess.Popen(
+            ["/bin/sh", "-c", line],
+            cwd=self.home / name,
+            env=os.environ | variables,
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=subprocess.STDOUT,
+            text=True,
+            umask=0o022,
+            **({"user": user, "group": user, "extra_groups": []} if self.are_apart else {}),
+        )
+
+    def run(self, name, line, code=0):
+        return self.finish(self.start(name, line), code)
+
+    def finish(self, process, code=0):
+        said, _ = process.communicate(timeout=120)
+        assert process.returncode == code, f"{process.args[-1]}\n{said}"
+        return said
+
+    def follow(self, section, before=lambda line: None):
+        """Run the lines of a section, each by those whom its comment names."""
+        block = PAGE.partition(f"\n## {section}\n")[2].partition("```console\n")[2].partition("```")[0]
+        said = ""
+        for line, who in re.findall(r"^\$ (.*?) +# (.*)$", block, re.M):
+            before(line)
+            names = NAMES if who == "each" else who.split(", ")
+            if line.endswith("&"):
+                for name in names:
+                    with (self.home / f"{name}.log").open("a") as log:
+                        self.replicas[name, line.split()[2]] = self.start(name, f"exec {line[:-1]}", log)
+                continue
+            if " approve " in line:
+                said = "".join(self.run(name, line) for name in names)
+            else:
+                said = "".join(map(self.finish, [self.start(name, line) for name in names]))
+            if "quorate found" in line:
+                self.fingerprint = re.search(r"fingerprint +([0-9a-f]{64})", said)[1]
+        return said
+
+    def kill(self):
+        for process in self.replicas.values():
+            process.kill()
+            process.wait()
+
+
+@pytest.fixture
+def members():
+    with TemporaryDirectory(prefix="quorate-") as home:
+        members = Members(Path(home))
+        yield members
+        members.kill()
+
+
+def found_and_replace(members):
+    members.follow("Founding")
+    if members.are_apart:
+        assert "Permission denied" in members.run("oslo", "cat ../riga/replica/private.key", code=1)
+    assert members.follow("Clients").strip() == "1"
+    audit = members.follow("Approvals")
+    assert re.search(r"lima, oslo, riga +change-members +configuration 1: bern, lima-2, oslo, riga", audit), audit
+    assert members.replicas["lima", "replica"].wait(30) == 4
+    assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "2"
+
+
+@pytest.mark.timeout(300)
+def test_four_users_found_a_cluster_and_replace_a_member_by_three_approvals(members):
+    found_and_replace(members)
+    assert "NOPERM" in members.run("riga", "quorate invoke shop -- FLUSHALL || true")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_the_way_out_keeps_all_data_and_needs_more_than_f_members(members):
+    found_and_replace(members)
+    members.run("oslo", "quorate init replica --renew-certificates")
+    assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "3"
+    members.kill()
+
+    def with_one_signature(line):
+        if line.startswith("cp ../public/signed-once.toml"):
+            for refused in ("restore own.backup replica --cluster", "join shop"):
+                said = members.run("riga", f"quorate {refused} ../public/signed-once.toml", code=2)
+                assert "endorsed by 1 of the old replicas, and needs 2" in said
+            assert "has endorsed a successor" in members.run("oslo", "quorate replica replica", code=2)
+
+    members.follow("The way out", with_one_signature)
+    assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "4"
+    assert "restored already" in members.run("riga", "quorate restore own.backup replica --cluster next.toml", code=2)
+    clients = json.loads(members.run("oslo", "quorate client list admin-2 --json"))
+    assert {one["name"] for one in clients if not one["revoked_at"]} == {"oslo-2", "riga-2", "shop"}
+    members.run("oslo", "quorate settings admin-2 clock_skew_ms=6000", code=5)
+    members.run("riga", "quorate settings admin-2 clock_skew_ms=6000")
+    eventually(lambda: "6000" in (members.home / "bern" / "fresh" / "cluster.toml").read_text(), "the new setting")
+    members.run("oslo", "quorate backup admin-2 later.backup && quorate verify later.backup --keys replica")

@@ -1,0 +1,146 @@
+"""Administration by k of m, on the replicated tables."""
+
+from itertools import count
+
+import pytest
+from msgspec.structs import replace
+
+from core.group import configuration_of, key_pair
+from quorate.client.changes import Wish, next_step
+from quorate.config import ClientEntry
+from quorate.core import approvals
+from quorate.core.access import AccessTable
+from quorate.core.members import Members
+from quorate.core.tables import ReplicatedTables, decode_snapshot, encode_snapshot
+from quorate.messages.access import (
+    NO_OPERATION,
+    Accepted,
+    AddClient,
+    CancelChange,
+    ChangeMembers,
+    Grant,
+    ListAudit,
+    ListProposals,
+    Mark,
+    PermitVersion,
+    Proposed,
+    Refused,
+    RequireApprovals,
+    RevokeClient,
+    Withdraw,
+    decode_result,
+    encode_access,
+)
+from quorate.messages.members import encode_members
+from quorate.messages.protocol import Request
+
+A, B, C, D, NEW = (key_pair(number).public_key for number in range(200, 205))
+ADMINISTRATORS = tuple(ClientEntry(name, key.hex(), True) for name, key in zip("abcd", (A, B, C, D), strict=True))
+CONFIGURATION = replace(configuration_of(4), clients=ADMINISTRATORS)
+KEYS = [member.public_key for member in CONFIGURATION.replicas]
+MEMBERSHIP = next_step(CONFIGURATION, CONFIGURATION.settings, Wish(settings={"clock_skew_ms": 1}), KEYS)
+GOVERNED = [
+    AddClient(Grant(NEW, "new", is_administrator=True)),
+    RevokeClient(D),
+    ChangeMembers(encode_members(MEMBERSHIP)),
+    RequireApprovals(1, 60),
+    PermitVersion("abc"),
+]
+
+
+class Cluster:
+    def __init__(self, needed=3, state_format=3):
+        access = AccessTable(CONFIGURATION.grants())
+        self.tables = ReplicatedTables(access, 1, None, state_format, Members(CONFIGURATION), needed)
+        self.numbers = count(1)
+
+    def ask(self, client, operation):
+        number = next(self.numbers)
+        verdict, _ = self.tables.change_access(Request(client, 0, number, (encode_access(operation),)), number, 1 << 20)
+        return decode_result(verdict.results[0])
+
+    def governed(self):
+        return self.tables.access.encode(), self.tables.members.encode(), self.tables.approvals.policy
+
+    def open(self):
+        return [(one.number, one.approvers) for one in self.ask(A, ListProposals(0)).rows]
+
+    def log(self):
+        return [(one.action, one.approvers) for one in self.ask(A, ListAudit(0)).rows]
+
+
+@pytest.mark.parametrize("operation", GOVERNED, ids=lambda operation: type(operation).__name__)
+def test_access_6_access_7_a_change_needs_distinct_administrators_and_is_logged_with_them(operation):
+    cluster = Cluster()
+    before = cluster.governed()
+    assert [cluster.ask(one, operation) for one in (A, A, B)] == [Proposed(1, 1, 3)] * 2 + [Proposed(1, 2, 3)]
+    assert (cluster.governed(), cluster.log()) == (before, [])
+
+    snapshot = decode_snapshot(encode_snapshot(cluster.tables.snapshot()))
+    restarted = Cluster(needed=1)
+    restarted.tables.restore(snapshot)
+    restarted.numbers = cluster.numbers
+    assert restarted.tables.digest() == cluster.tables.digest()
+    assert isinstance(restarted.ask(C, operation), Accepted)
+    assert restarted.governed() != before
+    assert isinstance(restarted.ask(B, operation), Accepted)
+    assert (restarted.open(), [who for _, who in restarted.log()]) == ([], [(A, B, C)])
+
+
+def test_access_6_one_administrator_cannot_cancel_what_three_have_decided():
+    cluster, newcomer = Cluster(), replace(CONFIGURATION.replicas[0], port=1, public_key=NEW.hex(), name="new")
+    change = ChangeMembers(
+        encode_members(next_step(CONFIGURATION, CONFIGURATION.settings, Wish((), (newcomer,)), KEYS))
+    )
+    *_, accepted = (cluster.ask(one, change) for one in (A, B, C))
+    assert isinstance(cluster.ask(D, CancelChange(accepted.sequence_number)), Proposed)
+    assert cluster.tables.members.change is not None
+
+
+def test_access_6_what_is_refused_or_changes_nothing_is_no_proposal():
+    cluster = Cluster(needed=4)
+    for refused in (RevokeClient(D), RevokeClient(NEW), RequireApprovals(5, 60), ChangeMembers(b"?"), Withdraw(1)):
+        assert isinstance(cluster.ask(A, refused), Refused)
+    assert isinstance(cluster.ask(A, Mark()), Accepted)
+    assert (cluster.open(), cluster.log()) == ([], [])
+
+
+def test_access_6_an_approval_ends_by_withdrawal_revocation_or_time():
+    cluster, wanted = Cluster(), PermitVersion("abc")
+    for one in (D, A):
+        cluster.ask(one, wanted)
+    assert isinstance(cluster.ask(B, Withdraw(1)), Refused)
+    for one in (A, B, C):
+        cluster.ask(one, RevokeClient(D))
+    assert cluster.ask(B, wanted) == Proposed(1, 2, 3)
+    cluster.ask(A, Withdraw(1))
+    assert cluster.open() == [(1, (B,))]
+    cluster.tables.advance((cluster.tables.approvals.policy.lifetime + 1) * 10**6, 99, bytes(32))
+    assert cluster.open() == []
+    assert cluster.tables.approvals.permitted_version == ""
+
+
+def test_access_6_one_administrator_cannot_use_up_the_room_of_others():
+    cluster = Cluster()
+    results = [cluster.ask(D, PermitVersion(str(number))) for number in range(approvals.OPEN_MAX + 1)]
+    assert [type(result) for result in results] == [Proposed] * approvals.OPEN_MAX + [Refused]
+    assert isinstance([cluster.ask(one, RevokeClient(D)) for one in (A, B, C)][-1], Accepted)
+    assert cluster.open() == []
+
+
+def test_access_7_changes_of_ordinary_clients_do_not_push_the_others_out(monkeypatch):
+    monkeypatch.setattr(approvals, "LOG_MAX", 2)
+    cluster = Cluster()
+    for one in (A, B, C):
+        cluster.ask(one, PermitVersion("abc"))
+    for number in range(5):
+        assert isinstance(cluster.ask(D, AddClient(Grant(bytes([number]) * 32, f"c{number}"))), Accepted)
+    assert cluster.log() == [("permit-version", (A, B, C)), ("add-client", (D,)), ("add-client", (D,))]
+
+
+def test_older_formats_keep_their_results_and_digests():
+    cluster = Cluster(needed=1, state_format=2)
+    for operation in (*GOVERNED[2:], CancelChange(1), Withdraw(1), ListProposals(0), ListAudit(0)):
+        assert cluster.ask(A, operation) == Refused(NO_OPERATION)
+    assert isinstance(cluster.ask(A, GOVERNED[0]), Accepted)
+    assert cluster.tables.snapshot().approvals == b""
