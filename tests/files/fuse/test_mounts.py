@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager, nullcontext, suppress
+from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from itertools import count
 from pathlib import Path
 from random import Random
@@ -310,6 +310,44 @@ def test_no_write_is_lost_to_a_write_back_of_its_page(a, b, how, mapper):
         assert mapping.wait(SECONDS) == 0
         assert os.pread(file.fileno(), 4000, 0) == b"m" + b"w" * 3000
     assert (b / "racing").read_bytes() == b"m" + b"w" * 3000
+
+
+USES_WHAT_STAT_HAS_SHOWN = """
+import os, select, sys
+file, sink = os.open(sys.argv[1], os.O_RDONLY), os.memfd_create("sink")
+while not select.select([sys.stdin], [], [], 0.001)[0]:
+    size = os.fstat(file).st_size
+    assert os.sendfile(sink, file, size - 1, 1) == 1 and os.fstat(file).st_size >= size
+"""
+
+
+@pytest.mark.parametrize("flags", [0, os.O_APPEND])
+def test_a_size_that_stat_has_shown_holds_while_the_file_grows(a, flags):
+    (a / "growing").write_bytes(b"x")
+    with ExitStack() as stack, open(os.open(a / "growing", os.O_WRONLY | flags), "wb", 0) as file:
+        command = sys.executable, "-c", USES_WHAT_STAT_HAS_SHOWN, a / "growing"
+        readers = [stack.enter_context(program(*command)) for _ in range(4)]
+        for _ in range(150):
+            file.write(b"x" * 5000)
+            time.sleep(0.003)
+        for reader in readers:
+            reader.stdin.close()
+        assert [reader.wait(SECONDS) for reader in readers] == [0] * 4
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_reads_show_gathered_writes_as_a_local_disk_does(a, tmp_path, seed):
+    seen = []
+    for folder in (tmp_path, a):
+        random, reads = Random(seed), []
+        with (folder / "mixed").open("w+b", buffering=0) as file:
+            for step in range(400):
+                os.pwrite(file.fileno(), random.randbytes(random.randrange(3000)), random.randrange(100 * step + 1))
+                reads.append(os.pread(file.fileno(), random.randrange(6000), random.randrange(110 * step + 1)))
+                if random.random() < 0.02:
+                    file.truncate(random.randrange(100 * step + 1))
+        seen.append(reads)
+    assert seen[1] == seen[0]
 
 
 def test_a_file_that_is_closed_last_is_as_old_as_its_write(a, b):

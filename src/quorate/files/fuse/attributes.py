@@ -11,6 +11,7 @@ from quorate.files.client import refusal
 from quorate.files.fuse import wire
 from quorate.files.fuse.job import Job
 from quorate.files.protocol import operations as op
+from quorate.files.protocol.results import Attributes
 
 _GETATTR: Final = Struct("=I")
 _BEFORE_A_READ: Final = 1
@@ -41,9 +42,8 @@ async def get_attributes(job: Job) -> bytes:
     if job.inode == job.root.inode:
         root, is_current = await job.wait_for(lambda: job.root.attributes(job.request.uid))
         return wire.attributes(root, cache_seconds=wire.CACHE_SECONDS if is_current else 0)
-    await job.open_files.flush(job.inode)
     try:
-        file = await job.ask(op.GetAttributes(job.inode))
+        file = await _as_the_kernel_may_know_it(job)
     except OSError as error:
         if error.errno == errno.ESTALE and (removed := job.open_files.special.removed(job.inode)):
             return wire.attributes(removed)
@@ -55,6 +55,17 @@ async def get_attributes(job: Job) -> bytes:
         return wire.attributes(file, cache_seconds=0)
     opened.may_be_stale = False
     return wire.misleading_attributes(file)
+
+
+async def _as_the_kernel_may_know_it(job: Job) -> Attributes:
+    """A `write` that the kernel still waits for may be in these attributes. Then they wait for it."""
+    calls = job.open_files.write_calls(job.inode)
+    answered = 0 if calls is None else calls.answered
+    await job.open_files.flush(job.inode)
+    file = await job.ask(op.GetAttributes(job.inode))
+    if calls is not None and calls.begun > answered:
+        await job.wait_for(calls.until_taken_in)
+    return file
 
 
 async def set_attributes(job: Job) -> bytes:

@@ -131,7 +131,11 @@ async def read(job: Job) -> bytes:
     number, offset, count, origin = _READ.unpack_from(job.request.body)
     file: OpenFile = job.open_files[number].file
     if origin & _AROUND_THE_CACHE:
-        return await read_after(None)
+        unsent = None if file.turn.locked() else file.gathered.within(offset, count)
+        if unsent is None:
+            return await read_after(None)
+        sent = b"" if unsent.is_whole else await job.wait_for(lambda: file.cache.read(offset, count, ask))
+        return unsent.over(sent)
     data = await read_after(known := file.latest_write)
     if file.latest_write is not known:  # once is enough: a later write to these pages waits for this answer
         data = await read_after(file.latest_write)
@@ -150,24 +154,32 @@ async def write(job: Job) -> bytes:
     if is_write_back(job.request):
         await _write_back(job, handle, offset, data)
     else:
-        file, is_cached = handle.file, not origin & _AROUND_THE_CACHE
-        answered = file.latest_write = asyncio.Event()
-        try:
-            if flags & os.O_APPEND and await _are_pages_in_the_way(job, file, offset, is_cached=is_cached):
-                answered.set()  # the drop waits for reads, and they wait for this
-                await _drop_pages(job, file, _held_page(offset, len(data)) if is_cached else None)
-                answered, is_cached = asyncio.Event(), False
-                file.latest_write = answered
-            file.pages.note_write(offset, len(data), is_cached=is_cached)
-            with file.pages.overtaken(offset, len(data)) as are_cached:
-                await _write_for_program(job, handle, offset, data, flags)
-                answered.set()
-                if are_cached and origin & _AROUND_THE_CACHE:
-                    with suppress(OSError):  # the write is done, and newer kernels drop these pages by themselves
-                        await job.drop_pages(offset, len(data))
-        finally:
-            answered.set()
+        with handle.file.write_calls.one():
+            await _write_beside_pages(job, handle, offset, data, flags, is_direct=bool(origin & _AROUND_THE_CACHE))
     return wire.size(len(data))
+
+
+async def _write_beside_pages(
+    job: Job, handle: Handle, offset: int, data: bytes, flags: int, *, is_direct: bool
+) -> None:
+    """A program's write, which no cached page may undo."""
+    file, is_cached = handle.file, not is_direct
+    answered = file.latest_write = asyncio.Event()
+    try:
+        if flags & os.O_APPEND and await _are_pages_in_the_way(job, file, offset, is_cached=is_cached):
+            answered.set()  # the drop waits for reads, and they wait for this
+            await _drop_pages(job, file, _held_page(offset, len(data)) if is_cached else None)
+            answered, is_cached = asyncio.Event(), False
+            file.latest_write = answered
+        file.pages.note_write(offset, len(data), is_cached=is_cached)
+        with file.pages.overtaken(offset, len(data)) as are_cached:
+            await _write_for_program(job, handle, offset, data, flags)
+            answered.set()
+            if are_cached and is_direct:
+                with suppress(OSError):  # the write is done, and newer kernels drop these pages by themselves
+                    await job.drop_pages(offset, len(data))
+    finally:
+        answered.set()
 
 
 async def _are_pages_in_the_way(job: Job, file: OpenFile, offset: int, *, is_cached: bool) -> bool:

@@ -39,6 +39,25 @@ class Batch:
         self.size += len(data)
 
 
+class Unsent(NamedTuple):
+    """What is gathered of a range that a program reads. Offsets count from the range's start."""
+
+    pieces: list[tuple[int, bytearray]]
+    size: int
+    """The file reaches at least so far into the range."""
+    is_whole: bool
+    """Whether one piece fills the range."""
+
+    def over(self, sent: bytes) -> bytes:
+        """The range, given what the cluster has of it."""
+        if not self.size:
+            return sent
+        data = bytearray(sent.ljust(self.size, b"\0"))
+        for offset, piece in self.pieces:
+            data[offset : offset + len(piece)] = piece
+        return bytes(data)
+
+
 class Gathered:
     """Batches of up to *batch_bytes*, oldest first."""
 
@@ -59,6 +78,19 @@ class Gathered:
         batch.add(offset, data)
         batch.time = time
         return len(batch.pieces) > before
+
+    def within(self, offset: int, count: int) -> Unsent | None:
+        """What a read has to show of these writes. None: only the cluster knows how much of them counts."""
+        if any(batch.reach is not Reach.ALL for batch in self._batches):
+            return None
+        written, end = [piece for batch in self._batches for piece in batch.pieces], offset + count
+        pieces = [
+            (max(0, at - offset), data[max(0, offset - at) : end - at])
+            for at, data in written
+            if at < end and offset < at + len(data)
+        ]
+        size = min(count, max((at + len(data) - offset for at, data in written), default=0))
+        return Unsent(pieces, max(0, size), any(len(data) == count for _, data in pieces))
 
     def take(self) -> list[Batch]:
         """Remove all batches."""

@@ -19,6 +19,7 @@ from quorate.files.fuse.pages import CachedPages
 from quorate.files.fuse.reading import Cache, Extents
 from quorate.files.fuse.second_tries import SecondTries
 from quorate.files.fuse.special_files import SpecialFiles
+from quorate.files.fuse.write_calls import WriteCalls
 from quorate.files.protocol.operations import Opened, Reach, Write
 from quorate.files.protocol.results import Attributes
 
@@ -58,6 +59,7 @@ class OpenFile:
     renewing: asyncio.Lock = field(default_factory=asyncio.Lock)
     """That is done once for all who wait."""
     pages: CachedPages = field(default_factory=CachedPages)
+    write_calls: WriteCalls = field(default_factory=WriteCalls)
     latest_write: asyncio.Event | None = None
     """It is set once the latest `write` of a program is answered."""
 
@@ -116,6 +118,10 @@ class OpenFiles:
     def is_overfull(self) -> bool:
         """Whether all files together have gathered too much."""
         return sum(self.unwritten.values()) > GATHERED_BYTES_MAX
+
+    def write_calls(self, inode: int) -> WriteCalls | None:
+        """None: the file is not open."""
+        return None if (file := self._files.get(inode)) is None else file.write_calls
 
     def open_for_writing(self) -> list[int]:
         """The files that programs may change, also through a mapping."""
