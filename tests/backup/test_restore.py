@@ -208,7 +208,7 @@ def test_a_damaged_backup_changes_nothing(own: ClusterFolder, own_file: Path, tm
     assert not (tmp_path / "new").exists()
 
 
-@pytest.mark.parametrize("step", ["_write", "_read_back", "_list_clients", "_sync_all"])
+@pytest.mark.parametrize("step", ["write_storage", "read_back", "_list_clients", "_sync_all"])
 def test_a_failure_leaves_no_new_folder(
     file: Path, made: Made, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:
@@ -218,7 +218,7 @@ def test_a_failure_leaves_no_new_folder(
     assert {path.name for path in tmp_path.iterdir()} == {"shop.backup"}
 
 
-@pytest.mark.parametrize("step", ["_write", "_read_back"])
+@pytest.mark.parametrize("step", ["write_storage", "read_back"])
 def test_a_failure_leaves_the_present_cluster_as_it_is(
     own: ClusterFolder, own_file: Path, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from core.group import configuration_of
 from quorate.core.access import AccessTable
+from quorate.core.members import Members
 from quorate.core.tables import ReplicatedTables, TablesSnapshot, decode_snapshot, encode_snapshot
 from quorate.errors import UnknownStateFormat
 from quorate.messages.access import (
@@ -24,7 +26,7 @@ OLD_DIGEST = "e7b3b28b84c0030c87d2f2b1a82a4c7c51685db3de301212879a82f03be8140d"
 
 def tables(state_format: int = 1) -> ReplicatedTables:
     access = AccessTable((Grant(ADMINISTRATOR, "admin", is_administrator=True),))
-    return ReplicatedTables(access, 4, state_format=state_format)
+    return ReplicatedTables(access, 4, state_format=state_format, members=Members(configuration_of(4)))
 
 
 def raised(copy: ReplicatedTables, state_format: int, timestamp: int) -> object:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from contextlib import suppress
 
+from core.group import configuration_of
 from fuzz.source import Source
 from quorate.core.access import AccessTable
+from quorate.core.members import Members
 from quorate.core.tables import ReplicatedTables, decode_snapshot, encode_snapshot
 from quorate.errors import MalformedMessage
 from quorate.messages.access import (
@@ -13,7 +15,9 @@ from quorate.messages.access import (
     Grant,
     ListClients,
     Listed,
+    RequireApprovals,
     RevokeClient,
+    Withdraw,
     decode_operation,
     decode_result,
     decode_rows,
@@ -34,7 +38,7 @@ def access(data: bytes) -> None:
     decoded_again(data)
     source = Source(data)
     grants = [Grant(KEYS[0], "first", is_administrator=True), Grant(KEYS[1], "second")]
-    tables = ReplicatedTables(AccessTable(grants, frozenset({MEMBER})), 2)
+    tables = ReplicatedTables(AccessTable(grants, frozenset({MEMBER})), 2, members=Members(configuration_of(4)))
     revoked: set[bytes] = set()
     for number in range(1, STEPS_MAX):
         if source.is_empty:
@@ -44,7 +48,7 @@ def access(data: bytes) -> None:
         step(tables, Request(client, 0, source.choose((number, 1)), operations), number)
         assert revoked <= tables.access.revoked()
         revoked = tables.access.revoked()
-        assert any(map(tables.may_administer, KEYS))
+        assert sum(map(tables.may_administer, KEYS)) >= tables.approvals.policy.needed
         assert not any(map(tables.may_use, [*revoked, MEMBER]))
 
 
@@ -70,7 +74,7 @@ def step(tables: ReplicatedTables, request: Request, number: int) -> None:
 def operation(source: Source) -> bytes:
     """Bytes that are an operation, mostly."""
     key = source.choose(KEYS)
-    match source.below(4):
+    match source.below(6):
         case 0:
             prefixes = tuple(source.piece(8) or b"-" for _ in range(source.below(3)))
             name = source.choose(("first", "second", "third", "fourth"))
@@ -79,6 +83,10 @@ def operation(source: Source) -> bytes:
             return encode_access(RevokeClient(key))
         case 2:
             return encode_access(ListClients(key[: source.below(33)]))
+        case 3:
+            return encode_access(RequireApprovals(1 + source.below(3), 60))
+        case 4:
+            return encode_access(Withdraw(source.below(4)))
         case _:
             return source.piece(64)
 

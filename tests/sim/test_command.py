@@ -136,5 +136,5 @@ def test_a_file_that_is_no_plan(tmp_path: Path) -> None:
 
 
 def test_help_names_all_profiles() -> None:
-    text = " ".join(sim("--help").output.split())
+    text = " ".join(sim("--help").output.split()).replace("- ", "-")
     assert all(profile in text for profile in PROFILES)

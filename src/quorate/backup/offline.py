@@ -138,11 +138,11 @@ def _load_all(folders: Sequence[FilePath], passphrase_of: PassphraseSource, rema
         try:
             is_copy = not (folder / KEY_FILE).exists() and is_replicas_folder(folder)
             replicas.append(load_copy(folder) if is_copy else load_replica(folder, passphrase_of))
+            remarks += [f"{folder} has no {KEY_FILE}: it is read, and does not sign"] if is_copy else []
         except ConfigurationError as error:
             remarks.append(f"{folder} cannot be used: {error}")
     if not any(has_key(replica) for replica in replicas):
-        remarks += (f"{replica.path} lacks its {KEY_FILE}, and one folder has to sign" for replica in replicas)
-        raise ConfigurationError("; ".join(remarks))
+        raise ConfigurationError("; ".join(remarks) + ("; one folder has to sign" if replicas else ""))
     return replicas
 
 

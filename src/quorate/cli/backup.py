@@ -238,12 +238,23 @@ def restore(
     """
     wishes = _Wishes(**new)
     if cluster is not None:
-        if any((*wishes, keys, certified, skip, adopt)):
-            raise ConfigurationError(f"{cluster} says how it is restored: leave out the other options")
-        _restore_own(file, directory, cluster, wanted, as_json)
-        return
-    if is_replicas_folder(directory):
+        _restore_own(file, directory, cluster, wanted, as_json, others=(*wishes, keys, certified, skip, adopt))
+    elif is_replicas_folder(directory):
         raise ConfigurationError(f"{directory} is one replica's: name the folder of a whole cluster, or give --cluster")
+    else:
+        _restore_all(file, directory, keys, wanted, may_replace, Choices(certified, skip, adopt), wishes, as_json)
+
+
+def _restore_all(
+    file: Path,
+    directory: Path,
+    keys: Path | None,
+    wanted: str | None,
+    may_replace: bool,
+    choices: Choices,
+    wishes: _Wishes,
+    as_json: bool,
+) -> None:
     exists = directory.is_dir() and not is_empty(directory)
     if exists and any(wishes):
         raise ConfigurationError(
@@ -253,7 +264,7 @@ def restore(
         keys = directory
     with signals_as_ctrl_c(), open_backup(file) as reader, reading_bar("restoring", reader.size, not as_json) as tell:
         anchor = anchor_of(reader, keys, wanted)
-        restorer = Restorer(reader, anchor, tell, ask_passphrase, Choices(certified, skip, adopt))
+        restorer = Restorer(reader, anchor, tell, ask_passphrase, choices)
         restorer.on_batch = lambda number: tell(reader.size, f"executing batch {number:,}")
         if exists:
             restored = restorer.into_cluster(directory, may_replace)
@@ -263,11 +274,15 @@ def restore(
         print_json(_restored_as_object(file, restored))
     else:
         _print_restored(file, restored, anchor, not exists)
-        if certified and reader.supplement.tail is not None and reader.supplement.tail.batches:
+        if choices.is_certified_only and reader.supplement.tail is not None and reader.supplement.tail.batches:
             say("WARNING: --certified left out the batches after the checkpoint, which may have been acknowledged")
 
 
-def _restore_own(file: Path, folder: Path, cluster: Path, wanted: str | None, as_json: bool) -> None:
+def _restore_own(
+    file: Path, folder: Path, cluster: Path, wanted: str | None, as_json: bool, others: tuple[object, ...]
+) -> None:
+    if any(others):
+        raise ConfigurationError(f"{cluster} says how it is restored: leave out the other options")
     replica, summary = refounding.restore(file, folder, cluster, wanted, not as_json)
     begun = fingerprint(replica.configuration)
     if as_json:

@@ -134,7 +134,23 @@ def add(
         return
     if out is None or key is not None:
         raise ConfigurationError("give --out for a new folder; or --key, which takes no options for a folder")
-    is_new = not (out / KEY_FILE).exists()
+    _add_with_folder(
+        directory, configuration, wanted, out, authority, timeout, monitor=monitor, encrypt_keys=encrypt_keys
+    )
+
+
+def _add_with_folder(
+    directory: Path,
+    configuration: ClusterConfiguration,
+    wanted: ClientEntry,
+    out: Path,
+    authority: Path | None,
+    timeout: float,
+    *,
+    monitor: bool,
+    encrypt_keys: bool,
+) -> None:
+    is_new, name = not (out / KEY_FILE).exists(), wanted.name
     if is_new:
         certify = certifier(configuration, directory, authority, f"client {name}")
         passphrase = choose_passphrase() if encrypt_keys else None

@@ -109,6 +109,8 @@ def proposal() -> None:
     Example:  quorate proposal require admin 3
               quorate proposal list admin
               quorate proposal approve admin 1
+
+    Exit codes: 0 done; 1 it was refused, or no answer came in time; 2 an argument is wrong; 5 it is proposed.
     """
 
 

@@ -216,7 +216,7 @@ class Core:
 
     @property
     def is_at_border(self) -> bool:
-        """Whether the last number of this configuration is executed."""
+        """Whether the last number of this configuration is executed. Then no read is answered (MEMBER-10)."""
         return self.last_executed == self.log.border
 
     @property

@@ -63,7 +63,8 @@ def settle(core: Core) -> None:
 
 
 def end(core: Core, successor: ClusterConfiguration) -> None:
-    """A later configuration is proved. This core does nothing more.
+    """A later configuration is proved. This core does nothing more. The runtime starts the next one, or lets the
+    replica leave (MEMBER-12).
 
     MEMBER-11: a newcomer that has no checkpoint has not said that it is ready. So another folder with its key has, and
     may have voted since."""

@@ -28,6 +28,7 @@ _Treatment = Callable[[Any], Any]
 _ATOMS: Final = (int, bytes, str, bool, type(None), frozenset)
 _UNSTATED: Final = frozenset(
     {"outbox", "now", "wall", "incidents", "auth", "settings", "quorums", "tracing", "replica_count", "changes"}
+    | {"configuration", "is_hindered"}
 )
 """What does not belong to the state: what was handed out, the time, what is counted for people, and what never
 changes."""
@@ -38,7 +39,7 @@ def copy_of(value: T) -> T:
     return _copy(value)  # type: ignore[no-any-return]
 
 
-_shared: Final[set[type]] = {*_ATOMS, SymbolicAuthenticator, Settings, Quorums, Replay}
+_shared: Final[set[type]] = {*_ATOMS, type, SymbolicAuthenticator, Settings, Quorums, Replay}
 """Types whose values never change, so copies may share them. A `Replay` without a disk notes nothing."""
 
 
