@@ -1,5 +1,5 @@
 # Four replicas. docs/operations/deploy.md says how each gets its folder.
-# Do not scale the StatefulSet: the members are fixed in cluster.toml.
+# Scaling the StatefulSet changes no members: `quorate member` does (docs/operations/members.md).
 apiVersion: v1
 kind: Service
 metadata:

@@ -14,6 +14,7 @@ import quorate
 from end_to_end.conftest import eventually, is_alive, run_quorate
 from end_to_end.counting import Counting, by_appending, by_redis
 from files.fuse.rig import unmount, why_no_mount
+from quorate.cli.versions import put_into_force
 from quorate.folder import load_configuration
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
@@ -133,3 +134,53 @@ def test_a_dead_replica_is_replaced_and_another_moves(start_cluster, durability)
     assert [row["status"] for row in report["replicas"]] == ["normal"] * 4
     assert report["replicas"][1]["address"] == f"127.0.0.1:{port}"
     print(f"{len(counting.calls)} increments, longest pause {counting.longest_pause():.2f} s")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(400)
+def test_backups_verify_and_restore_across_changes(start_cluster, tmp_path):
+    cluster = start_cluster().wait_until_up()
+    directory, first, count = cluster.directory, tmp_path / "first", cluster.redis().incr
+    shutil.copytree(directory / "client", first)
+    count("counter")
+    done("backup", directory, tmp_path / "before")
+    done("member", "replace", directory, 1)
+    done("member", "add", directory)
+    count("counter")
+    done("backup", directory, tmp_path / "after")
+    count("counter")
+    cluster.end()
+    done("backup", *sorted(directory.glob("replica-*")), tmp_path / "folders")
+    for name, value in (("before", b"1"), ("after", b"2"), ("folders", b"3")):
+        done("verify", tmp_path / name, "--keys", first)
+        done("restore", tmp_path / name, tmp_path / f"new-{name}", "--keys", directory)
+        restored = start_cluster(directory=tmp_path / f"new-{name}").wait_until_up()
+        assert (restored.redis().get("counter"), len(restored.pids())) == (value, 5)
+        restored.end()
+    done("restore", tmp_path / "folders", directory, "--replace")
+    again = start_cluster(directory=directory).wait_until_up()
+    done("member", "remove", directory, "replica-0")
+    assert again.redis().incr("counter") == 4
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_a_version_of_the_classes_needs_its_approvals(start_cluster, tmp_path, monkeypatch):
+    async def alone(version):
+        async with quorate.connect(directory) as client:
+            await put_into_force(client, version)
+
+    (tmp_path / "tally.py").write_text(TALLY)
+    monkeypatch.chdir(tmp_path)
+    directory, second = start_cluster("--service", "tally", with_redis=False).wait_until_up().directory, "second"
+    done("client", "add", directory, second, "--out", second, "--admin")
+    done("proposal", "require", directory, 2)
+    (tmp_path / "tally.py").write_text(TALLY.replace("+= 1", "+= 10"))
+    version = json.loads(done("stage", "tally", "--json"))["version"]
+    assert "proposal 1 has 1 of the 2" in done("upgrade", directory, "tally", code=5)
+    with pytest.raises(quorate.PermissionDenied, match="too few administrators have approved"):
+        asyncio.run(alone(version))
+    assert version in done("proposal", "approve", second, 1)
+    assert "in force already" in done("upgrade", directory, "tally")
+    last = json.loads(done("audit", second, "--json"))[-1]
+    assert (last["action"], last["subject"], last["by"]) == ("permit-version", version, ["client", "second"])

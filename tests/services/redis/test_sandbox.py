@@ -11,7 +11,7 @@ from lupa import lua51
 from quorate.redis.engine import lua_script
 from quorate.redis.engine.catalogue import COMMANDS
 from quorate.redis.engine.operation import Pipeline, Restricted, encode_operation
-from quorate.redis.engine.script_access import ScriptAccess, decode_denied
+from quorate.redis.engine.script_access import EraseAccess, ScriptAccess, decode_denied
 from quorate.redis.engine.script_runs import NOT_IN_SCRIPTS
 from services.redis.conftest import Subject, command
 from services.redis.random_scripts import pure_script
@@ -148,6 +148,26 @@ def test_the_limit_of_memory_does_not_depend_on_earlier_scripts(monkeypatch):
 def test_scripts_call_no_command_whose_subcommands_have_rows_of_their_own():
     """`script_runs` does not look for these."""
     assert {name for name, row in COMMANDS.items() if row.subcommands} <= NOT_IN_SCRIPTS
+
+
+@pytest.mark.parametrize("name", ["FLUSHALL", "FLUSHDB"])
+def test_an_administrator_denies_erasing_to_a_client(subject, name):
+    client = subject.context().client
+
+    def change(target, is_denied, **rights):
+        operation = msgspec.msgpack.encode(EraseAccess(client, is_denied))
+        return target.service.execute(operation, target.context()._replace(**rights))
+
+    subject.ask("SET", "key", "value")
+    assert change(subject, True).startswith(b"-NOPERM")
+    assert change(subject, True, is_administrator=True, state_format=2).startswith(b"-ERR not a Redis operation")
+    assert decode_denied(change(subject, True, is_administrator=True)) == [client]
+    restarted = subject.successor()
+    for words in ((name,), (name, "ASYNC"), ("EVAL", f"return redis.call('{name}')", 0)):
+        assert restarted.ask(*words).startswith(b"-NOPERM"), words
+    assert restarted.ask("EVAL", "return redis.call('DBSIZE')", 0) == b":1\r\n"
+    assert decode_denied(change(restarted, False, is_administrator=True)) == []
+    assert (restarted.ask(name), restarted.ask("DBSIZE")) == (b"+OK\r\n", b":0\r\n")
 
 
 def test_an_administrator_denies_scripts_to_a_client(subject):
