@@ -10,7 +10,7 @@ import pytest
 from bugs_of_others.staging import CAUGHT, SECOND, SMALL, Stage, plan_of, play, play_judged, weaken
 from quorate.config import Settings
 from quorate.core import admission, normal_case, retransmission, state_transfer, view_change
-from quorate.core.replica import Replica
+from quorate.core.replica import take_part
 from quorate.core.state import Mode
 from quorate.lab.sim.network import two_way_cut
 from quorate.lab.sim.plan import ClientPlan, Crash, Cut, Pause, Plan
@@ -98,7 +98,7 @@ def test_scenario_1_who_slept_blames_nobody_for_it(number: int) -> None:
 def test_scenario_1_who_slept_would_be_caught(monkeypatch: pytest.MonkeyPatch) -> None:
     """The timer is looked at first."""
     first = "view_change.start(core, core.view + 1, 'asleep') if timers.expired(core) else None"
-    weaken(monkeypatch, Replica.settle, "reconsider_parked(core)", f"{first}; reconsider_parked(core)")
+    weaken(monkeypatch, take_part, "reconsider_parked(core)", f"{first}; reconsider_parked(core)")
     assert asleep(2).core(2).mode is Mode.VIEW_CHANGE
 
 

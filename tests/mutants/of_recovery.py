@@ -89,7 +89,7 @@ OF_RECOVERY = [
     mutant(
         "a recovering replica says CHECKPOINT",
         "core.checkpoints:say",
-        "if core.mode is Mode.RECOVERING:",
+        "if core.mode not in (Mode.NORMAL, Mode.VIEW_CHANGE):",
         "if False:",
         "crashes",
         rule="REC-2",
