@@ -38,7 +38,7 @@ A, B, C, D, NEW = (key_pair(number).public_key for number in range(200, 205))
 ADMINISTRATORS = tuple(ClientEntry(name, key.hex(), True) for name, key in zip("abcd", (A, B, C, D), strict=True))
 CONFIGURATION = replace(configuration_of(4), clients=ADMINISTRATORS)
 KEYS = [member.public_key for member in CONFIGURATION.replicas]
-MEMBERSHIP = next_step(CONFIGURATION, CONFIGURATION.settings, Wish(settings={"clock_skew_ms": 1}), KEYS)
+MEMBERSHIP = next_step(CONFIGURATION, CONFIGURATION.settings, Wish(settings={"clock_skew_ms": 1234}), KEYS)
 GOVERNED = [
     AddClient(Grant(NEW, "new", is_administrator=True)),
     RevokeClient(D),

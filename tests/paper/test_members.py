@@ -3,13 +3,13 @@
 from itertools import product
 
 import pytest
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from core.group import configuration_of, key_pair
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
-from quorate.client.changes import Wish, all_steps, next_step
+from quorate.client.changes import LIVE_RANGES, Wish, all_steps, next_step
 from quorate.config import Member, Settings
 from quorate.core.members import Members, border_after
 from quorate.core.state import Mode
@@ -167,6 +167,13 @@ def test_a_change_that_would_stop_the_cluster_is_refused_and_a_large_one_takes_s
     seven = configuration_of(7)
     keys = [member.public_key for member in seven.replicas]
     assert [len(step.replicas) for step in all_steps(seven, seven.settings, Wish(tuple(keys[4:])), keys)] == [5, 4]
+
+
+@pytest.mark.parametrize("name", [name for name, value in asdict(FIRST.settings).items() if type(value) is int])
+def test_no_setting_takes_a_value_after_which_it_could_not_be_changed_back(name):
+    for value in (10**18, 10**30, *([LIVE_RANGES[name][0] - 1] if name in LIVE_RANGES else [])):
+        with pytest.raises(ConfigurationError, match=name):
+            next_step(FIRST, FIRST.settings, Wish(settings={name: value}), KEYS)
 
 
 def test_member_4_no_window_of_a_replica_that_lags_reaches_beyond_the_border():

@@ -22,7 +22,7 @@ from quorate.cli.passphrase import passphrase_option
 from quorate.cli.versions import put_into_force, refuse_unless_staged
 from quorate.client.administration import Administration
 from quorate.client.aio import AsyncClient, connect
-from quorate.client.changes import preview
+from quorate.client.changes import refuse_unfit
 from quorate.config import ClusterConfiguration, Settings, settings_in
 from quorate.errors import AwaitsApproval, ConfigurationError
 from quorate.messages.access import (
@@ -182,7 +182,8 @@ async def _approve(options: Options, number: int) -> None:
         for line in (await _words(client, options.timeout)).lines(operation):
             click.echo(printable(line), err=options.as_json)
         if isinstance(operation, ChangeMembers):
-            preview(client.configuration, decode_members(operation.membership, Membership))
+            settings = (await standing_of(client, GLANCE_SECONDS)).settings
+            refuse_unfit(client.configuration, settings, decode_members(operation.membership, Membership))
         if isinstance(operation, PermitVersion):
             await refuse_unless_staged(client, operation.version, options.timeout / 2)
         if sys.stdin.isatty() and not options.is_confirmed:

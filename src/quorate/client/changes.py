@@ -6,6 +6,7 @@ The replicas check what they all know alike (MEMBER-3). Which of them work is kn
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from msgspec import Struct, structs
 
@@ -16,6 +17,20 @@ from quorate.errors import AuthenticationFailed, ConfigurationError
 from quorate.messages.members import Membership, Transition, encode_members
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.net.framing import frame_bytes_max_of
+
+_LARGEST: Final = 2**40
+_DAY_MS: Final = 24 * 3600 * 1000
+LIVE_RANGES: Final = {
+    "view_change_timeout_ms": (10, _DAY_MS),
+    "view_change_timeout_max_ms": (1000, _DAY_MS),
+    "status_interval_ms": (10, 10_000),
+    "clock_skew_ms": (100, _DAY_MS),
+    "request_bytes_max": (64 << 10, _LARGEST),
+    "reply_bytes_max": (256 << 10, _LARGEST),
+    "client_requests_per_second": (100, _LARGEST),
+    "client_bytes_per_second": (64 << 10, _LARGEST),
+}
+"""With values beyond these a cluster might never order the change that takes them back."""
 
 
 class Wish(Struct, frozen=True):
@@ -45,6 +60,7 @@ def next_step(
     before = named_replicas(configuration)
     replicas, moved = _replicas_after(before, wish, working)
     wanted = structs.asdict(settings) | wish.settings
+    _refuse_extremes(settings, wanted)
     if replicas == before and wanted == structs.asdict(settings):
         return None
     keys = [member.public_key for member in replicas]
@@ -86,6 +102,21 @@ def _refuse_a_stop(count: int, staying: int, newcomers: int) -> None:
             f"{staying} that work would stay beside {newcomers} new ones. Mend or replace those that `quorate status` "
             "names first"
         )
+
+
+def _refuse_extremes(present: Settings, wanted: dict[str, bool | int | str]) -> None:
+    for name, value in wanted.items():
+        lowest, highest = LIVE_RANGES.get(name, (0, _LARGEST))
+        if isinstance(value, int) and value != getattr(present, name, None) and not lowest <= value <= highest:
+            raise ConfigurationError(
+                f"{name}={value} could stop the cluster for good: while it runs, choose {lowest:,} to {highest:,}"
+            )
+
+
+def refuse_unfit(configuration: ClusterConfiguration, settings: Settings, membership: Membership) -> None:
+    """Raise ConfigurationError if a cluster with these *settings* could not go on with another's proposal."""
+    _refuse_extremes(settings, membership.settings)
+    preview(configuration, membership)
 
 
 def preview(configuration: ClusterConfiguration, membership: Membership) -> ClusterConfiguration:
