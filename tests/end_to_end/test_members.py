@@ -21,6 +21,8 @@ from quorate.local.addresses import free_ports
 
 pytestmark = pytest.mark.processes
 
+PATIENT = "view_change_timeout_ms=600000", "view_change_timeout_max_ms=600000"
+"""With these nothing works that takes a retransmission."""
 TALLY = """
 import quorate
 
@@ -51,7 +53,7 @@ def test_a_replica_is_replaced_and_settings_change_under_load_and_all_survives_a
     with Counting(partial(by_redis, cluster.redis_port)) as counting:
         said = done("member", "replace", directory, "0")
         counting.go_on()
-        done("settings", directory, "checkpoint_interval=64", "request_bytes_max=500000")
+        done("settings", directory, "checkpoint_interval=64", "request_bytes_max=500000", *PATIENT)
         counting.go_on()
     assert "afterwards: 4 replicas, of which 1 may crash or lie" in said
     assert not is_alive(cluster.pids()[0])
@@ -64,6 +66,7 @@ def test_a_replica_is_replaced_and_settings_change_under_load_and_all_survives_a
 
     again = start_cluster(directory=directory).wait_until_up()
     assert again.redis().incr("counter") == len(counting.calls) + 1
+    done("settings", directory, "view_change_timeout_ms=1000", "--timeout", 30)
     assert names(directory) == ["replica-4", "replica-1", "replica-2", "replica-3"]
 
 

@@ -164,6 +164,9 @@ def test_member_3_there_is_one_change_at_a_time_and_a_fixed_border_stays():
 def test_a_change_that_would_stop_the_cluster_is_refused_and_a_large_one_takes_steps():
     with pytest.raises(ConfigurationError, match="the cluster would stop"):
         next_step(FIRST, FIRST.settings, Wish((KEYS[0], KEYS[1])), KEYS[:2])
+    alone = configuration_of(1)
+    with pytest.raises(ConfigurationError, match="the address of no replica"):
+        next_step(alone, alone.settings, Wish(moving=(replace(alone.replicas[0], port=1, name="replica-0"),)), KEYS)
     seven = configuration_of(7)
     keys = [member.public_key for member in seven.replicas]
     assert [len(step.replicas) for step in all_steps(seven, seven.settings, Wish(tuple(keys[4:])), keys)] == [5, 4]

@@ -63,6 +63,8 @@ def next_step(
     _refuse_extremes(settings, wanted)
     if replicas == before and wanted == structs.asdict(settings):
         return None
+    if len(moved) == len(replicas):
+        raise ConfigurationError("clients would know the address of no replica: add one first, and remove it later")
     keys = [member.public_key for member in replicas]
     away = {keys[at] for at in moved if replicas[at].host != before[configuration.id_of(bytes.fromhex(keys[at]))].host}
     staying = [key for key in working if key in keys and key not in away]

@@ -406,11 +406,12 @@ class Session:
 
     def _first_copy(self, step: Step, frame: bytes, now: int) -> SendRequest:
         """Send the first copy to the probable primary. A large request goes to all (SEP-1), and so does another one
-        now and then (TIMER-5)."""
+        now and then (TIMER-5). So does an administrator's: it has often asked the replicas how they are, and they send
+        no replies by a link that has brought nothing else."""
         settings = self._configuration.settings
         is_separate = settings.separate_requests and len(frame) > SEPARATE_BYTES
-        is_sample = step is Step.REQUEST and self._samples(now)
-        if not is_separate and not is_sample:
+        is_for_all = step is Step.ACCESS or (step is Step.REQUEST and self._samples(now))
+        if not is_separate and not is_for_all:
             return SendRequest((self.primary,), frame, needs_primary=True)
         return SendRequest(self._everyone, frame, needs_primary=is_separate)
 
