@@ -9,7 +9,7 @@ from core.group import configuration_of, key_pair
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
-from quorate.client.changes import LIVE_RANGES, Wish, all_steps, next_step
+from quorate.client.changes import LIVE_RANGES, Wish, all_steps, next_step, refuse_unfit
 from quorate.config import Member, Settings
 from quorate.core.members import Members, border_after
 from quorate.core.state import Mode
@@ -161,12 +161,26 @@ def test_member_3_there_is_one_change_at_a_time_and_a_fixed_border_stays():
     assert isinstance(table.cancel(9, 10), Refused)
 
 
-def test_a_change_that_would_stop_the_cluster_is_refused_and_a_large_one_takes_steps():
+@pytest.mark.parametrize(
+    ("count", "working", "wish"),
+    [
+        (3, KEYS[:2], Wish((KEYS[0],))),
+        (4, KEYS[:3], Wish(moving=(replace(FIRST.replicas[0], port=1, name="replica-0"),))),
+        (1, KEYS[:1], Wish(moving=(replace(FIRST.replicas[0], port=1, name="replica-0"),))),
+    ],
+    ids=["remove", "move", "move the only one"],
+)
+def test_a_change_that_would_stop_the_cluster_is_refused_also_when_it_is_approved(count, working, wish):
+    cluster = configuration_of(count)
     with pytest.raises(ConfigurationError, match="the cluster would stop"):
-        next_step(FIRST, FIRST.settings, Wish((KEYS[0], KEYS[1])), KEYS[:2])
-    alone = configuration_of(1)
-    with pytest.raises(ConfigurationError, match="the address of no replica"):
-        next_step(alone, alone.settings, Wish(moving=(replace(alone.replicas[0], port=1, name="replica-0"),)), KEYS)
+        next_step(cluster, cluster.settings, wish, working)
+    if count > 1:
+        proposed = next_step(cluster, cluster.settings, wish, KEYS[:count])
+        with pytest.raises(ConfigurationError, match="the cluster would stop"):
+            refuse_unfit(cluster, cluster.settings, proposed, working)
+
+
+def test_many_replicas_leave_in_steps():
     seven = configuration_of(7)
     keys = [member.public_key for member in seven.replicas]
     assert [len(step.replicas) for step in all_steps(seven, seven.settings, Wish(tuple(keys[4:])), keys)] == [5, 4]

@@ -158,7 +158,8 @@ def approve(options: Options, number: int) -> None:
     \b
     Example:  quorate proposal approve admin 1
 
-    Exit codes: 0 it is approved; 1 it was refused, or is not done in time; 2 there is no such proposal.
+    Exit codes: 0 it is approved; 1 it was refused, or is not done in time; 2 there is no such proposal, or the cluster
+    would stop.
     """
     load_requester(options.directory)
     try:
@@ -182,15 +183,16 @@ async def _approve(options: Options, number: int) -> None:
         for line in (await _words(client, options.timeout)).lines(operation):
             click.echo(printable(line), err=options.as_json)
         if isinstance(operation, ChangeMembers):
-            settings = (await standing_of(client, GLANCE_SECONDS)).settings
-            refuse_unfit(client.configuration, settings, decode_members(operation.membership, Membership))
+            standing = await standing_of(client, min(options.timeout, 2 * GLANCE_SECONDS))
+            membership = decode_members(operation.membership, Membership)
+            refuse_unfit(standing.configuration, standing.settings, membership, standing.working)
         if isinstance(operation, PermitVersion):
             await refuse_unless_staged(client, operation.version, options.timeout / 2)
         if sys.stdin.isatty() and not options.is_confirmed:
             click.confirm("Approve?", err=True, abort=True)
         since = await in_time(client.access.approve(operation), options.timeout)
         if isinstance(operation, ChangeMembers):
-            await Change(options, []).watch(client, decode_members(operation.membership, Membership), since)
+            await Change(options, []).watch(client, membership, since)
         if isinstance(operation, PermitVersion):
             await in_time(put_into_force(client, operation.version), options.timeout)
 

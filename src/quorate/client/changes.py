@@ -63,14 +63,7 @@ def next_step(
     _refuse_extremes(settings, wanted)
     if replicas == before and wanted == structs.asdict(settings):
         return None
-    if len(moved) == len(replicas):
-        raise ConfigurationError("clients would know the address of no replica: add one first, and remove it later")
-    keys = [member.public_key for member in replicas]
-    away = {keys[at] for at in moved if replicas[at].host != before[configuration.id_of(bytes.fromhex(keys[at]))].host}
-    staying = [key for key in working if key in keys and key not in away]
-    newcomers = len(set(keys) - {member.public_key for member in before})
-    _refuse_a_stop(len(replicas), len(staying), newcomers)
-    number, view = configuration.number + 1, keys.index(staying[0])
+    number, view = configuration.number + 1, _first_primary(configuration, replicas, moved, working)
     membership = Membership(number, configuration.identity(), tuple(replicas), wanted, view, moved)
     preview(configuration, membership)
     return membership
@@ -94,16 +87,24 @@ def _replicas_after(before: list[Member], wish: Wish, working: Sequence[str]) ->
     return replicas + joining, moved
 
 
-def _refuse_a_stop(count: int, staying: int, newcomers: int) -> None:
+def _first_primary(
+    configuration: ClusterConfiguration, replicas: Sequence[Member], moved: Sequence[int], working: Sequence[str]
+) -> int:
+    """The id of a replica that works and stays. Raises ConfigurationError if the cluster would stop. One that moves
+    does not count, as it may not get its new address."""
+    keys, count = [member.public_key for member in replicas], len(replicas)
     if count > REPLICAS_MAX:
         raise ConfigurationError(f"a cluster has at most {REPLICAS_MAX} replicas, not {count}")
+    staying = [keys.index(key) for key in working if key in keys and keys.index(key) not in moved]
+    newcomers = len(set(keys) - {member.public_key for member in configuration.replicas})
     needed = quorums_of(count).quorum
-    if not staying or staying + newcomers < needed:
+    if not staying or len(staying) + newcomers < needed:
         raise ConfigurationError(
             f"the cluster would stop: {count} replicas need {needed} that work, of which one has to stay, and "
-            f"{staying} that work would stay beside {newcomers} new ones. Mend or replace those that `quorate status` "
-            "names first"
+            f"{len(staying)} that work would stay where they are, beside {newcomers} new ones. First mend or replace "
+            "those that `quorate status` names, or add one"
         )
+    return staying[0]
 
 
 def _refuse_extremes(present: Settings, wanted: dict[str, bool | int | str]) -> None:
@@ -115,8 +116,11 @@ def _refuse_extremes(present: Settings, wanted: dict[str, bool | int | str]) -> 
             )
 
 
-def refuse_unfit(configuration: ClusterConfiguration, settings: Settings, membership: Membership) -> None:
-    """Raise ConfigurationError if a cluster with these *settings* could not go on with another's proposal."""
+def refuse_unfit(
+    configuration: ClusterConfiguration, settings: Settings, membership: Membership, working: Sequence[str]
+) -> None:
+    """Raise what `next_step` would raise now, for a step that was proposed earlier or by somebody else."""
+    _first_primary(configuration, membership.replicas, membership.moved, working)
     _refuse_extremes(settings, membership.settings)
     preview(configuration, membership)
 
