@@ -131,7 +131,8 @@ def refuse_unless_successor(old: ClusterConfiguration, new: ClusterConfiguration
     elif len(signed := endorsers(old, new)) < endorsements_needed(old):
         raise ConfigurationError(
             f"{path} is endorsed by {len(signed)} of the old replicas, and needs {endorsements_needed(old)}: their "
-            "owners run `quorate endorse`"
+            "owners run `quorate endorse`. If the members have changed since this folder was used, first join the "
+            f"old cluster's last {CLUSTER_FILE}"
         )
 
 

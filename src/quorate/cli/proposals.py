@@ -223,7 +223,7 @@ def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> Non
 @click.argument("count", type=click.IntRange(1, APPROVALS_MAX))
 @click.option(
     "--hours",
-    type=click.FloatRange(1 / HOUR, 366 * 24),
+    type=click.FloatRange(0.25, 366 * 24),
     default=PROPOSAL_SECONDS // HOUR,
     show_default=True,
     help="A proposal expires after so many hours.",
@@ -241,7 +241,7 @@ def require(directory: Path, count: int, hours: float, timeout: float, as_json: 
     """
     if math.isnan(hours):
         raise ConfigurationError("--hours takes a number")
-    since = administer(directory, timeout, lambda access: access.require_approvals(count, max(1, round(hours * HOUR))))
+    since = administer(directory, timeout, lambda access: access.require_approvals(count, round(hours * HOUR)))
     if as_json:
         print_json({"needed": count, "sequence_number": since})
     else:
