@@ -9,7 +9,7 @@ from core.group import configuration_of, key_pair
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
-from quorate.client.changes import LIVE_RANGES, Wish, all_steps, next_step, refuse_unfit
+from quorate.client.changes import LIVE_RANGES, Wish, all_steps, check_proposed, next_step
 from quorate.config import Member, Settings
 from quorate.core.members import Members, border_after
 from quorate.core.state import Mode
@@ -177,7 +177,7 @@ def test_a_change_that_would_stop_the_cluster_is_refused_also_when_it_is_approve
     if count > 1:
         proposed = next_step(cluster, cluster.settings, wish, KEYS[:count])
         with pytest.raises(ConfigurationError, match="the cluster would stop"):
-            refuse_unfit(cluster, cluster.settings, proposed, working)
+            check_proposed(cluster, cluster.settings, proposed, working)
 
 
 def test_many_replicas_leave_in_steps():

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final, Literal, NamedTuple
 
@@ -30,7 +29,7 @@ from quorate.cli import refounding
 from quorate.cli.init import addresses_of, describe_group
 from quorate.cli.monitors import load_requester
 from quorate.cli.options import Seconds
-from quorate.cli.output import print_json, say
+from quorate.cli.output import iso_time, print_json, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.cli.reading_bar import reading_bar
 from quorate.cli.signals import signals_as_ctrl_c
@@ -41,7 +40,6 @@ from quorate.folder import AUTHORITY_FOLDER, client_folder_of
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.wording import counted
 
-_SECOND: Final = 1_000_000
 _KILOBYTE: Final = 1000
 _ONLY_STABLE: Final = (
     "what was acknowledged after this checkpoint is missing; to have it too, stop the replicas and back up their "
@@ -364,7 +362,7 @@ def _print_summary(summary: Summary, anchor: Anchor, is_all_used: bool) -> None:
         say(f"  incarnation      {configuration.incarnation}; the cluster has another one by now")
     say(f"  cluster          {describe_group(configuration.replica_count)}; service {configuration.service}")
     say(f"  sequence number  {summary.sequence_number:,}")
-    say(f"  time             {_time(summary.time)}")
+    say(f"  time             {iso_time(summary.time)}")
     held = counted(summary.keys, "key") + ", " if summary.keys is not None else ""
     say(f"  state            {held}{_size(summary.state_bytes)} in {counted(summary.leaves, 'partition')}")
     live = sum(not row.revoked_at for row in summary.clients)
@@ -420,13 +418,6 @@ def _size(count: int) -> str:
             return f"{size:.3g} {unit}" if unit != "bytes" else counted(count, "byte")
         size /= _KILOBYTE
     return f"{size:,.1f} GB"
-
-
-def _time(microseconds: int) -> str:
-    try:
-        return datetime.fromtimestamp(microseconds / _SECOND, UTC).isoformat(timespec="seconds")
-    except (OverflowError, ValueError, OSError):
-        return f"{microseconds} µs since 1970"
 
 
 @contextmanager

@@ -9,11 +9,11 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
-from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable
 from contextlib import suppress
+from functools import wraps
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeVar, cast
+from typing import Any, Final, NamedTuple
 
 import click
 import msgspec
@@ -21,16 +21,18 @@ import msgspec
 from quorate.auth.files import replace_file
 from quorate.cli.init import describe_group
 from quorate.cli.monitors import load_requester
+from quorate.cli.options import Seconds, directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, printable, say
+from quorate.cli.passphrase import passphrase_option
+from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, in_time, standing_of
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import Wish, all_steps, named_replicas, next_step
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
-from quorate.errors import MalformedMessage, PermissionDenied, RequestFailed, RequestTimeout
+from quorate.errors import PermissionDenied, RequestFailed, RequestTimeout
 from quorate.folder import client_folder_of
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
-from quorate.monitor.health import NORMAL, Answer, NoAnswer, assess, may_vote
-from quorate.monitor.survey import ask_all
+from quorate.monitor.health import NORMAL
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
@@ -39,9 +41,6 @@ WISH_FILE: Final = "change.json"
 LOOK_SECONDS: Final = 0.2
 REPEAT_SECONDS: Final = 5.0
 """So often a line of progress is repeated."""
-GLANCE_SECONDS: Final = 1.0
-"""The time for an answer while a change is watched. A dead replica must not slow that down."""
-_Answer = TypeVar("_Answer")
 
 
 class Options(NamedTuple):
@@ -54,77 +53,77 @@ class Options(NamedTuple):
     as_json: bool
 
 
-class UnderWay(NamedTuple):
-    """A change that f + 1 replicas have accepted."""
+def change_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command DIRECTORY and the options of a change. It gets them as `Options`, before its own arguments."""
 
-    since: int
-    membership: Membership
-    unready: list[str]
-    border: int
+    @wraps(command)
+    def run(directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, **own: Any) -> None:
+        command(Options(directory, timeout, wait, yes, as_json), **own)
 
-
-class Standing:
-    """How the cluster is, by the answers of its replicas."""
-
-    def __init__(self, configuration: ClusterConfiguration, answers: list[Answer | NoAnswer]) -> None:
-        self.configuration: Final = configuration
-        self.report: Final[dict[str, Any]] = assess(configuration, answers)
-        self.answers: Final = answers
-        self._answers = [answer for answer in answers if not isinstance(answer, NoAnswer)]
-
-    @property
-    def working(self) -> list[str]:
-        """The keys of the replicas that vote, the primary first."""
-        rows = filter(may_vote, self.report["replicas"])
-        primary = (self.report["view"] or 0) % self.report["n"]
-        ids = sorted((row["id"] for row in rows), key=lambda replica_id: (replica_id - primary) % self.report["n"])
-        return [self.configuration.replicas[replica_id].public_key for replica_id in ids]
-
-    @property
-    def settings(self) -> Settings:
-        """For each setting the value of most replicas. This client's own counts unless f + 1 agree: one may lie."""
-        values = msgspec.structs.asdict(self.configuration.settings)
-        for name, own in values.items():
-            told = (cast(Mapping[str, Any], answer.get("settings") or {}).get(name, own) for answer in self._answers)
-            [(value, count)] = Counter(told).most_common(1) or [(own, 0)]
-            values[name] = value if count > self.report["f"] else own
-        return msgspec.convert(values, Settings)
-
-    @property
-    def change(self) -> UnderWay | None:
-        """The change that is under way."""
-        told = [cast(dict[str, Any], answer["change"]) for answer in self._answers if answer.get("change")]
-        for one in told:
-            alike = [
-                other for other in told if (other["since"], other["membership"]) == (one["since"], one["membership"])
-            ]
-            with suppress(ValueError, MalformedMessage):
-                if len(alike) > self.report["f"]:
-                    membership = decode_members(bytes.fromhex(one["membership"]), Membership)
-                    return UnderWay(one["since"], membership, one["unready"], one["border"])
-        return None
-
-    def has_given_up(self, since: int) -> bool:
-        """Whether f + 1 replicas are past the acceptance of a change, and have it no more."""
-        past = [answer for answer in self._answers if cast(int, answer.get("last_executed") or 0) >= since]
-        return sum(not answer.get("change") for answer in past) > int(self.report["f"])
+    wait = click.option(
+        "--wait", default=3600.0, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
+    )
+    yes = click.option("--yes", is_flag=True, help="Do not ask. Without a terminal nobody is asked.")
+    return directory_argument(yes(wait(timeout_option(json_option(passphrase_option(run))))))
 
 
-async def standing_of(client: AsyncClient, timeout: float) -> Standing:
-    """Ask all replicas."""
-    answers = await ask_all(client, timeout)
-    return Standing(client.configuration, answers)
+class _Cancelled(RequestFailed):
+    """An administrator has given up the change."""
 
 
-async def in_time(asked: Awaitable[_Answer], timeout: float) -> _Answer:
-    """The answer of the cluster, or RequestTimeout."""
-    try:
-        async with asyncio.timeout(timeout):
-            return await asked
-    except TimeoutError:
-        raise RequestTimeout(
-            f"no answer that enough replicas vouch for came within {timeout:g} seconds; the same command again goes on"
-        ) from None
+class Watcher:
+    """Waits for a change, and shows its progress."""
+
+    def __init__(self, options: Options) -> None:
+        self._options = options
+        self._said = ("", 0.0)
+        self._until = time.monotonic() + options.wait
+
+    async def watch(self, client: AsyncClient, step: Membership, since: int) -> None:
+        """Wait for a change that was accepted at a sequence number, until its newcomers vote."""
+        before = {member.public_key for member in client.configuration.replicas}
+        await self.until_begun(client, step, since)
+        await self.until_all_vote(client, [one.public_key for one in step.replicas if one.public_key not in before])
+
+    async def until_begun(self, client: AsyncClient, step: Membership, since: int) -> None:
+        """Wait until the client is in the configuration of a step that was accepted at a sequence number."""
+        while client.configuration.number < step.number:
+            standing = await standing_of(client, GLANCE_SECONDS)
+            if standing.configuration.number < step.number and standing.has_given_up(since):
+                raise _Cancelled("the change was cancelled")
+            await self._wait(_progress(standing.change))
+        if client.configuration.membership not in (step, None) and client.configuration.number == step.number:
+            raise RequestFailed("the change was cancelled, and another one was made")
+
+    async def until_all_vote(self, client: AsyncClient, expected: list[str]) -> Standing:
+        """Wait for the newcomers, and for those that worked before. One of the latter may be faulty, or on the way to
+        another machine, so they get only the time of an answer."""
+        patience = time.monotonic() + self._options.timeout
+        while True:
+            standing = await standing_of(client, GLANCE_SECONDS)
+            rows = zip(named_replicas(standing.configuration), standing.report["replicas"], strict=True)
+            late = {
+                one.name: row["status"] for one, row in rows if one.public_key in expected and row["status"] != NORMAL
+            }
+            is_over = time.monotonic() >= patience and standing.report["faults_left"] >= 0
+            if not late or (is_over and "joining" not in late.values()):
+                for name, status in late.items():
+                    self.tell(f"{name} is {status}: `{own_name()} status` says more")
+                return standing
+            await self._wait(f"configuration {standing.configuration.number} has begun; waiting for {', '.join(late)}")
+
+    async def _wait(self, progress: str | None) -> None:
+        if time.monotonic() >= self._until:
+            raise RequestTimeout(f"{progress or 'the change is under way'}; the same command again goes on waiting")
+        if progress is not None:
+            self.tell(progress)
+        await asyncio.sleep(LOOK_SECONDS)
+
+    def tell(self, line: str) -> None:
+        """Print a line, unless it was printed a moment ago."""
+        if line != self._said[0] or time.monotonic() >= self._said[1] + REPEAT_SECONDS:
+            self._said = (line, time.monotonic())
+            click.echo(printable(line), err=self._options.as_json)
 
 
 class _Kept(msgspec.Struct):
@@ -133,15 +132,14 @@ class _Kept(msgspec.Struct):
 
 
 class Change:
-    """One command. *command* are the words that say what it wishes."""
+    """One run of a command. *command* are its words, by which a later run finds the wish that was kept."""
 
     def __init__(self, options: Options, command: list[str]) -> None:
         self._options = options
         self._command = command
         self._key_pair, _ = load_requester(options.directory)
         self._folder = client_folder_of(options.directory)
-        self._said = ("", 0.0)
-        self._until = time.monotonic() + options.wait
+        self._watcher = Watcher(options)
         self.starts_newcomers = False
         """Whether the newcomers are started once their change is accepted. Otherwise they have to run before."""
         self.when_left: Callable[[Member], None] = lambda member: None
@@ -158,7 +156,7 @@ class Change:
 
     async def _run(self, make_wish: Callable[[Standing], Wish]) -> ClusterConfiguration:
         async with connect(self._options.directory) as client:
-            standing = await standing_of(client, self._patience)
+            standing = await standing_of(client, self._options.timeout)
             _refuse_old_format(standing)
             wish = self._kept() or make_wish(standing)
             self._keep(wish)
@@ -166,17 +164,13 @@ class Change:
             await self._announce(standing, wish)
             while (step := self._next_step(standing, wish)) is not None:
                 await self._take(client, step, standing.change)
-                standing = await self._until_all_vote(
+                standing = await self._watcher.until_all_vote(
                     client, [*standing.working, *(one.public_key for one in wish.joining)]
                 )
             for member in leaving:  # one that lagged, and that nobody connects to, would never hear of it
                 await self._greet(client.configuration, member)
                 self.when_left(member)
             return client.configuration
-
-    @property
-    def _patience(self) -> float:
-        return min(self._options.timeout, 2 * GLANCE_SECONDS)
 
     def _next_step(self, standing: Standing, wish: Wish) -> Membership | None:
         """The change that is under way is taken if it is the same, whichever primary it names."""
@@ -203,9 +197,9 @@ class Change:
                     "there with `quorate replica FOLDER`; it waits until it is let in"
                 )
         for line in describe(configuration, standing.settings, steps[-1]):
-            self._tell(line)
+            self._watcher.tell(line)
         in_steps = f", in {len(steps)} steps" if len(steps) > 1 else ""
-        self._tell(f"afterwards{in_steps}: {describe_group(len(steps[-1].replicas))}")
+        self._watcher.tell(f"afterwards{in_steps}: {describe_group(len(steps[-1].replicas))}")
         is_asked = sys.stdin.isatty() and not self._options.is_confirmed and standing.change is None
         if is_asked and not click.confirm("Go on?", err=True):
             self._forget()
@@ -226,53 +220,12 @@ class Change:
                 return
             raise
         if under_way is None:
-            self._tell(f"configuration {step.number} is accepted at sequence number {since:,}")
-        await self._until_begun(client, step, since)
-
-    async def watch(self, client: AsyncClient, step: Membership, since: int) -> None:
-        """Wait for a change that was accepted at a sequence number, until its newcomers vote."""
-        before = {member.public_key for member in client.configuration.replicas}
-        await self._until_begun(client, step, since)
-        await self._until_all_vote(client, [one.public_key for one in step.replicas if one.public_key not in before])
-
-    async def _until_begun(self, client: AsyncClient, step: Membership, since: int) -> None:
-        while client.configuration.number < step.number:
-            standing = await standing_of(client, GLANCE_SECONDS)
-            if standing.configuration.number < step.number and standing.has_given_up(since):
-                self._forget()
-                raise RequestFailed("the change was cancelled")
-            await self._wait(_progress(standing.change))
-        if client.configuration.membership not in (step, None) and client.configuration.number == step.number:
-            raise RequestFailed("the change was cancelled, and another one was made")
-
-    async def _until_all_vote(self, client: AsyncClient, expected: list[str]) -> Standing:
-        """Wait for the newcomers, and for those that worked before. One of the latter may be faulty, or on the way to
-        another machine, so they get only the time of an answer."""
-        patience = time.monotonic() + self._options.timeout
-        while True:
-            standing = await standing_of(client, GLANCE_SECONDS)
-            rows = zip(named_replicas(standing.configuration), standing.report["replicas"], strict=True)
-            late = {
-                one.name: row["status"] for one, row in rows if one.public_key in expected and row["status"] != NORMAL
-            }
-            is_over = time.monotonic() >= patience and standing.report["faults_left"] >= 0
-            if not late or (is_over and "joining" not in late.values()):
-                for name, status in late.items():
-                    self._tell(f"{name} is {status}: `{own_name()} status` says more")
-                return standing
-            await self._wait(f"configuration {standing.configuration.number} has begun; waiting for {', '.join(late)}")
-
-    async def _wait(self, progress: str | None) -> None:
-        if time.monotonic() >= self._until:
-            raise RequestTimeout(f"{progress or 'the change is under way'}; the same command again goes on waiting")
-        if progress is not None:
-            self._tell(progress)
-        await asyncio.sleep(LOOK_SECONDS)
-
-    def _tell(self, line: str) -> None:
-        if line != self._said[0] or time.monotonic() >= self._said[1] + REPEAT_SECONDS:
-            self._said = (line, time.monotonic())
-            click.echo(printable(line), err=self._options.as_json)
+            self._watcher.tell(f"configuration {step.number} is accepted at sequence number {since:,}")
+        try:
+            await self._watcher.until_begun(client, step, since)
+        except _Cancelled:
+            self._forget()
+            raise
 
     def _kept(self) -> Wish | None:
         with suppress(OSError, msgspec.DecodeError):

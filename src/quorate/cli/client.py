@@ -18,7 +18,7 @@ from quorate.auth.files import replace_file
 from quorate.auth.keyfile import read_seed
 from quorate.auth.keys import KeyPair
 from quorate.cli import added_clients, monitors
-from quorate.cli.options import Seconds
+from quorate.cli.options import directory_argument, timeout_option
 from quorate.cli.output import own_name, print_json, print_table, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.client.administration import Administration
@@ -41,14 +41,10 @@ from quorate.member_folders import prepare_client
 from quorate.messages.access import CLIENT_NAME, PREFIXES_MAX, AccessRow
 
 _Answer = TypeVar("_Answer")
-_NO_KEY: Final = "0" * 64
+NO_KEY: Final = "0" * 64
+"""Stands for a public key that is still to be made."""
 KEY_DIGITS: Final = 16
 """How many digits of a key are shown. So many are enough to name it."""
-
-_timeout = click.option(
-    "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for an answer."
-)
-_directory = click.argument("directory", type=click.Path(path_type=Path))
 
 
 @click.group()
@@ -66,7 +62,7 @@ def client() -> None:
 
 
 @client.command()
-@_directory
+@directory_argument
 @click.argument("name")
 @click.option("--out", type=click.Path(path_type=Path), help="Where the new client's folder is made, with its key.")
 @click.option(
@@ -95,7 +91,7 @@ def client() -> None:
     type=click.Path(path_type=Path),
     help="With TLS, the folder of the certificate authority; the cluster's own, if it is beside the client's folder.",
 )
-@_timeout
+@timeout_option
 @passphrase_option
 def add(
     directory: Path,
@@ -127,7 +123,7 @@ def add(
         raise ConfigurationError(
             "a monitor sees no data and changes nothing: leave out --admin, --read-only and --prefix"
         )
-    wanted = ClientEntry(name, _NO_KEY, admin, read_only, _checked(prefixes))
+    wanted = ClientEntry(name, NO_KEY, admin, read_only, _checked(prefixes))
     if key is not None and not (out or monitor or encrypt_keys or authority):
         _submit(directory, replace(wanted, public_key=load_client_file(key).public_key), None, timeout, is_new=False)
         say(f"  send it a {CLUSTER_FILE}; its owner runs: {own_name()} join FOLDER {CLUSTER_FILE}")
@@ -264,9 +260,9 @@ def _present(folder: Path, wanted: ClientEntry) -> ClientEntry:
 
 
 @client.command("list")
-@_directory
+@directory_argument
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@_timeout
+@timeout_option
 @passphrase_option
 def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
     """List the clients that may use the cluster, and those that were revoked.
@@ -286,9 +282,9 @@ def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
 
 
 @client.command()
-@_directory
+@directory_argument
 @click.argument("name_or_key")
-@_timeout
+@timeout_option
 @passphrase_option
 def revoke(directory: Path, name_or_key: str, timeout: float) -> None:
     """Revoke a client permanently: by its name, or by the first digits of its public key.

@@ -18,6 +18,7 @@ from quorate.backup.verification import configuration_at
 from quorate.cli import refounding
 from quorate.cli.client import KEY_DIGITS, certifier
 from quorate.cli.init import describe_group
+from quorate.cli.options import json_option
 from quorate.cli.output import own_name, print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.settings import parse_setting
@@ -41,7 +42,6 @@ from quorate.services.loading import service_named
 from quorate.services.registry import DEFAULT_SERVICE
 
 _path = click.Path(path_type=Path)
-_json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
 @click.command()
@@ -63,7 +63,7 @@ _json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option("--certified", is_flag=True, help="With --backup: as `quorate restore` takes it.")
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="With --backup: as `quorate restore` takes it.")
 @click.option("--adopt", is_flag=True, help="With --backup: as `quorate restore` takes it.")
-@_json
+@json_option
 def found(
     replicas: tuple[str, ...],
     admins: tuple[Path, ...],
@@ -169,7 +169,7 @@ def writing(path: Path) -> Iterator[None]:
 @click.argument("file", type=_path)
 @click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")
 @click.option("--authority", type=_path, help="In a TLS cluster of `quorate init`: the folder of its authority.")
-@_json
+@json_option
 @passphrase_option
 def join(folder: Path, file: Path, wanted: str | None, authority: Path | None, as_json: bool) -> None:
     """Give the folder of a replica or a client its cluster.toml, which is FILE, and with TLS a certificate.
@@ -233,7 +233,7 @@ def _join_client(
 @click.argument("file", type=_path)
 @click.option("--backup", required=True, type=_path, help="Your own backup of the old cluster.")
 @click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")
-@_json
+@json_option
 @passphrase_option
 def endorse(folder: Path, file: Path, backup: Path, wanted: str | None, as_json: bool) -> None:
     """Sign that the cluster in FILE takes the place of the one whose stopped replica is in FOLDER.

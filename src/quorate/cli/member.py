@@ -4,22 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable
-from functools import partial, wraps
+from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import click
 import msgspec
 
 from quorate.backup.verification import configuration_at
 from quorate.cli import newcomers
-from quorate.cli.changing import Change, Options, Standing, describe, in_time, standing_of
-from quorate.cli.client import KEY_DIGITS, certifier
+from quorate.cli.changing import Change, Options, change_options, describe
+from quorate.cli.client import KEY_DIGITS, NO_KEY, certifier
 from quorate.cli.init import address_of, describe_group
-from quorate.cli.options import Seconds
+from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, print_table, printable, say
 from quorate.cli.passphrase import choose_passphrase, passphrase_option
+from quorate.cli.standing import Standing, in_time, look, standing_of
 from quorate.client.aio import connect
 from quorate.client.changes import Wish, named_replicas
 from quorate.config import Member
@@ -37,27 +37,8 @@ from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.lifetime import is_running
 
-_directory = click.argument("directory", type=click.Path(path_type=Path))
-_timeout = click.option(
-    "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for an answer."
-)
-_json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 _files = click.argument("files", nargs=-1, type=click.Path(path_type=Path))
 _RESERVED: Final = (CLIENT_FOLDER, APPLICATION_FOLDER, AUTHORITY_FOLDER)
-
-
-def change_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command DIRECTORY and the options of a change. It gets them as `Options`, before its own arguments."""
-
-    @wraps(command)
-    def run(directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, **own: Any) -> None:
-        command(Options(directory, timeout, wait, yes, as_json), **own)
-
-    wait = click.option(
-        "--wait", default=3600.0, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
-    )
-    yes = click.option("--yes", is_flag=True, help="Do not ask. Without a terminal nobody is asked.")
-    return _directory(yes(wait(_timeout(_json(passphrase_option(run))))))
 
 
 @click.group()
@@ -77,9 +58,9 @@ def member() -> None:
 
 
 @member.command("list")
-@_directory
-@_timeout
-@_json
+@directory_argument
+@timeout_option
+@json_option
 @passphrase_option
 def list_members(directory: Path, timeout: float, as_json: bool) -> None:
     """List the replicas, and the change that is under way. Any client may ask.
@@ -89,7 +70,7 @@ def list_members(directory: Path, timeout: float, as_json: bool) -> None:
 
     Exit codes: 0 listed; 1 too few replicas answer; 2 DIRECTORY is wrong.
     """
-    standing = asyncio.run(look(directory, min(timeout, 2.0)))
+    standing = asyncio.run(look(directory, timeout))
     configuration, change = standing.configuration, standing.change
     rows = [
         {"id": row["id"], **msgspec.to_builtins(one), "status": row["status"]}
@@ -110,12 +91,6 @@ def list_members(directory: Path, timeout: float, as_json: bool) -> None:
     print_table(["id", "name", "address", "key", "status"], cells)
     for line in coming:
         say(printable(f"under way: {line}"))
-
-
-async def look(directory: Path, timeout: float) -> Standing:
-    """How the cluster of a client's folder is."""
-    async with connect(directory) as client:
-        return await standing_of(client, timeout)
 
 
 @member.command()
@@ -242,9 +217,9 @@ def move(options: Options, replica: str, address: str) -> None:
 
 
 @member.command()
-@_directory
-@_timeout
-@_json
+@directory_argument
+@timeout_option
+@json_option
 @passphrase_option
 def cancel(directory: Path, timeout: float, as_json: bool) -> None:
     """Give up the change that is under way. That is possible until all its new replicas have caught up.
@@ -258,7 +233,7 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
 
     async def run() -> int | None:
         async with connect(directory) as client:
-            change = (await standing_of(client, min(timeout, 2.0))).change
+            change = (await standing_of(client, timeout)).change
             return None if change is None else await in_time(client.access.cancel_change(change.since), timeout)
 
     number = asyncio.run(run())
@@ -281,7 +256,7 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
     "--authority", type=click.Path(path_type=Path), help="In a TLS cluster of `quorate init`: its authority's folder."
 )
 @click.option("--encrypt-keys", is_flag=True, help="Encrypt its private key with a passphrase, which is asked for.")
-@_json
+@json_option
 @passphrase_option
 def prepare(
     folder: Path,
@@ -310,7 +285,7 @@ def prepare(
         configuration = load_configuration_file(cluster) if cluster.is_file() else configuration_at(cluster)
         certify = certifier(configuration, cluster.parent if cluster.is_file() else cluster, authority, name, host)
     passphrase = choose_passphrase() if encrypt_keys else None
-    made = create_member(folder, Member(host, port, newcomers.NO_KEY, name), configuration, passphrase, certify)
+    made = create_member(folder, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
     if as_json:
         print_json(msgspec.to_builtins(made))
         return

@@ -8,7 +8,7 @@ from itertools import count
 from pathlib import Path
 
 from quorate.auth.keyfile import is_encrypted
-from quorate.cli.client import certifier
+from quorate.cli.client import NO_KEY, certifier
 from quorate.cli.passphrase import choose_passphrase
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
@@ -17,8 +17,6 @@ from quorate.local.addresses import free_ports, why_not_free
 from quorate.member_folders import create_member, destroy_key, mark_left
 from quorate.runtime.lifetime import is_running
 from quorate.runtime.monitors import MONITORS_FILE
-
-NO_KEY = "0" * 64
 
 
 def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted: int) -> tuple[Member, ...]:

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from typing import Any, TypeVar
+from pathlib import Path
+from typing import Any, Final, TypeVar
 
 import click
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
+WANTS_JSON: Final = "quorate.wants_json"
+"""The key in the context's `meta` by which `cli.main` knows of `--json` when a command ends with an exception."""
 
 
 class Seconds(click.FloatRange):
@@ -23,6 +26,18 @@ class Seconds(click.FloatRange):
         if not math.isfinite(seconds):
             self.fail(f"{value!r} is not a number of seconds.", param, ctx)
         return seconds
+
+
+def _note_json(ctx: click.Context, param: click.Parameter, is_given: bool) -> bool:
+    ctx.meta[WANTS_JSON] = is_given
+    return is_given
+
+
+directory_argument: Final = click.argument("directory", type=click.Path(path_type=Path))
+json_option: Final = click.option("--json", "as_json", is_flag=True, callback=_note_json, help="Print JSON.")
+timeout_option: Final = click.option(
+    "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for an answer."
+)
 
 
 def log_level_option(

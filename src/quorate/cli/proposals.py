@@ -5,24 +5,21 @@ from __future__ import annotations
 import asyncio
 import math
 import sys
-from datetime import UTC, datetime
 from pathlib import Path
-from typing import Final
 
 import click
 
-from quorate.cli.changing import GLANCE_SECONDS, Change, Options, describe, in_time, standing_of
+from quorate.cli.changing import Options, Watcher, change_options, describe
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
-from quorate.cli.member import change_options
 from quorate.cli.monitors import load_requester
-from quorate.cli.options import Seconds
-from quorate.cli.output import print_json, print_table, printable, say
+from quorate.cli.options import directory_argument, json_option, timeout_option
+from quorate.cli.output import iso_time, print_json, print_table, printable, say
 from quorate.cli.passphrase import passphrase_option
+from quorate.cli.standing import in_time, standing_of
 from quorate.cli.versions import put_into_force, refuse_unless_staged
-from quorate.client.administration import Administration
-from quorate.client.aio import AsyncClient, connect
-from quorate.client.changes import refuse_unfit
+from quorate.client.aio import connect
+from quorate.client.changes import check_proposed
 from quorate.config import ClusterConfiguration, Settings, settings_in
 from quorate.errors import AwaitsApproval, ConfigurationError
 from quorate.messages.access import (
@@ -40,16 +37,10 @@ from quorate.messages.access import (
 from quorate.messages.approvals import APPROVALS_MAX, HOUR, PROPOSAL_SECONDS, AuditEntry, subject_of_membership
 from quorate.messages.members import Membership, Transition, decode_members
 
-_SECOND: Final = 1_000_000
-_directory = click.argument("directory", type=click.Path(path_type=Path))
 _number = click.argument("number", type=click.IntRange(1, 2**62))
-_timeout = click.option(
-    "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for an answer."
-)
-_json = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 
 
-class _Words:
+class _Describer:
     """Says what operations would do to a cluster, and who its clients are."""
 
     def __init__(self, configuration: ClusterConfiguration, settings: Settings, rows: list[AccessRow]) -> None:
@@ -85,19 +76,6 @@ def _rights(operation: AddClient) -> str:
     return f"it may {describe_client(AccessRow(operation.grant))}"
 
 
-async def _words(client: AsyncClient, timeout: float) -> _Words:
-    rows = await in_time(client.access.rows(), timeout)
-    standing = await standing_of(client, GLANCE_SECONDS)
-    return _Words(standing.configuration, standing.settings, rows)
-
-
-def _time(microseconds: int) -> str:
-    try:
-        return datetime.fromtimestamp(microseconds / _SECOND, UTC).isoformat(timespec="seconds")
-    except (OverflowError, ValueError, OSError):
-        return f"{microseconds} µs since 1970"
-
-
 @click.group()
 def proposal() -> None:
     """Let several administrators decide together: list, approve and withdraw proposals.
@@ -115,9 +93,9 @@ def proposal() -> None:
 
 
 @proposal.command("list")
-@_directory
-@_timeout
-@_json
+@directory_argument
+@timeout_option
+@json_option
 @passphrase_option
 def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
     """List the open proposals, and who has approved them.
@@ -131,18 +109,23 @@ def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
 
     async def run() -> None:
         async with connect(directory) as client:
-            listed, words = await in_time(client.access.proposals(), timeout), await _words(client, timeout)
-        rows = [(one, words.lines(decode_operation(one.operation)), words.names(one.approvers)) for one in listed.rows]
+            listed = await in_time(client.access.proposals(), timeout)
+            clients, standing = await in_time(client.access.rows(), timeout), await standing_of(client, timeout)
+        describer = _Describer(standing.configuration, standing.settings, clients)
+        rows = [
+            (one, describer.lines(decode_operation(one.operation)), describer.names(one.approvers))
+            for one in listed.rows
+        ]
         if as_json:
             objects = [
-                {"number": one.number, "what": what, "approved_by": names, "expires": _time(one.expires)}
+                {"number": one.number, "what": what, "approved_by": names, "expires": iso_time(one.expires)}
                 for one, what, names in rows
             ]
             print_json({"needed": listed.needed, "lifetime_seconds": listed.lifetime, "proposals": objects})
             return
         say(f"approvals that a change needs: {listed.needed}; open proposals: {len(rows)}")
         for one, what, names in rows:
-            say(f"proposal {one.number}, approved by {', '.join(names)}; it expires {_time(one.expires)}")
+            say(f"proposal {one.number}, approved by {', '.join(names)}; it expires {iso_time(one.expires)}")
             for line in what:
                 say(printable(f"  {line}"))
 
@@ -180,28 +163,29 @@ async def _approve(options: Options, number: int) -> None:
         if not found:
             raise ConfigurationError(f"proposal {number} is done, has expired, or was withdrawn; or there was none")
         operation = found[0]
-        for line in (await _words(client, options.timeout)).lines(operation):
+        clients = await in_time(client.access.rows(), options.timeout)
+        standing = await standing_of(client, options.timeout)
+        for line in _Describer(standing.configuration, standing.settings, clients).lines(operation):
             click.echo(printable(line), err=options.as_json)
         if isinstance(operation, ChangeMembers):
-            standing = await standing_of(client, min(options.timeout, 2 * GLANCE_SECONDS))
             membership = decode_members(operation.membership, Membership)
-            refuse_unfit(standing.configuration, standing.settings, membership, standing.working)
+            check_proposed(standing.configuration, standing.settings, membership, standing.working)
         if isinstance(operation, PermitVersion):
             await refuse_unless_staged(client, operation.version, options.timeout / 2)
         if sys.stdin.isatty() and not options.is_confirmed:
             click.confirm("Approve?", err=True, abort=True)
         since = await in_time(client.access.approve(operation), options.timeout)
         if isinstance(operation, ChangeMembers):
-            await Change(options, []).watch(client, membership, since)
+            await Watcher(options).watch(client, membership, since)
         if isinstance(operation, PermitVersion):
             await in_time(put_into_force(client, operation.version), options.timeout)
 
 
 @proposal.command()
-@_directory
+@directory_argument
 @_number
-@_timeout
-@_json
+@timeout_option
+@json_option
 @passphrase_option
 def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> None:
     """Take back your approval. A proposal that has none left is gone.
@@ -219,7 +203,7 @@ def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> Non
 
 
 @proposal.command()
-@_directory
+@directory_argument
 @click.argument("count", type=click.IntRange(1, APPROVALS_MAX))
 @click.option(
     "--hours",
@@ -228,11 +212,13 @@ def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> Non
     show_default=True,
     help="A proposal expires after so many hours.",
 )
-@_timeout
-@_json
+@timeout_option
+@json_option
 @passphrase_option
 def require(directory: Path, count: int, hours: float, timeout: float, as_json: bool) -> None:
-    """Require the approvals of COUNT administrators for a change. That itself needs the present number.
+    """Require the approvals of COUNT administrators for a change.
+
+    This is a change too: it needs as many approvals as the cluster has required so far.
 
     \b
     Example:  quorate proposal require admin 3
@@ -249,9 +235,9 @@ def require(directory: Path, count: int, hours: float, timeout: float, as_json: 
 
 
 @click.command()
-@_directory
-@_timeout
-@_json
+@directory_argument
+@timeout_option
+@json_option
 @passphrase_option
 def audit(directory: Path, timeout: float, as_json: bool) -> None:
     """Show the audit log: which administrators have changed what. It is part of the replicated state.
@@ -262,19 +248,21 @@ def audit(directory: Path, timeout: float, as_json: bool) -> None:
     Exit codes: 0 shown; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong.
     """
 
-    async def ask(access: Administration) -> tuple[list[AuditEntry], list[AccessRow]]:
-        return await access.audit_log(), await access.rows()
+    async def ask() -> tuple[list[AuditEntry], list[AccessRow], ClusterConfiguration]:
+        async with connect(directory) as client:
+            entries = await in_time(client.access.audit_log(), timeout)
+            return entries, await in_time(client.access.rows(), timeout), client.configuration
 
-    entries, clients = administer(directory, timeout, ask)
-    _, configuration = load_requester(directory)
-    words, details = _Words(configuration, configuration.settings, clients), _details_of(configuration)
+    load_requester(directory)
+    entries, clients, configuration = asyncio.run(ask())
+    describer, details = _Describer(configuration, configuration.settings, clients), _summaries_of(configuration)
     if as_json:
         print_json(
             [
                 {
                     **{name: getattr(one, name) for name in ("number", "sequence_number", "action", "subject")},
-                    "time": _time(one.time),
-                    "by": words.names(one.approvers),
+                    "time": iso_time(one.time),
+                    "by": describer.names(one.approvers),
                     "keys": [key.hex() for key in one.approvers],
                     "details": details.get(one.subject),
                 }
@@ -283,16 +271,16 @@ def audit(directory: Path, timeout: float, as_json: bool) -> None:
         )
         return
     cells = [
-        [str(one.number), _time(one.time), ", ".join(words.names(one.approvers)), one.action, printable(subject)]
+        [str(one.number), iso_time(one.time), ", ".join(describer.names(one.approvers)), one.action, printable(subject)]
         for one in entries
         for subject in (details.get(one.subject, one.subject),)
     ]
     print_table(["entry", "time", "by", "did", "what"], cells)
 
 
-def _details_of(configuration: ClusterConfiguration) -> dict[str, str]:
-    """By the audit log's name for it, what the chain says of each configuration: its replicas, and the settings that
-    differ from the one before, or in the first from the defaults."""
+def _summaries_of(configuration: ClusterConfiguration) -> dict[str, str]:
+    """A summary of each configuration in the chain, by its subject in the audit log. It names the replicas and the
+    settings that changed. The first one is compared with the default settings."""
     details, before = {}, Settings(durability=configuration.settings.durability)
     for encoded in (decode_members(one, Transition).membership for one in configuration.chain):
         membership = decode_members(encoded, Membership)

@@ -8,9 +8,9 @@ from difflib import get_close_matches
 import click
 import msgspec
 
-from quorate.cli.changing import Change, Options
-from quorate.cli.member import change_options, look
+from quorate.cli.changing import Change, Options, change_options
 from quorate.cli.output import print_json, print_table
+from quorate.cli.standing import look
 from quorate.client.changes import Wish
 from quorate.config import NEVER_LIVE, Settings
 from quorate.errors import ConfigurationError
@@ -39,7 +39,7 @@ def settings(options: Options, changes: tuple[str, ...]) -> None:
             )
         Change(options, ["settings", *changes]).run(lambda standing: wish)
         return
-    values = msgspec.structs.asdict(asyncio.run(look(options.directory, min(options.timeout, 2.0))).settings)
+    values = msgspec.structs.asdict(asyncio.run(look(options.directory, options.timeout)).settings)
     if options.as_json:
         print_json(values)
     else:

@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from quorate.cli.changing import Standing, standing_of
 from quorate.cli.output import own_name, printable, say
+from quorate.cli.standing import Standing, standing_of
 from quorate.cli.versions import switch
 from quorate.client.aio import AsyncClient, connect
 from quorate.core.quorum import Quorums, primary_of, quorums_of

@@ -9,7 +9,7 @@ from typing import cast
 import click
 
 from quorate.cli.monitors import load_requester
-from quorate.cli.options import Seconds
+from quorate.cli.options import Seconds, json_option
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import passphrase_option
 from quorate.cli.versions import Switched, switch
@@ -25,7 +25,7 @@ from quorate.monitor.survey import ask_all
 @click.argument("directory", type=click.Path(path_type=Path))
 @click.argument("module", required=False)
 @click.option("--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the replicas.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @passphrase_option
 def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) -> None:
     """Switch a running cluster to a new version of its replicated classes, or to the newest format of its state.

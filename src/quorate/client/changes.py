@@ -30,11 +30,13 @@ LIVE_RANGES: Final = {
     "client_requests_per_second": (100, _LARGEST),
     "client_bytes_per_second": (64 << 10, _LARGEST),
 }
-"""With values beyond these a cluster might never order the change that takes them back."""
+"""With values beyond these a cluster might never order the change that takes them back. Only values that change are
+checked, so replicas cannot do it: before the first change each has the settings of its own `cluster.toml`."""
 
 
 class Wish(Struct, frozen=True):
-    """What is to be different. It names replicas by their keys, so it means the same after a part of it was done."""
+    """The change that an administrator asks for, which may take several steps. Ids change between the steps, so it
+    names replicas by their keys."""
 
     leaving: tuple[str, ...] = ()
     joining: tuple[Member, ...] = ()
@@ -116,10 +118,11 @@ def _refuse_extremes(present: Settings, wanted: dict[str, bool | int | str]) -> 
             )
 
 
-def refuse_unfit(
+def check_proposed(
     configuration: ClusterConfiguration, settings: Settings, membership: Membership, working: Sequence[str]
 ) -> None:
-    """Raise what `next_step` would raise now, for a step that was proposed earlier or by somebody else."""
+    """Check a proposed configuration before it is approved: replicas may have failed since, and its proposer may not
+    have checked it. Raises ConfigurationError if the cluster would stop."""
     _first_primary(configuration, membership.replicas, membership.moved, working)
     _refuse_extremes(settings, membership.settings)
     preview(configuration, membership)

@@ -1,0 +1,104 @@
+"""Asks the replicas how the cluster is, for the commands that change its members or settings."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Awaitable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final, NamedTuple, TypeVar, cast
+
+import msgspec
+
+from quorate.client.aio import AsyncClient, connect
+from quorate.config import ClusterConfiguration, Settings
+from quorate.errors import MalformedMessage, RequestTimeout
+from quorate.messages.members import Membership, decode_members
+from quorate.monitor.health import Answer, NoAnswer, assess, may_vote
+from quorate.monitor.survey import ask_all
+
+GLANCE_SECONDS: Final = 1.0
+"""The time for an answer while a change is watched. A dead replica must not slow that down."""
+SURVEY_SECONDS: Final = 2.0
+"""The time for an answer before a change is planned. A replica that takes longer counts as down."""
+_Answer = TypeVar("_Answer")
+
+
+class UnderWay(NamedTuple):
+    """A change that f + 1 replicas have accepted."""
+
+    since: int
+    membership: Membership
+    unready: list[str]
+    border: int
+
+
+class Standing:
+    """How the cluster is, by the answers of its replicas."""
+
+    def __init__(self, configuration: ClusterConfiguration, answers: list[Answer | NoAnswer]) -> None:
+        self.configuration: Final = configuration
+        self.report: Final[dict[str, Any]] = assess(configuration, answers)
+        self.answers: Final = answers
+        self._answers = [answer for answer in answers if not isinstance(answer, NoAnswer)]
+
+    @property
+    def working(self) -> list[str]:
+        """The keys of the replicas that vote, the primary first."""
+        rows = filter(may_vote, self.report["replicas"])
+        primary = (self.report["view"] or 0) % self.report["n"]
+        ids = sorted((row["id"] for row in rows), key=lambda replica_id: (replica_id - primary) % self.report["n"])
+        return [self.configuration.replicas[replica_id].public_key for replica_id in ids]
+
+    @property
+    def settings(self) -> Settings:
+        """For each setting the value of most replicas. This client's own counts unless f + 1 agree: one may lie."""
+        values = msgspec.structs.asdict(self.configuration.settings)
+        for name, own in values.items():
+            told = (cast(Mapping[str, Any], answer.get("settings") or {}).get(name, own) for answer in self._answers)
+            [(value, count)] = Counter(told).most_common(1) or [(own, 0)]
+            values[name] = value if count > self.report["f"] else own
+        return msgspec.convert(values, Settings)
+
+    @property
+    def change(self) -> UnderWay | None:
+        """The change that is under way."""
+        told = [cast(dict[str, Any], answer["change"]) for answer in self._answers if answer.get("change")]
+        for one in told:
+            alike = [
+                other for other in told if (other["since"], other["membership"]) == (one["since"], one["membership"])
+            ]
+            with suppress(ValueError, MalformedMessage):
+                if len(alike) > self.report["f"]:
+                    membership = decode_members(bytes.fromhex(one["membership"]), Membership)
+                    return UnderWay(one["since"], membership, one["unready"], one["border"])
+        return None
+
+    def has_given_up(self, since: int) -> bool:
+        """Whether f + 1 replicas are past the acceptance of a change, and have it no more."""
+        past = [answer for answer in self._answers if cast(int, answer.get("last_executed") or 0) >= since]
+        return sum(not answer.get("change") for answer in past) > int(self.report["f"])
+
+
+async def standing_of(client: AsyncClient, timeout: float) -> Standing:
+    """Ask all replicas. It waits no longer than `SURVEY_SECONDS`."""
+    answers = await ask_all(client, min(timeout, SURVEY_SECONDS))
+    return Standing(client.configuration, answers)
+
+
+async def look(directory: Path, timeout: float) -> Standing:
+    """How the cluster of a client's folder is."""
+    async with connect(directory) as client:
+        return await standing_of(client, timeout)
+
+
+async def in_time(asked: Awaitable[_Answer], timeout: float) -> _Answer:
+    """The answer of the cluster, or RequestTimeout."""
+    try:
+        async with asyncio.timeout(timeout):
+            return await asked
+    except TimeoutError:
+        raise RequestTimeout(
+            f"no answer that enough replicas vouch for came within {timeout:g} seconds; the same command again goes on"
+        ) from None
