@@ -380,6 +380,7 @@ class AsyncClient:
         self._let_mailbox_send()
         self._coalescer.link_changed(replica_id)
         if replica_id in self.connected:
+            self._pacing.link_opened()
             self._awaits.send_again(replica_id)
 
     def _receive_from_links(self, frames_max: int) -> list[tuple[int, list[bytes]]]:

@@ -312,7 +312,8 @@ class Session:
                 return None
         self._next_timestamp = timestamp + 1
         self._lent_at, self._lent_until = now, now + self._pacing.interval()
-        return Loan((self._session, timestamp, self._views.believed), self.primary, self._samples(now))
+        goes_to_all = self._goes_to_all(Step.REQUEST, now)
+        return Loan((self._session, timestamp, self._views.believed), self.primary, goes_to_all)
 
     def await_results(self, now: int) -> None:
         """Of the request that was lent, only the results are missing that one replica has to send (DIG-1). It gets as
@@ -406,18 +407,17 @@ class Session:
 
     def _first_copy(self, step: Step, frame: bytes, now: int) -> SendRequest:
         """Send the first copy to the probable primary. A large request goes to all (SEP-1), and so does another one
-        now and then (TIMER-5). So does an administrator's: it has often asked the replicas how they are, and they send
-        no replies by a link that has brought nothing else."""
+        now and then."""
         settings = self._configuration.settings
         is_separate = settings.separate_requests and len(frame) > SEPARATE_BYTES
-        is_for_all = step is Step.ACCESS or (step is Step.REQUEST and self._samples(now))
-        if not is_separate and not is_for_all:
+        if not self._goes_to_all(step, now) and not is_separate:
             return SendRequest((self.primary,), frame, needs_primary=True)
         return SendRequest(self._everyone, frame, needs_primary=is_separate)
 
-    def _samples(self, now: int) -> bool:
-        """Whether the request that is sent now goes to all, so that they see how fast the primary is (TIMER-5)."""
-        return self._pacing.samples(self._views.believed, now)
+    def _goes_to_all(self, step: Step, now: int) -> bool:
+        """Whether the request that is sent now is a sample (TIMER-5), or the first on a link."""
+        is_sample = step is Step.REQUEST and self._pacing.samples(self._views.believed, now)
+        return self._pacing.is_first_on_a_link() or is_sample
 
     def _ask_for_results(self, outstanding: Outstanding, now: int) -> None:
         """DIG-4: enough replicas agree on a digest, and the replica that has to send the results has not, or has
