@@ -115,6 +115,13 @@ class AwaitsApproval(RequestFailed):
 
     Safe to retry: Yes. An administrator counts once."""
 
+    proposal: int = 0
+    """Its number."""
+    approvals: int = 0
+    """How many administrators have approved it."""
+    needed: int = 0
+    """How many have to."""
+
 
 class OperationFailed(RequestFailed):
     """The service raised while it executed the operation, which is a defect of the service. Or its result was above

@@ -18,6 +18,7 @@ from quorate.cli.versions import put_into_force
 from quorate.folder import load_configuration
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
+from quorate.redis.tools import redis_operation
 
 pytestmark = pytest.mark.processes
 
@@ -187,3 +188,27 @@ def test_a_version_of_the_classes_needs_its_approvals(start_cluster, tmp_path, m
     assert "in force already" in done("upgrade", directory, "tally")
     last = json.loads(done("audit", second, "--json"))[-1]
     assert (last["action"], last["subject"], last["by"]) == ("permit-version", version, ["client", "second"])
+
+
+def test_a_proposal_is_reported_as_json(start_cluster, tmp_path):
+    directory = start_cluster(with_redis=False).wait_until_up().directory
+    done("client", "add", directory, "second", "--out", tmp_path / "second", "--admin")
+    done("proposal", "require", directory, 2)
+    commands = [("proposal", "require", directory, 1), ("settings", directory, "clock_skew_ms=6000")]
+    for number, command in enumerate([*commands, ("member", "remove", directory, 3)], start=1):
+        completed = run_quorate(*map(str, command), "--json")
+        assert (completed.returncode, json.loads(completed.stdout)) == (
+            5,
+            {"proposal": number, "approvals": 1, "needed": 2},
+        )
+
+
+def test_a_client_that_has_only_asked_for_the_status_needs_no_retransmission(start_cluster):
+    async def look_then_write():
+        async with quorate.connect(directory) as client:
+            await asyncio.gather(*(client.inspect(replica_id, 30) for replica_id in range(4)))
+            return await client.invoke(redis_operation([b"INCR", b"counter"]), 30)
+
+    directory = start_cluster(with_redis=False).wait_until_up().directory
+    done("settings", directory, *PATIENT)
+    assert asyncio.run(look_then_write()) == b":1\r\n"

@@ -13,7 +13,8 @@ from typing import Final, NamedTuple, cast
 import click
 
 import quorate
-from quorate.cli.output import printable
+from quorate.cli.options import WANTS_JSON
+from quorate.cli.output import print_json, printable
 from quorate.errors import AwaitsApproval, ConfigurationError, QuorateError
 from quorate.local.parent import end_with_parent
 
@@ -143,6 +144,8 @@ class LazyGroup(click.Group):
             return super().invoke(ctx)
         except AwaitsApproval as waiting:
             click.echo(f"{waiting}; the others run `quorate proposal approve`", err=True)
+            if ctx.meta.get(WANTS_JSON):
+                print_json({"proposal": waiting.proposal, "approvals": waiting.approvals, "needed": waiting.needed})
             ctx.exit(AWAITS_APPROVAL)
         except QuorateError as error:
             kind = BadInput if isinstance(error, ConfigurationError) else Failure

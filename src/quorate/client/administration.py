@@ -197,6 +197,8 @@ def _of_kind(kind: type[_Result], result: AccessResult) -> _Result:
             remedy = ": it needs format 3 of the state, so run `quorate upgrade`" if reason == NO_OPERATION else ""
             raise PermissionDenied(reason + remedy)
         case Proposed(number, approvals, needed):
-            raise AwaitsApproval(f"proposal {number} has {approvals} of the {needed} approvals that it needs")
+            waiting = AwaitsApproval(f"proposal {number} has {approvals} of the {needed} approvals that it needs")
+            waiting.proposal, waiting.approvals, waiting.needed = number, approvals, needed
+            raise waiting
         case _:
             raise RequestFailed(f"the replicas answered with {result}: use the client of their version")
