@@ -43,7 +43,7 @@ async def get_attributes(job: Job) -> bytes:
         root, is_current = await job.wait_for(lambda: job.root.attributes(job.request.uid))
         return wire.attributes(root, cache_seconds=wire.CACHE_SECONDS if is_current else 0)
     try:
-        file = await _as_the_kernel_may_know_it(job)
+        file = await _attributes_after_writes(job)
     except OSError as error:
         if error.errno == errno.ESTALE and (removed := job.open_files.special.removed(job.inode)):
             return wire.attributes(removed)
@@ -57,8 +57,9 @@ async def get_attributes(job: Job) -> bytes:
     return wire.misleading_attributes(file)
 
 
-async def _as_the_kernel_may_know_it(job: Job) -> Attributes:
-    """A `write` that the kernel still waits for may be in these attributes. Then they wait for it."""
+async def _attributes_after_writes(job: Job) -> Attributes:
+    """The attributes of a file. They may include a `write` that is still under way, so they are held back until the
+    kernel has its answer."""
     calls = job.open_files.write_calls(job.inode)
     answered = 0 if calls is None else calls.answered
     await job.open_files.flush(job.inode)
