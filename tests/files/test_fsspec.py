@@ -518,6 +518,17 @@ def test_a_tree_comes_back_as_it_was(fs, files, tmp_path):
     assert names(fs) == []
 
 
+def test_bytes_are_counted_as_copied_not_as_stat_says(fs, files):
+    copied = json.loads(files("put", "/proc/version", "/", "--json").stdout)
+    assert copied["bytes"] == fs.size("/version") > os.stat("/proc/version").st_size
+
+
+def test_a_path_that_went_with_its_tree_is_missing_as_for_rm(fs, files):
+    fs.pipe("/tree/directory/file", b"")
+    assert "/tree/directory: No such file" in files("rm", "-r", "/tree", "/tree/directory", code=1).stderr
+    assert names(fs) == []
+
+
 def test_targets_are_chosen_as_cp_does(fs, files, tmp_path):
     (tmp_path / "tree").mkdir(0o700)
     (tmp_path / "tree/a").write_text("a")

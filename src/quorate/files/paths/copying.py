@@ -123,20 +123,22 @@ class Copy:
             if not S_ISREG(like.mode) and not S_ISLNK(like.mode):
                 raise refusal(errno.EINVAL, source.path, "FIFOs, sockets and devices are not copied")
             target = _replaceable(find_target(), like)
+            sizes: list[int] = []  # `stat` is wrong about a file that grows, and about those of /proc
             if S_ISLNK(like.mode):
                 target.make_link(source.link_target(), like)
             else:
-                target.make_file(self._counted(source.blocks()), like)
+                target.make_file(self._counted(source.blocks(), sizes.append), like)
             with self._lock:
                 self.tally.links += S_ISLNK(like.mode)
                 self.tally.files += S_ISREG(like.mode)
-                self.tally.bytes += like.size if S_ISREG(like.mode) else 0
+                self.tally.bytes += sum(sizes)
 
-    def _counted(self, blocks: Iterator[bytes]) -> Iterator[bytes]:
+    def _counted(self, blocks: Iterator[bytes], note_size: Callable[[int], None]) -> Iterator[bytes]:
         for block in blocks:
             if self._is_over:
                 raise CancelledError
             yield block
+            note_size(len(block))
             with self._lock:
                 self.bytes_moved += len(block)
 
