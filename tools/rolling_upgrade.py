@@ -2,13 +2,15 @@
 
 The earlier version comes from git, and is installed with its native extension in build/rolling-upgrade. Clients of both
 versions write all the time. Each checks every answer, and at the end, after all replicas were killed and started again,
-everything that it was told. The exit code is 1 if anything is lost, doubled or refused.
+everything that it was told. The client of this version goes on while a replica is replaced and a setting changes. The
+exit code is 1 if anything is lost, doubled or refused.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import socket
 import subprocess
 import sys
 import tempfile
@@ -119,17 +121,38 @@ class Upgrade:
             self._start_replica(sys.executable, number)
             self._go_on(f"replica {number} has this version")
         self._go_on(self._command(sys.executable, "upgrade", "shop", "--timeout", str(PATIENCE)).strip())
+        self._kill_and_restart()
+        self._finish("old-client")  # it cannot follow a change of members
+        self._replace_replica(0)
+        self._go_on(self._command(sys.executable, "settings", "shop", "checkpoint_interval=64").splitlines()[0])
+        self._kill_and_restart()
+        self._finish("new-client")
+
+    def _kill_and_restart(self) -> None:
         for process in self._replicas.values():
             process.kill()
         for number, process in list(self._replicas.items()):
             process.wait()
             self._start_replica(sys.executable, number)
         self._go_on("all replicas were killed, and started again")
-        for name, process in self._clients.items():
-            process.communicate(b"\n", PATIENCE)
-            if process.returncode:
-                raise Failed(self._log(name))
-            print(f"  {name}: all {self._written(name):,} acknowledged writes are there, once and in order")
+
+    def _replace_replica(self, number: int) -> None:
+        name, (port,) = f"replica-{REPLICAS}", free_ports(1)
+        where = ("--address", f"{LOOPBACK}:{port}", "--cluster", "shop")
+        self._command(sys.executable, "member", "prepare", f"shop/{name}", *where)
+        self._start_replica(sys.executable, REPLICAS)
+        self._wait("the newcomer", lambda: _listens(port))
+        self._command(sys.executable, "member", "replace", "shop", str(number), f"shop/{name}/member.toml")
+        self._replicas.pop(number).wait(PATIENCE)
+        self._go_on(f"{name} has replaced replica-{number}")
+
+    def _finish(self, name: str) -> None:
+        """Let a client check all that it has written."""
+        process = self._clients.pop(name)
+        process.communicate(b"\n", PATIENCE)
+        if process.returncode:
+            raise Failed(self._log(name))
+        print(f"  {name}: all {self._written(name):,} acknowledged writes are there, once and in order")
 
     def _go_on(self, what: str) -> None:
         """Wait until the clients have written more, and all replicas have executed that."""
@@ -179,6 +202,11 @@ class Upgrade:
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
         return process
+
+
+def _listens(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex((LOOPBACK, port)) == 0
 
 
 def _free_base() -> int:
