@@ -111,11 +111,13 @@ def members():
         members.kill()
 
 
-def found_and_replace(members):
+def found_and_replace(members, absent=None):
     members.follow("Founding")
     if members.are_apart:
         assert "Permission denied" in members.run("oslo", "cat ../riga/replica/private.key", code=1)
     assert members.follow("Clients").strip() == "1"
+    if absent is not None:
+        members.replicas[absent, "replica"].kill()
     audit = members.follow("Approvals")
     assert re.search(r"lima, oslo, riga +change-members +configuration 1: bern, lima-2, oslo, riga", audit), audit
     assert members.replicas["lima", "replica"].wait(30) == 4
@@ -130,13 +132,17 @@ def test_four_users_found_a_cluster_and_replace_a_member_by_three_approvals(memb
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-def test_the_way_out_keeps_all_data_and_needs_more_than_f_members(members):
-    found_and_replace(members)
+@pytest.mark.parametrize("absent", [None, "riga"], ids=["all-took-part", "one-missed-the-change"])
+def test_the_way_out_keeps_all_data_and_needs_more_than_f_members(members, absent):
+    found_and_replace(members, absent)
     members.run("oslo", "quorate init replica --renew-certificates")
     assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "3"
     members.kill()
 
     def with_one_signature(line):
+        if line.startswith("quorate client prepare"):
+            for name in ("oslo", "riga"):
+                assert "may be missing" not in members.run(name, "quorate verify own.backup --keys replica")
         if line.startswith("cp ../public/signed-once.toml"):
             for refused in ("restore own.backup replica --cluster", "join shop"):
                 said = members.run("riga", f"quorate {refused} ../public/signed-once.toml", code=2)

@@ -18,6 +18,7 @@ from quorate.backup.certificate import Epochs, Voucher, public_part
 from quorate.backup.copies import has_key, load_copy
 from quorate.backup.file import BackupWriter, describe
 from quorate.backup.gathering import digest_of, nodes_of
+from quorate.backup.latest_members import Absent, latest_members
 from quorate.backup.live import Progress, Result, Tell
 from quorate.backup.replay import first_tables
 from quorate.backup.supplement import Ordered, Supplement, Tail
@@ -107,8 +108,8 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
     Raises ConfigurationError when a replica runs, none has run or the folders do not belong together, and BackupRefused
     when none of them has a whole state."""
     remarks: list[str] = []
-    replicas = _load_all(folders, passphrase_of, remarks)
-    _refuse_strangers(replicas := _of_one_configuration(replicas, remarks))
+    replicas, absent = latest_members(_load_all(folders, passphrase_of, remarks), remarks)
+    _refuse_strangers(replicas)
     with ExitStack() as stack:
         for folder in folders:
             if (folder / LOCK_FILE).exists() or any(replica.path == folder for replica in replicas):
@@ -120,7 +121,7 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
             if not one.has_its_votes and not one.stable:
                 continue
             try:
-                result = _write(one, _base_of(one, stack), kept, file, tell)
+                result = _write(one, _base_of(one, stack), kept, absent, file, tell)
             except _UnusableState as error:
                 remarks.append(f"{one.replica.path}: {error}")
             else:
@@ -144,27 +145,6 @@ def _load_all(folders: Sequence[FilePath], passphrase_of: PassphraseSource, rema
     if not any(has_key(replica) for replica in replicas):
         raise ConfigurationError("; ".join(remarks) + ("; one folder has to sign" if replicas else ""))
     return replicas
-
-
-def _of_one_configuration(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> list[ReplicaFolder]:
-    """The members of the latest configuration of which a folder has the state. Votes count in their own alone."""
-    members = [replica for replica in replicas if replica.is_member]
-    if not members:
-        raise ConfigurationError("these replicas are newcomers, or have left: name the folders of members")
-    numbers = [replica.configuration.number for replica in members if _has_joined(replica)]
-    latest = max(numbers, default=min(replica.configuration.number for replica in members))
-    chosen = [replica for replica in members if replica.configuration.number == latest]
-    remarks += (f"{one.path}: it has not taken part in configuration {latest}" for one in replicas if one not in chosen)
-    return chosen
-
-
-def _has_joined(replica: ReplicaFolder) -> bool:
-    if (transition := replica.configuration.transition) is None:
-        return True
-    journal = FileJournal(storage_of(replica), owner_of(replica))
-    with suppress(StorageDamaged, ConfigurationError, OSError):
-        journal.load()
-    return any(record.sequence_number >= transition.border for record in of_kind(StableRecord, journal.records()))
 
 
 def _refuse_strangers(replicas: Sequence[ReplicaFolder]) -> None:
@@ -282,7 +262,9 @@ def _supplement(tail: Tail, owner: _Kept, kept: Sequence[_Kept], remarks: list[s
     return Supplement(tail, sources, first_version, _usual(AUTHORITY_FILE, authorities, remarks))
 
 
-def _write(owner: _Kept, base: _Base, kept: Sequence[_Kept], file: BinaryIO, tell: Tell) -> Result:
+def _write(
+    owner: _Kept, base: _Base, kept: Sequence[_Kept], absent: Sequence[Absent], file: BinaryIO, tell: Tell
+) -> Result:
     """Write the backup that begins with the stable checkpoint of *owner*."""
     configuration = owner.replica.configuration
     certificate = _signatures_under(base, kept, Voucher(configuration))
@@ -291,12 +273,13 @@ def _write(owner: _Kept, base: _Base, kept: Sequence[_Kept], file: BinaryIO, tel
     signers = sorted(certificate)
     frames = tuple(certificate[signer] for signer in signers)
     description = describe(public_part(configuration), base.target, base.service_digest, frames)
-    tail = _tail_of(base.target.sequence_number, kept)
+    tail = _tail_of(base.target.sequence_number, kept, absent)
     remarks = [*_lost_ends(base.target.sequence_number, tail, kept), *_disputed(base.target.sequence_number, kept)]
     supplement = _supplement(tail, owner, kept, remarks)
     file.seek(0)
     file.truncate()
-    if not (makers := [one.replica.key_pair for one in kept if has_key(one.replica)]):
+    folders = [one.replica for one in kept] + [one.replica for one in absent]
+    if not (makers := [folder.key_pair for folder in folders if has_key(folder)]):
         raise _UnusableState("no folder that could be read has its private key, and one has to sign")
     writer = BackupWriter(file, description, base.tables, supplement, makers)
     try:
@@ -348,7 +331,7 @@ def _signatures_under(base: _Base, kept: Sequence[_Kept], voucher: Voucher) -> d
     return {signer: frame for signer, frame in signers if signer is not None}
 
 
-def _tail_of(checkpoint: int, kept: Sequence[_Kept]) -> Tail:
+def _tail_of(checkpoint: int, kept: Sequence[_Kept], absent: Sequence[Absent]) -> Tail:
     records = [record for one in kept for record in one.records]
     skipped = {skip.batch for skip in _skips(kept) if skip.holds}
     batches = tuple(
@@ -356,6 +339,7 @@ def _tail_of(checkpoint: int, kept: Sequence[_Kept]) -> Tail:
         for number, batch in enumerate(batches_above(checkpoint, records), checkpoint + 1)
     )
     witnesses = [one.replica.replica_id for one in kept if one.is_witness(checkpoint, checkpoint + len(batches))]
+    witnesses += (one.replica.replica_id for one in absent if one.is_witness(records))
     notes = tuple(one.notes for one in kept if one.notes)
     return Tail(batches, tuple(sorted(witnesses)), highest_known(records), notes)
 

@@ -150,7 +150,10 @@ def _compare(reader: BackupReader, configuration: ClusterConfiguration, keys: Fi
     if theirs.cluster_id != configuration.cluster_id:
         raise reader.refused(f"it is of the cluster {theirs.cluster_id}; {keys} is of {configuration.cluster_id}")
     if not _vouches_for(configuration, theirs):
-        raise reader.refused(f"its replicas have other public keys than those in {keys}")
+        raise reader.refused(
+            f"its replicas have other public keys than those in {keys}. If members were replaced and the cluster was "
+            "restored since, give as --keys a folder from before that restore, or give the backup's --fingerprint"
+        )
     if theirs.service != configuration.service:
         raise reader.refused(f"it is of the service {theirs.service}; {keys} says {configuration.service}")
 

@@ -202,6 +202,8 @@ def _join_replica(folder: Path, key_pair: KeyPair, configuration: ClusterConfigu
             f"{file} does not name the key of {folder}. For a cluster that runs already, make the folder with "
             "`quorate member prepare --cluster`"
         )
+    if configuration.chain:
+        raise ConfigurationError(f"{file} is from after a change. Start the replica: it learns that from the others")
     founding.refuse_unless_assembled(configuration, file)
     if not (folder / CLUSTER_FILE).exists():
         founding.certify_self(folder, key_pair, configuration, configuration.name_of(replica_id))

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from quorate import founding
+from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
 from quorate.backup.refounding import first_checkpoint, refuse_other_state, restore_own
@@ -84,7 +85,9 @@ def endorse(
 ) -> tuple[ClusterConfiguration, list[str], int]:
     """Check and sign. Returns what the file says now, who has signed, and how many have to."""
     beginning, replica = _beginning_of(successor, file), load_replica(folder, ask_passphrase)
-    old = replica.configuration
+    with open_backup(backup) as reader:  # this replica may have missed the last changes
+        old = follow(replica.configuration, reader.configuration.chain)
+    replica = replica._replace(configuration=old)
     if not replica.is_member or old.domain() == successor.domain():
         raise ConfigurationError(f"{folder} is no replica of the old cluster, and only those endorse")
     if abs(time.time_ns() // 1000 - beginning.time) > _DAYS_MAX * _DAY:
@@ -112,7 +115,7 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, shows: b
         raise ConfigurationError(f"{folder} is restored already: start it. A second time it would forget its votes")
     with hold_folder(folder), signals_as_ctrl_c(), open_backup(backup) as reader:
         anchor = anchor_of(reader, None if old is None else folder, beginning.source)
-        founding.refuse_unless_successor(anchor.configuration, new, file)
+        founding.refuse_unless_successor(follow(anchor.configuration, reader.configuration.chain), new, file)
         try:
             with (
                 reading_bar("restoring", reader.size, shows) as tell,

@@ -1,0 +1,74 @@
+"""Sorts the folders of stopped replicas by configuration. Votes count in their own configuration alone."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from quorate.auth.chain import follow
+from quorate.backup.tail import highest_signed, of_kind
+from quorate.config import ClusterConfiguration
+from quorate.errors import ConfigurationError, StorageDamaged
+from quorate.folder import ReplicaFolder
+from quorate.messages.records import Record, RecoveryRecord, StableRecord
+from quorate.runtime.durability import owner_of, storage_of
+from quorate.runtime.lifetime import has_started
+from quorate.storage.votes import FileJournal
+
+
+class Absent(NamedTuple):
+    """A member of the latest configuration that has not entered it. It may sign a backup like any member."""
+
+    replica: ReplicaFolder
+    """Its folder, with the latest configuration."""
+    has_its_votes: bool
+
+    def is_witness(self, records: Sequence[Record]) -> bool:
+        """Whether it has cast no vote in the latest configuration, as it would have written that down first (MEMBER-8).
+        The *records* of the others may show that its folder is an old copy."""
+        border = self.replica.configuration.first_checkpoint[0]
+        return self.has_its_votes and highest_signed(self.replica.replica_id, records) <= border
+
+
+def latest_members(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> tuple[list[ReplicaFolder], list[Absent]]:
+    """The members of the latest configuration of which a folder has the state: those that are in it, and the others."""
+    members = [replica for replica in replicas if replica.is_member]
+    if not members:
+        raise ConfigurationError("these replicas are newcomers, or have left: name the folders of members")
+    numbers = [replica.configuration.number for replica in members if _has_joined(replica)]
+    latest = max(numbers, default=min(replica.configuration.number for replica in members))
+    chosen = [replica for replica in members if replica.configuration.number == latest]
+    remarks += (f"{one.path}: it has not taken part in configuration {latest}" for one in replicas if one not in chosen)
+    present = {replica.replica_id for replica in chosen}
+    absent = {one.replica.replica_id: one for one in _absent(members, chosen[0].configuration)}
+    return chosen, [one for replica_id, one in absent.items() if replica_id not in present]
+
+
+def _absent(replicas: Sequence[ReplicaFolder], latest: ClusterConfiguration) -> Iterator[Absent]:
+    for replica in replicas:
+        own, entered = replica.configuration, replica._replace(configuration=latest)
+        is_earlier = own.domain() == latest.domain() and own.number < latest.number
+        if is_earlier and entered.is_member and follow(own, latest.chain).identity() == latest.identity():
+            records = _whole_records(replica)
+            has_run = bool(records) and has_started(replica.path, own.incarnation)
+            yield Absent(entered, has_run and RecoveryRecord(False) not in records)
+
+
+def _whole_records(replica: ReplicaFolder) -> list[Record]:
+    """The records of a replica's log; no records if it is damaged."""
+    journal = FileJournal(storage_of(replica), owner_of(replica))
+    try:
+        journal.load()
+    except (StorageDamaged, ConfigurationError, OSError):
+        return []
+    return journal.records()
+
+
+def _has_joined(replica: ReplicaFolder) -> bool:
+    if (transition := replica.configuration.transition) is None:
+        return True
+    journal = FileJournal(storage_of(replica), owner_of(replica))
+    with suppress(StorageDamaged, ConfigurationError, OSError):
+        journal.load()
+    return any(record.sequence_number >= transition.border for record in of_kind(StableRecord, journal.records()))
