@@ -122,7 +122,8 @@ class Upgrade:
             self._go_on(f"replica {number} has this version")
         self._go_on(self._command(sys.executable, "upgrade", "shop", "--timeout", str(PATIENCE)).strip())
         self._kill_and_restart()
-        self._finish("old-client")  # it cannot follow a change of members
+        self._command(sys.executable, "settings", "shop", "checkpoint_interval=64", codes=(1,))
+        self._finish("old-client")  # it cannot follow a change, which is why that one was refused
         self._replace_replica(0)
         self._go_on(self._command(sys.executable, "settings", "shop", "checkpoint_interval=64").splitlines()[0])
         self._kill_and_restart()

@@ -18,6 +18,7 @@ from quorate.cli.versions import put_into_force
 from quorate.folder import load_configuration
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
+from quorate.net.handshake import NO_HALF
 from quorate.redis.tools import redis_operation
 
 pytestmark = pytest.mark.processes
@@ -201,6 +202,27 @@ def test_a_proposal_is_reported_as_json(start_cluster, tmp_path):
             5,
             {"proposal": number, "approvals": 1, "needed": 2},
         )
+
+
+def test_a_command_whose_proposal_was_carried_out_proposes_anew(start_cluster, tmp_path):
+    directory, second = start_cluster(with_redis=False).wait_until_up().directory, tmp_path / "second"
+    done("client", "add", directory, "second", "--out", second, "--admin")
+    done("proposal", "require", directory, 2)
+    assert "proposal 1 has 1" in done("member", "replace", directory, 0, code=5)
+    assert "proposal 1 has 1" in done("member", "replace", directory, 0, code=5)
+    done("proposal", "approve", second, 1)
+    assert "replica-4 leaves" in done("member", "replace", directory, 0, code=5)
+
+
+def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_path, monkeypatch):
+    directory = start_cluster(with_redis=False).wait_until_up().directory
+    done("client", "add", directory, "old", "--out", tmp_path / "old")
+    monkeypatch.setattr("quorate.client.replicas.FOLLOWS_CHANGES", NO_HALF)  # as af37676 greets
+    with quorate.connect_sync(tmp_path / "old"):
+        for command in (("settings", directory, "clock_skew_ms=6000"), ("member", "replace", directory, 0)):
+            assert "would shut out client old" in done(*command, code=1)
+    assert not (directory / "replica-4").exists()
+    done("settings", directory, "clock_skew_ms=6000")
 
 
 def test_a_client_that_has_only_asked_for_the_status_needs_no_retransmission(start_cluster):

@@ -28,7 +28,7 @@ from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, in_time, st
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import Wish, all_steps, named_replicas, next_step
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
-from quorate.errors import PermissionDenied, RequestFailed, RequestTimeout
+from quorate.errors import AwaitsApproval, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.folder import client_folder_of
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
@@ -129,6 +129,8 @@ class Watcher:
 class _Kept(msgspec.Struct):
     command: list[str]
     wish: Wish
+    is_proposed: bool = False
+    """Whether the command ended with a proposal. Otherwise it was interrupted."""
 
 
 class Change:
@@ -158,12 +160,17 @@ class Change:
         async with connect(self._options.directory) as client:
             standing = await standing_of(client, self._options.timeout)
             _refuse_old_format(standing)
-            wish = self._kept() or make_wish(standing)
+            refuse_outdated_clients(standing)
+            wish = self._resumed(standing) or make_wish(standing)
             self._keep(wish)
             leaving = [one for one in named_replicas(standing.configuration) if one.public_key in wish.leaving]
             await self._announce(standing, wish)
             while (step := self._next_step(standing, wish)) is not None:
-                await self._take(client, step, standing.change)
+                try:
+                    await self._take(client, step, standing.change)
+                except AwaitsApproval:
+                    self._keep(wish, is_proposed=True)
+                    raise
                 standing = await self._watcher.until_all_vote(
                     client, [*standing.working, *(one.public_key for one in wish.joining)]
                 )
@@ -227,15 +234,25 @@ class Change:
             self._forget()
             raise
 
-    def _kept(self) -> Wish | None:
-        with suppress(OSError, msgspec.DecodeError):
+    def _resumed(self, standing: Standing) -> Wish | None:
+        """The wish of an earlier run of this command. If that one made a proposal which has been carried out, this run
+        means a new change. If it was interrupted, its change must not be made twice."""
+        try:
             kept = msgspec.json.decode((self._folder / WISH_FILE).read_bytes(), type=_Kept)
-            return kept.wish if kept.command == self._command else None
-        return None
+        except (OSError, msgspec.DecodeError):
+            return None
+        if kept.command != self._command:
+            return None
+        if next_step(standing.configuration, standing.settings, kept.wish, standing.working) is None:
+            if kept.is_proposed:
+                return None
+            self._watcher.tell("an interrupted run of this command has made its change: for another, give it again")
+        return kept.wish
 
-    def _keep(self, wish: Wish) -> None:
+    def _keep(self, wish: Wish, *, is_proposed: bool = False) -> None:
+        text = msgspec.json.encode(_Kept(self._command, wish, is_proposed)).decode()
         with suppress(OSError):  # a folder that is read-only can still make the change
-            replace_file(self._folder / WISH_FILE, msgspec.json.encode(_Kept(self._command, wish)).decode(), 0o644)
+            replace_file(self._folder / WISH_FILE, text, 0o644)
 
     def _forget(self) -> None:
         with suppress(OSError):
@@ -259,6 +276,15 @@ def _refuse_old_format(standing: Standing) -> None:
         raise RequestFailed(
             f"nothing was changed: the state has format {state_format}, and changes need 3. Install this version at "
             f"all replicas, and run `{own_name()} upgrade`"
+        )
+
+
+def refuse_outdated_clients(standing: Standing) -> None:
+    """Raise RequestFailed if a client is connected that would stop with the next change."""
+    if names := standing.outdated_clients:
+        raise RequestFailed(
+            f"nothing was changed: that would shut out {', '.join(names)}, whose version of Quorate cannot follow a "
+            "change. Update what uses that key, or stop it, or revoke it"
         )
 
 

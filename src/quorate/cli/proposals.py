@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from quorate.cli.changing import Options, Watcher, change_options, describe
+from quorate.cli.changing import Options, Watcher, change_options, describe, refuse_outdated_clients
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
 from quorate.cli.monitors import load_requester
@@ -20,7 +20,7 @@ from quorate.cli.standing import in_time, standing_of
 from quorate.cli.versions import put_into_force, refuse_unless_staged
 from quorate.client.aio import connect
 from quorate.client.changes import check_proposed
-from quorate.config import ClusterConfiguration, Settings, settings_in
+from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings, settings_in
 from quorate.errors import AwaitsApproval, ConfigurationError
 from quorate.messages.access import (
     AccessOperation,
@@ -147,11 +147,12 @@ def approve(options: Options, number: int) -> None:
     load_requester(options.directory)
     try:
         asyncio.run(_approve(options, number))
-        outcome, is_done = f"proposal {number} is carried out", True
+        outcome, fields = f"proposal {number} is carried out", {"number": number, "is_done": True}
     except AwaitsApproval as waiting:
-        outcome, is_done = str(waiting), False
+        outcome = str(waiting)
+        fields = {"number": number, "is_done": False, "approvals": waiting.approvals, "needed": waiting.needed}
     if options.as_json:
-        print_json({"number": number, "is_done": is_done})
+        print_json(fields)
     else:
         say(outcome)
 
@@ -169,6 +170,7 @@ async def _approve(options: Options, number: int) -> None:
             click.echo(printable(line), err=options.as_json)
         if isinstance(operation, ChangeMembers):
             membership = decode_members(operation.membership, Membership)
+            refuse_outdated_clients(standing)
             check_proposed(standing.configuration, standing.settings, membership, standing.working)
         if isinstance(operation, PermitVersion):
             await refuse_unless_staged(client, operation.version, options.timeout / 2)
@@ -281,7 +283,7 @@ def audit(directory: Path, timeout: float, as_json: bool) -> None:
 def _summaries_of(configuration: ClusterConfiguration) -> dict[str, str]:
     """A summary of each configuration in the chain, by its subject in the audit log. It names the replicas and the
     settings that changed. The first one is compared with the default settings."""
-    details, before = {}, Settings(durability=configuration.settings.durability)
+    details, before = {}, Settings(**{name: getattr(configuration.settings, name) for name in NEVER_LIVE})
     for encoded in (decode_members(one, Transition).membership for one in configuration.chain):
         membership = decode_members(encoded, Membership)
         replicas = [

@@ -75,6 +75,13 @@ class Standing:
                     return UnderWay(one["since"], membership, one["unready"], one["border"])
         return None
 
+    @property
+    def outdated_clients(self) -> list[str]:
+        """The names of the clients that cannot follow a change, and are connected to f + 1 replicas."""
+        told = (set(cast(list[str], answer.get("outdated_clients") or ())) for answer in self._answers)
+        counts = Counter(name for names in told for name in names)
+        return sorted(name for name, count in counts.items() if count > self.report["f"])
+
     def has_given_up(self, since: int) -> bool:
         """Whether f + 1 replicas are past the acceptance of a change, and have it no more."""
         past = [answer for answer in self._answers if cast(int, answer.get("last_executed") or 0) >= since]

@@ -90,6 +90,7 @@ class _Report(Struct):
     durability: str | None = None
     links: dict[str, str] | None = None
     client_links: Natural | None = None
+    outdated_clients: list[str] | None = None
     dropped_frames: Natural | None = None
     storage_trouble: str | None = None
     service_trouble: str | None = None

@@ -15,7 +15,7 @@ from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed
-from quorate.net.handshake import NO_HALF, HandshakeRefused, Refusal
+from quorate.net.handshake import FOLLOWS_CHANGES, NO_HALF, HandshakeRefused, Refusal
 from quorate.net.links import Dialer, Identity, Link, LinkHandler, LinkLimits
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials
@@ -122,7 +122,7 @@ class Replicas:
         self._forget_keys(*range(configuration.replica_count))
         self._refusing.clear()
         self._enough = quorums_of(configuration.replica_count).quorum
-        identity = Identity(key_pair, configuration, on_chain=self._hear_of)
+        identity = Identity(key_pair, configuration, half=FOLLOWS_CHANGES, on_chain=self._hear_of)
         self._dialers = [
             Dialer(
                 identity,

@@ -12,7 +12,7 @@ bytes of the transitions that the other lacks (MEMBER-7). They prove themselves,
 
 The *half* of a replica is new whenever it starts. The present session keys between the replica and its clients
 follow from it (KEY-5). So a client that connects after a recovery believes nothing that was made with the old keys.
-Clients have no half, and send zeros.
+Clients have no half. They send `FOLLOWS_CHANGES`, and those of earlier versions send zeros.
 
 Over TLS the signature also covers the two certificates of the connection, as its side sees them. An attacker in the
 middle with certificates of its own makes both PROOFs wrong, whoever signed these certificates.
@@ -55,6 +55,8 @@ TLS_HANDSHAKE: Final = b"\x16"
 HALF_BYTES: Final = 32
 NO_HALF: Final = bytes(HALF_BYTES)
 """The session keys follow from the long-term key."""
+FOLLOWS_CHANGES: Final = (1).to_bytes(HALF_BYTES)
+"""What a client sends in place of a half if it can follow the chain of configurations."""
 PROOF_BYTES: Final = 1 + HALF_BYTES + SIGNATURE_BYTES
 PROOF_BYTES_1: Final = 1 + 32
 """The same in version 1."""

@@ -20,7 +20,7 @@ from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.folder import ReplicaFolder
 from quorate.messages.protocol import Inspect, Inspection
-from quorate.net.handshake import Refusal
+from quorate.net.handshake import NO_HALF, Refusal, names_halves
 from quorate.net.links import Dialer
 from quorate.runtime.disk_probe import Disk
 from quorate.runtime.driver import Outlet
@@ -41,6 +41,7 @@ WITHOUT_VOTES: Final = frozenset({"lost-votes", "recovering"})
 CONNECTED: Final = "connected"
 STRANGERS: Final = "strangers"
 """Who opened a connection without proving an identity."""
+_OUTDATED_MAX: Final = 16
 _REPORT_US: Final = 10_000
 """A report is made at most this often, however often somebody asks."""
 _HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal if refusal is not Refusal.MOVED)
@@ -111,6 +112,7 @@ class Inspector:
             "uptime_seconds": (clock.now() - self._started) / 1_000_000,
             "links": {str(other): self._link_state(other) for other in others},
             "client_links": roster.client_link_count(),
+            "outdated_clients": self._outdated_clients(),
             "dropped_frames": driver.dropped_frames,
             "storage_trouble": driver.trouble,
             "votes_lost": found.votes_lost if told.status in WITHOUT_VOTES else None,
@@ -134,6 +136,14 @@ class Inspector:
             "conditions": lookout.conditions,
             **self._among_the_others(told, lookout.disk),
         }
+
+    def _outdated_clients(self) -> list[str]:
+        """Some of the connected clients that cannot follow a change. After the first change none can connect."""
+        configuration = self._parts.folder.configuration
+        if configuration.number or not names_halves(configuration):
+            return []
+        names = {link.peer.name for link in self._parts.roster.client_links() if link.peer.half == NO_HALF}
+        return sorted(names)[:_OUTDATED_MAX]
 
     def _among_the_others(self, told: Report, disk: Disk) -> dict[str, object]:
         """What it hears by its open links, and what follows from that for itself."""

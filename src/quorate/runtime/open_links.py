@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import chain
 
 from quorate.runtime.ports import Link
 
@@ -93,6 +94,10 @@ class Roster:
         its cluster with the same key as the gateway. Without this rule each reply would wake up both of them."""
         links = self._clients.get(public_key, ())
         return [link for link in links if link not in self._onlookers] if self._onlookers else links
+
+    def client_links(self) -> Iterable[Link]:
+        """The links of all clients."""
+        return chain.from_iterable(self._clients.values())
 
     def client_link_count(self) -> int:
         """How many links lead to clients."""

@@ -34,6 +34,10 @@ class Peer(Protocol):
         """The id of the replica; None: it is a client."""
 
     @property
+    def half(self) -> bytes:
+        """What its PROOF has named (`net.handshake`)."""
+
+    @property
     def name(self) -> str:
         """Its name in logs and reports."""
 
