@@ -529,6 +529,22 @@ def test_a_path_that_went_with_its_tree_is_missing_as_for_rm(fs, files):
     assert names(fs) == []
 
 
+@pytest.mark.parametrize("flags", [(), ("-r",)])
+def test_rm_spares_a_tree_that_took_the_place_of_a_checked_file(fs, files, monkeypatch, flags):
+    fs.pipe({"/first": b"", "/second": b""})
+    remove_tree = Remote.remove_tree
+
+    def remove_and_meddle(place, removed):
+        remove_tree(place, removed)
+        if place.name == b"first":
+            fs.rm("/second")
+            fs.pipe("/second/precious", b"data")
+
+    monkeypatch.setattr(Remote, "remove_tree", remove_and_meddle)
+    assert "/second: Is a directory" in files("rm", *flags, "/first", "/second", code=1).stderr
+    assert fs.cat("/second/precious") == b"data"
+
+
 def test_targets_are_chosen_as_cp_does(fs, files, tmp_path):
     (tmp_path / "tree").mkdir(0o700)
     (tmp_path / "tree/a").write_text("a")

@@ -181,8 +181,8 @@ def rm(volume: Volume, paths: tuple[bytes, ...], recursive: bool, as_json: bool)
 
     Exit codes: 0 all was removed; 1 something was not; 2 an option, the folder or a path is wrong.
     """
-    for path in paths:
-        place = volume.locate(path, follow=False)
+    places = [volume.locate(path, follow=False) for path in paths]
+    for place in places:
         place.need_removable()
         if place.is_directory and not recursive:
             raise ConfigurationError(f"{_shown(place.path)} is a directory; -r removes it with all that is in it")
@@ -192,12 +192,12 @@ def rm(volume: Volume, paths: tuple[bytes, ...], recursive: bool, as_json: bool)
         tally["removed"] += names
 
     with _working(lambda: f"removed {counted(tally['removed'], 'name')}", as_json) as report:
-        for path in paths:
+        for place in places:
             try:
-                volume.locate(path, follow=False).remove_tree(count)  # it may have gone with an earlier tree
+                place.remove_tree(count)
             except OSError as error:
                 tally["failures"] += 1
-                report(error)
+                report(place.error(errno.ENOENT) if error.errno == errno.ESTALE else error)  # gone with an earlier tree
     if as_json:
         print_json(tally)
     else:
