@@ -47,9 +47,12 @@ def test_a_client_from_its_folder_to_its_end(shared_cluster: Any, helpers: Any, 
     assert "nothing: revoked at sequence number" in quorate("client", "list", cluster)
     assert "last administrator" in quorate("client", "revoke", cluster, "client", code=1)
     assert "there is no client" in quorate("client", "revoke", cluster, "reports", code=2)
-    quorate("client", "add", cluster, "reports", "--out", str(tmp_path / "again"), "--prefix", "a:")
+    again = json.loads(quorate(*added[:5], str(tmp_path / "again"), "--prefix", "a:", "--json"))
     assert "was revoked, for good" in quorate(*added, code=1)
     assert folder.exists()
+    revoked = json.loads(quorate("client", "revoke", cluster, "reports", "--json"))
+    assert (revoked["name"], revoked["public_key"]) == ("reports", again["public_key"])
+    assert revoked["sequence_number"] > again["sequence_number"]
 
 
 @pytest.mark.long

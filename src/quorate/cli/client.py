@@ -8,7 +8,7 @@ import shutil
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 import click
 from msgspec.structs import replace
@@ -18,7 +18,7 @@ from quorate.auth.files import replace_file
 from quorate.auth.keyfile import read_seed
 from quorate.auth.keys import KeyPair
 from quorate.cli import added_clients, monitors
-from quorate.cli.options import directory_argument, timeout_option
+from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, print_table, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.client.administration import Administration
@@ -45,6 +45,23 @@ NO_KEY: Final = "0" * 64
 """Stands for a public key that is still to be made."""
 KEY_DIGITS: Final = 16
 """How many digits of a key are shown. So many are enough to name it."""
+
+
+class _Done(NamedTuple):
+    """What a command has done about a client."""
+
+    name: str
+    public_key: str
+    sequence_number: int | None
+    """None for a monitor, which is not in the replicated state."""
+    lines: list[str]
+
+    def show(self, as_json: bool, *more_lines: str) -> None:
+        if as_json:
+            print_json({"name": self.name, "public_key": self.public_key, "sequence_number": self.sequence_number})
+        else:
+            for line in (*self.lines, *more_lines):
+                say(line)
 
 
 @click.group()
@@ -91,6 +108,7 @@ def client() -> None:
     type=click.Path(path_type=Path),
     help="With TLS, the folder of the certificate authority; the cluster's own, if it is beside the client's folder.",
 )
+@json_option
 @timeout_option
 @passphrase_option
 def add(
@@ -104,6 +122,7 @@ def add(
     monitor: bool,
     encrypt_keys: bool,
     authority: Path | None,
+    as_json: bool,
     timeout: float,
 ) -> None:
     """Add the client NAME: make its folder, with a new key pair, and submit the public key.
@@ -125,14 +144,16 @@ def add(
         )
     wanted = ClientEntry(name, NO_KEY, admin, read_only, _checked(prefixes))
     if key is not None and not (out or monitor or encrypt_keys or authority):
-        _submit(directory, replace(wanted, public_key=load_client_file(key).public_key), None, timeout, is_new=False)
-        say(f"  send it a {CLUSTER_FILE}; its owner runs: {own_name()} join FOLDER {CLUSTER_FILE}")
+        entry = replace(wanted, public_key=load_client_file(key).public_key)
+        done = _submit(directory, entry, None, timeout, is_new=False)
+        done.show(as_json, f"  send it a {CLUSTER_FILE}; its owner runs: {own_name()} join FOLDER {CLUSTER_FILE}")
         return
     if out is None or key is not None:
         raise ConfigurationError("give --out for a new folder; or --key, which takes no options for a folder")
-    _add_with_folder(
+    done = _add_with_folder(
         directory, configuration, wanted, out, authority, timeout, monitor=monitor, encrypt_keys=encrypt_keys
     )
+    done.show(as_json, f"  {out}  its folder; for example: {own_name()} status {out}")
 
 
 def _add_with_folder(
@@ -145,7 +166,7 @@ def _add_with_folder(
     *,
     monitor: bool,
     encrypt_keys: bool,
-) -> None:
+) -> _Done:
     is_new, name = not (out / KEY_FILE).exists(), wanted.name
     if is_new:
         certify = certifier(configuration, directory, authority, f"client {name}")
@@ -154,14 +175,14 @@ def _add_with_folder(
     else:
         entry = _present(out, wanted)
     if monitor:
-        monitors.admit(ClusterFolder(directory, configuration), entry, out)
+        done = _Done(name, entry.public_key, None, monitors.admit(ClusterFolder(directory, configuration), entry, out))
     else:
-        _submit(directory, entry, out, timeout, is_new=is_new)
+        done = _submit(directory, entry, out, timeout, is_new=is_new)
         (out / monitors.LINE_FILE).unlink(missing_ok=True)
     if configuration.settings.transport == "tls" and configuration.has_dealer:
         with suppress(OSError):  # the authority may be on a read-only medium; renewing has --client for that
             added_clients.note(_authority_of(directory, authority), name, out)
-    say(f"  {out}  its folder; for example: {own_name()} status {out}")
+    return done
 
 
 def _need_name(name: str) -> None:
@@ -195,7 +216,7 @@ def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -
         say(f"  {folder / CLIENT_FILE} is public: give it to an administrator, or to the other founders")
 
 
-def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: float, *, is_new: bool) -> None:
+def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: float, *, is_new: bool) -> _Done:
     """Put a client into the access table. If that is refused, a folder that was made for it is removed."""
     try:
         number = administer(directory, timeout, lambda access: access.add(entry.grant()))
@@ -206,7 +227,10 @@ def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: floa
     except RequestTimeout as error:
         kept = "" if out is None else f"; {out} is kept"
         raise RequestTimeout(f"{error}{kept}: the same command again submits its key") from error
-    say(f"{entry.name} may use the cluster since sequence number {number}: it may {describe(AccessRow(entry.grant()))}")
+    line = (
+        f"{entry.name} may use the cluster since sequence number {number}: it may {describe(AccessRow(entry.grant()))}"
+    )
+    return _Done(entry.name, entry.public_key, number, [line])
 
 
 def _authority_of(directory: Path, named: Path | None) -> Path:
@@ -284,9 +308,10 @@ def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
 @client.command()
 @directory_argument
 @click.argument("name_or_key")
+@json_option
 @timeout_option
 @passphrase_option
-def revoke(directory: Path, name_or_key: str, timeout: float) -> None:
+def revoke(directory: Path, name_or_key: str, as_json: bool, timeout: float) -> None:
     """Revoke a client permanently: by its name, or by the first digits of its public key.
 
     From one sequence number on, every replica refuses its requests, closes its sessions and its links. Its key never
@@ -304,8 +329,9 @@ def revoke(directory: Path, name_or_key: str, timeout: float) -> None:
         return row, await access.revoke(row.grant.public_key)
 
     row, number = administer(directory, timeout, find_and_revoke)
-    key = row.grant.public_key.hex()[:KEY_DIGITS]
-    say(f"{row.grant.name}, key {key}…, is shut out since sequence number {number}")
+    name, key = row.grant.name, row.grant.public_key.hex()
+    line = f"{name}, key {key[:KEY_DIGITS]}…, is shut out since sequence number {number}"
+    _Done(name, key, number, [line]).show(as_json)
 
 
 def find_client(rows: list[AccessRow], name_or_key: str) -> AccessRow:

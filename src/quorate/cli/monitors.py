@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Final
 
 from quorate.auth.keys import KeyPair
-from quorate.cli.output import say
 from quorate.cli.passphrase import ask_passphrase
 from quorate.config import ClientEntry, ClusterConfiguration
 from quorate.errors import ConfigurationError
@@ -27,19 +26,20 @@ def load_requester(folder: Path) -> tuple[KeyPair, ClusterConfiguration]:
     return load_client(folder, ask_passphrase)
 
 
-def admit(cluster: ClusterFolder, entry: ClientEntry, own_folder: Path) -> None:
-    """Add the monitor to the replicas' folders that are here, and say how to add it to the others."""
+def admit(cluster: ClusterFolder, entry: ClientEntry, own_folder: Path) -> list[str]:
+    """Add the monitor to the replicas' folders that are here. The lines returned say how to add it to the others."""
     line = line_for(entry.public_key, entry.name)
     _append(own_folder / LINE_FILE, line)
     here = [folder for folder in cluster.replicas() if folder.is_dir()]
     for folder in here:
         _append(folder / MONITORS_FILE, line)
-    say(
-        f"{entry.name} may ask for the status of each replica whose folder has this line in its file `{MONITORS_FILE}`:"
-    )
-    say(f"  {line}")
     where = f"It is in the replicas' folders in {cluster.path} now. " if here else ""
-    say(f"{where}Add it on each replica's machine; no restart is needed. To shut the monitor out, remove it.")
+    return [
+        f"{entry.name} may ask for the status of each replica "
+        f"whose folder has this line in its file `{MONITORS_FILE}`:",
+        f"  {line}",
+        f"{where}Add it on each replica's machine; no restart is needed. To shut the monitor out, remove it.",
+    ]
 
 
 def _append(path: Path, line: str) -> None:
