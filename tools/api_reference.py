@@ -231,6 +231,12 @@ def entry(name: str) -> Iterator[str]:
     yield from map(filled, paragraphs_of(name, ast.get_docstring(node)))
     if "." in name:
         yield f"It is in `{module}`."
+    yield from list_of_members(name)
+
+
+def list_of_members(name: str) -> Iterator[str]:
+    """The blocks that describe the attributes and methods of a class."""
+    module, node = public(name)
     for member, docstring in members_of(node) if isinstance(node, ast.ClassDef) else ():
         only_reads = "quorate.reads" in map(ast.unparse, getattr(member, "decorator_list", ()))
         yield f"- `{signature_of(module, name_of(member), member)}`{' (read-only)' * only_reads}"
@@ -246,6 +252,7 @@ def section_of_errors() -> Iterator[str]:
         yield f"### {name}"
         yield f"```python\nclass {name}({', '.join(map(ast.unparse, public(name).node.bases))})\n```"
         yield from map(filled, explain(name)[0])
+        yield from list_of_members(name)
 
 
 def page() -> str:
