@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 from typing import NamedTuple
 
 from quorate.auth.chain import follow
@@ -25,8 +24,10 @@ class Absent(NamedTuple):
     has_its_votes: bool
 
     def is_witness(self, records: Sequence[Record]) -> bool:
-        """Whether it has cast no vote in the latest configuration, as it would have written that down first (MEMBER-8).
-        The *records* of the others may show that its folder is an old copy."""
+        """Whether it is certain that this replica has not voted in the latest configuration.
+
+        A replica stores a configuration before it votes in it (MEMBER-8), so a whole folder without it proves that.
+        But the folder may be an old copy: then the others' *records* hold its signatures from after the border."""
         border = self.replica.configuration.first_checkpoint[0]
         return self.has_its_votes and highest_signed(self.replica.replica_id, records) <= border
 
@@ -68,7 +69,4 @@ def _whole_records(replica: ReplicaFolder) -> list[Record]:
 def _has_joined(replica: ReplicaFolder) -> bool:
     if (transition := replica.configuration.transition) is None:
         return True
-    journal = FileJournal(storage_of(replica), owner_of(replica))
-    with suppress(StorageDamaged, ConfigurationError, OSError):
-        journal.load()
-    return any(record.sequence_number >= transition.border for record in of_kind(StableRecord, journal.records()))
+    return any(record.sequence_number >= transition.border for record in of_kind(StableRecord, _whole_records(replica)))

@@ -85,20 +85,20 @@ def endorse(
 ) -> tuple[ClusterConfiguration, list[str], int]:
     """Check and sign. Returns what the file says now, who has signed, and how many have to."""
     beginning, replica = _beginning_of(successor, file), load_replica(folder, ask_passphrase)
-    with open_backup(backup) as reader:  # this replica may have missed the last changes
-        old = follow(replica.configuration, reader.configuration.chain)
-    replica = replica._replace(configuration=old)
-    if not replica.is_member or old.domain() == successor.domain():
-        raise ConfigurationError(f"{folder} is no replica of the old cluster, and only those endorse")
     if abs(time.time_ns() // 1000 - beginning.time) > _DAYS_MAX * _DAY:
         raise ConfigurationError(f"{file} was not written within {_DAYS_MAX} days of now: have it assembled anew")
-    with hold_folder(folder), signals_as_ctrl_c(), open_backup(backup) as reader:
+    with signals_as_ctrl_c(), open_backup(backup) as reader:
+        old = follow(replica.configuration, reader.configuration.chain)  # this replica may have missed the last changes
+        replica = replica._replace(configuration=old)
+        if not replica.is_member or old.domain() == successor.domain():
+            raise ConfigurationError(f"{folder} is no replica of the old cluster, and only those endorse")
         with (
+            hold_folder(folder),
             reading_bar("reading", reader.size, shows) as tell,
             first_checkpoint(reader, anchor_of(reader, folder, None), successor, folder, tell) as first,
         ):
             refuse_other_state(first, beginning, reader.name)
-        successor = founding.endorse(replica, successor)
+            successor = founding.endorse(replica, successor)
     replace_file(file, render_configuration(successor), 0o644)
     return successor, founding.endorsers(old, successor), founding.endorsements_needed(old)
 

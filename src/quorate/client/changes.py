@@ -30,8 +30,11 @@ LIVE_RANGES: Final = {
     "client_requests_per_second": (100, _LARGEST),
     "client_bytes_per_second": (64 << 10, _LARGEST),
 }
-"""With values beyond these a cluster might never order the change that takes them back. Only values that change are
-checked, so replicas cannot do it: before the first change each has the settings of its own `cluster.toml`."""
+"""The lowest and highest value that a live change may give a setting. With a value outside its range the cluster might
+be unable to order the change that undoes it.
+
+The client checks this, and only for the settings that it changes. Replicas could not agree on which those are: before
+the first change, each has the settings of its own `cluster.toml`."""
 
 
 class Wish(Struct, frozen=True):

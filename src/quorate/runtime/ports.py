@@ -35,7 +35,8 @@ class Peer(Protocol):
 
     @property
     def half(self) -> bytes:
-        """What its PROOF has named (`net.handshake`)."""
+        """The value from which a replica's session keys with clients are derived (KEY-5). A client has none, and uses
+        the field to say that it can follow changes of members."""
 
     @property
     def name(self) -> str:
