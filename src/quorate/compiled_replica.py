@@ -3,6 +3,7 @@ Python goes on where they stopped, and `core` stays the truth about the protocol
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Callable
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, Protocol
@@ -68,6 +69,12 @@ class LentLog(MessageLog):
         if not self.rules.move_low_watermark(sequence_number):
             super().move_low_watermark(sequence_number)
 
+    def end_loan(self) -> None:
+        """Become a plain log. The rules refer to it, and the garbage collector cannot see that cycle."""
+        self.rules.give_back_log()
+        del self.rules
+        self.__class__ = MessageLog  # type: ignore[assignment]
+
 
 class CompiledReplica(Replica):
     """A `Replica` that does the same in a fraction of the time. It needs the compiled parts, and a cluster whose
@@ -82,6 +89,7 @@ class CompiledReplica(Replica):
         log = self._core.log
         log.__class__ = LentLog
         log.rules = self.rules  # type: ignore[attr-defined]
+        weakref.finalize(self, log.end_loan).atexit = False  # type: ignore[attr-defined]
 
     @property
     def core(self) -> Core:

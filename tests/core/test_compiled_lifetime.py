@@ -1,0 +1,25 @@
+"""The garbage collector cannot look into the compiled rules, so no cycle through them may outlive their replica."""
+
+import gc
+
+import pytest
+
+from quorate import native
+from quorate.core.context import Core
+from quorate.lab.campaign.selection import Selection
+from quorate.lab.sim.explore import run_seed
+
+
+def count_cores():
+    gc.collect()
+    gc.collect()  # what the first one has finalized
+    return sum(type(one) is Core for one in gc.get_objects())
+
+
+@pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
+def test_a_simulated_world_leaves_no_replica_behind():
+    selection = Selection("mixed", (4,), (), "", (), "compiled")
+    run_seed(0, selection.world_of(0))
+    before = count_cores()
+    run_seed(1, selection.world_of(1))
+    assert count_cores() <= before
