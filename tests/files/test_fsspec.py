@@ -523,10 +523,26 @@ def test_bytes_are_counted_as_copied_not_as_stat_says(fs, files):
     assert copied["bytes"] == fs.size("/version") > os.stat("/proc/version").st_size
 
 
-def test_a_path_that_went_with_its_tree_is_missing_as_for_rm(fs, files):
-    fs.pipe("/tree/directory/file", b"")
-    assert "/tree/directory: No such file" in files("rm", "-r", "/tree", "/tree/directory", code=1).stderr
-    assert names(fs) == []
+@pytest.mark.parametrize(
+    "paths",
+    ["a a/sub", "a a", "a/sub a", "la la/sub", "la/sub la", "a a/tob/sub", "a/tob a/tob/sub", "b a/tob/sub", "a la/sub",
+     "a a/../b", "a/sub a/sub/../../b", "la/sub a/sub"],
+)  # fmt: skip
+def test_a_path_that_an_earlier_one_has_cut_is_missing_as_for_rm(fs, files, tmp_path, paths):
+    for name in "ab":
+        (tmp_path / "tree" / name / "sub").mkdir(parents=True)
+        (tmp_path / "tree" / name / "sub/file").write_text(name)
+    (tmp_path / "tree/la").symlink_to("a")
+    (tmp_path / "tree/a/tob").symlink_to("../b")
+    files("put", "tree/.", "/")
+    judge = subprocess.run(["rm", "-r", *paths.split()], cwd=tmp_path / "tree", capture_output=True, check=False)
+    said = files("rm", "-r", *paths.split(), code=judge.returncode).stderr
+    assert said.count("No such file") == judge.returncode
+    files("get", "/.", "left")
+    left, wanted = (
+        {path.relative_to(top) for path in top.rglob("*")} for top in (tmp_path / "left", tmp_path / "tree")
+    )
+    assert left == wanted
 
 
 @pytest.mark.parametrize("flags", [(), ("-r",)])
@@ -541,7 +557,7 @@ def test_rm_spares_a_tree_that_took_the_place_of_a_checked_file(fs, files, monke
             fs.pipe("/second/precious", b"data")
 
     monkeypatch.setattr(Remote, "remove_tree", remove_and_meddle)
-    assert "/second: Is a directory" in files("rm", *flags, "/first", "/second", code=1).stderr
+    assert "/second: Another file has taken its place" in files("rm", *flags, "/first", "/second", code=1).stderr
     assert fs.cat("/second/precious") == b"data"
 
 

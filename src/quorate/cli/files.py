@@ -194,10 +194,10 @@ def rm(volume: Volume, paths: tuple[bytes, ...], recursive: bool, as_json: bool)
     with _working(lambda: f"removed {counted(tally['removed'], 'name')}", as_json) as report:
         for place in places:
             try:
-                place.remove_tree(count)
+                volume.locate_again(place).remove_tree(count)
             except OSError as error:
                 tally["failures"] += 1
-                report(place.error(errno.ENOENT) if error.errno == errno.ESTALE else error)  # gone with an earlier tree
+                report(error)
     if as_json:
         print_json(tally)
     else:

@@ -63,6 +63,13 @@ class Volume:
                 else:
                     return place
 
+    def locate_again(self, place: Remote) -> Remote:
+        """A place by its path, which has to lead to the same file still. A link in that place is not followed."""
+        present = self.locate(place.path, follow=False)
+        if present.existing.inode != place.existing.inode:
+            raise refusal(errno.ESTALE, place.path, "Another file has taken its place")
+        return present
+
     def locate_new(self, path: bytes, *, follow: bool = True) -> Remote:
         """The same for a file that is about to be written. Missing directories above it are made."""
         with suppress(FileNotFoundError):
