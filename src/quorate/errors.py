@@ -116,11 +116,11 @@ class AwaitsApproval(RequestFailed):
     Safe to retry: Yes. An administrator counts once."""
 
     proposal: int = 0
-    """Its number."""
+    """The number of the proposal, as `quorate proposal approve` takes it."""
     approvals: int = 0
     """How many administrators have approved it."""
     needed: int = 0
-    """How many have to."""
+    """How many approvals the cluster requires."""
 
 
 class OperationFailed(RequestFailed):

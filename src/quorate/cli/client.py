@@ -47,8 +47,8 @@ KEY_DIGITS: Final = 16
 """How many digits of a key are shown. So many are enough to name it."""
 
 
-class _Done(NamedTuple):
-    """What a command has done about a client."""
+class _ChangedClient(NamedTuple):
+    """A client that was added or revoked, and the lines that tell people so."""
 
     name: str
     public_key: str
@@ -166,7 +166,7 @@ def _add_with_folder(
     *,
     monitor: bool,
     encrypt_keys: bool,
-) -> _Done:
+) -> _ChangedClient:
     is_new, name = not (out / KEY_FILE).exists(), wanted.name
     if is_new:
         certify = certifier(configuration, directory, authority, f"client {name}")
@@ -175,7 +175,9 @@ def _add_with_folder(
     else:
         entry = _present(out, wanted)
     if monitor:
-        done = _Done(name, entry.public_key, None, monitors.admit(ClusterFolder(directory, configuration), entry, out))
+        done = _ChangedClient(
+            name, entry.public_key, None, monitors.admit(ClusterFolder(directory, configuration), entry, out)
+        )
     else:
         done = _submit(directory, entry, out, timeout, is_new=is_new)
         (out / monitors.LINE_FILE).unlink(missing_ok=True)
@@ -194,7 +196,7 @@ def _need_name(name: str) -> None:
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option("--name", help="The name that it asks for.  [default: the name of FOLDER]")
 @click.option("--encrypt-keys", is_flag=True, help="Encrypt its private key with a passphrase, which is asked for.")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @passphrase_option
 def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -> None:
     """Make FOLDER for a new client or administrator, on the machine where it will be used.
@@ -216,7 +218,7 @@ def prepare(folder: Path, name: str | None, encrypt_keys: bool, as_json: bool) -
         say(f"  {folder / CLIENT_FILE} is public: give it to an administrator, or to the other founders")
 
 
-def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: float, *, is_new: bool) -> _Done:
+def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: float, *, is_new: bool) -> _ChangedClient:
     """Put a client into the access table. If that is refused, a folder that was made for it is removed."""
     try:
         number = administer(directory, timeout, lambda access: access.add(entry.grant()))
@@ -230,7 +232,7 @@ def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: floa
     line = (
         f"{entry.name} may use the cluster since sequence number {number}: it may {describe(AccessRow(entry.grant()))}"
     )
-    return _Done(entry.name, entry.public_key, number, [line])
+    return _ChangedClient(entry.name, entry.public_key, number, [line])
 
 
 def _authority_of(directory: Path, named: Path | None) -> Path:
@@ -285,7 +287,7 @@ def _present(folder: Path, wanted: ClientEntry) -> ClientEntry:
 
 @client.command("list")
 @directory_argument
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@json_option
 @timeout_option
 @passphrase_option
 def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
@@ -331,7 +333,7 @@ def revoke(directory: Path, name_or_key: str, as_json: bool, timeout: float) -> 
     row, number = administer(directory, timeout, find_and_revoke)
     name, key = row.grant.name, row.grant.public_key.hex()
     line = f"{name}, key {key[:KEY_DIGITS]}…, is shut out since sequence number {number}"
-    _Done(name, key, number, [line]).show(as_json)
+    _ChangedClient(name, key, number, [line]).show(as_json)
 
 
 def find_client(rows: list[AccessRow], name_or_key: str) -> AccessRow:
