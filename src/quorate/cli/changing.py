@@ -77,6 +77,7 @@ class Watcher:
     def __init__(self, options: Options) -> None:
         self._options = options
         self._said = ("", 0.0)
+        self._progress = "the change is under way"
         self._until = time.monotonic() + options.wait
 
     async def watch(self, client: AsyncClient, step: Membership, since: int) -> None:
@@ -91,7 +92,7 @@ class Watcher:
             standing = await standing_of(client, GLANCE_SECONDS)
             if standing.configuration.number < step.number and standing.has_given_up(since):
                 raise _Cancelled("the change was cancelled")
-            await self._wait(_progress(standing.change))
+            await self._wait(_progress(standing.change), f", and `{own_name()} member cancel` gives the change up")
         if client.configuration.membership not in (step, None) and client.configuration.number == step.number:
             raise RequestFailed("the change was cancelled, and another one was made")
 
@@ -112,9 +113,10 @@ class Watcher:
                 return standing
             await self._wait(f"configuration {standing.configuration.number} has begun; waiting for {', '.join(late)}")
 
-    async def _wait(self, progress: str | None) -> None:
+    async def _wait(self, progress: str | None, other_remedy: str = "") -> None:
+        self._progress = progress or self._progress
         if time.monotonic() >= self._until:
-            raise RequestTimeout(f"{progress or 'the change is under way'}; the same command again goes on waiting")
+            raise RequestTimeout(f"{self._progress}; the same command again goes on waiting{other_remedy}")
         if progress is not None:
             self.tell(progress)
         await asyncio.sleep(LOOK_SECONDS)
@@ -197,12 +199,8 @@ class Change:
         if not steps:
             return
         for member in () if self.starts_newcomers else wish.joining:
-            hello = None if member in configuration.replicas else await self._greet(configuration, member)
-            if member not in configuration.replicas and (hello is None or hello.public_key.hex() != member.public_key):
-                raise RequestFailed(
-                    f"nothing was changed: {member.name} does not answer at {member.host}:{member.port}. Start it "
-                    "there with `quorate replica FOLDER`; it waits until it is let in"
-                )
+            if member not in configuration.replicas:
+                await self._await_newcomer(configuration, member)
         for line in describe(configuration, standing.settings, steps[-1]):
             self._watcher.tell(line)
         in_steps = f", in {len(steps)} steps" if len(steps) > 1 else ""
@@ -211,6 +209,21 @@ class Change:
         if is_asked and not click.confirm("Go on?", err=True):
             self._forget()
             raise click.Abort
+
+    async def _await_newcomer(self, configuration: ClusterConfiguration, member: Member) -> None:
+        """It may have been started a moment ago, so it gets the time of an answer."""
+        until, where = time.monotonic() + self._options.timeout, f"{member.host}:{member.port}"
+        while True:
+            hello = await self._greet(configuration, member)
+            if hello is not None and hello.public_key.hex() == member.public_key:
+                return
+            if time.monotonic() >= until:
+                raise RequestFailed(
+                    f"nothing was changed: {member.name} does not answer at {where}. Start it "
+                    "there with `quorate replica FOLDER`; it waits until it is let in"
+                )
+            self._watcher.tell(f"waiting for {member.name} to answer at {where}")
+            await asyncio.sleep(LOOK_SECONDS)
 
     async def _greet(self, configuration: ClusterConfiguration, member: Member) -> Hello | None:
         credentials = credentials_of(self._folder, self._key_pair, configuration)

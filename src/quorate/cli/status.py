@@ -6,15 +6,17 @@ import asyncio
 import sys
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, Final
 
 import click
 
 from quorate.auth.keys import KeyPair
+from quorate.cli.changing import describe
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.renewal import REMEDY
+from quorate.cli.standing import Standing
 from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
 from quorate.folder import client_folder_of, load_client
@@ -29,7 +31,6 @@ from quorate.monitor.health import (
     UNREACHABLE,
     Answer,
     NoAnswer,
-    assess,
     describe_report,
 )
 from quorate.monitor.survey import days_until, survey
@@ -86,14 +87,21 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     """
     key_pair, _ = load_client(directory, ask_passphrase)
     configuration, answers = asyncio.run(_ask(directory, timeout))
-    report = assess(configuration, answers)
-    report["notes"] = [*cast(list[str], report["notes"]), *own_certificate(directory, key_pair, configuration)]
+    standing = Standing(configuration, answers)
+    report = standing.report
+    report["notes"] += [*_change_under_way(standing), *own_certificate(directory, key_pair, configuration)]
     report["laboratory"] = asyncio.run(_ask_laboratory(directory, configuration, timeout))
     if as_json:
         print_json(report)
     else:
         _print(report)
     sys.exit(0 if report["healthy"] else UNHEALTHY)
+
+
+def _change_under_way(standing: Standing) -> list[str]:
+    if (change := standing.change) is None:
+        return []
+    return [f"under way: {line}" for line in describe(standing.configuration, standing.settings, change.membership)]
 
 
 def own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> list[str]:
