@@ -132,6 +132,14 @@ class ClusterFolder(NamedTuple):
         """The folders of all replicas, in the order of their ids."""
         return [self.replica(replica_id) for replica_id in range(self.configuration.replica_count)]
 
+    def replicas_here(self) -> dict[int, Path]:
+        """By id the folders of the replicas, without those that a change of members may have put elsewhere."""
+        return {
+            replica_id: folder
+            for replica_id, folder in enumerate(self.replicas())
+            if not self.configuration.number or (folder.exists() and not (folder / LEFT_FILE).exists())
+        }
+
     def client(self) -> Path:
         """The client's folder."""
         return self.path / CLIENT_FOLDER
@@ -452,13 +460,15 @@ def load_client_file(path: Path) -> ClientEntry:
     return ClientEntry(entry.name, entry.public_key)  # its owner does not choose its rights
 
 
-def load_cluster(path: str | os.PathLike[str], passphrase_of: PassphraseSource | None = None) -> ClusterFolder:
+def load_cluster(
+    path: str | os.PathLike[str], passphrase_of: PassphraseSource | None = None, *, needs_all: bool = True
+) -> ClusterFolder:
     """A folder with all members of a cluster in it. Their configurations are equal, but for the incarnation, and for
-    those that have yet to hear of the latest change."""
+    those that have yet to hear of the latest change. Without *needs_all* some replicas may be elsewhere."""
     directory = Path(path)
     _, configuration = load_client(directory / CLIENT_FOLDER, passphrase_of)
     cluster = ClusterFolder(directory, latest_configuration(directory, configuration))
-    for replica_id, folder in enumerate(cluster.replicas()):
+    for replica_id, folder in enumerate(cluster.replicas()) if needs_all else cluster.replicas_here().items():
         replica = load_replica(folder, passphrase_of)
         if is_behind(replica.configuration, cluster.configuration):
             replica = replica._replace(configuration=cluster.configuration)

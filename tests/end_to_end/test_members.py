@@ -4,6 +4,7 @@ import asyncio
 import importlib
 import json
 import shutil
+import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -14,8 +15,10 @@ import quorate
 from end_to_end.conftest import eventually, is_alive, run_quorate
 from end_to_end.counting import Counting, by_appending, by_redis
 from files.fuse.rig import unmount, why_no_mount
+from quorate.cli.standing import standing_of
 from quorate.cli.versions import put_into_force
-from quorate.folder import load_configuration
+from quorate.client.changes import Wish, next_step
+from quorate.folder import load_configuration, load_member
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
 from quorate.net.handshake import NO_HALF
@@ -189,6 +192,51 @@ def test_a_version_of_the_classes_needs_its_approvals(start_cluster, tmp_path, m
     assert "in force already" in done("upgrade", directory, "tally")
     last = json.loads(done("audit", second, "--json"))[-1]
     assert (last["action"], last["subject"], last["by"]) == ("permit-version", version, ["client", "second"])
+
+
+def outsider(directory, folder):
+    """The public file of a newcomer whose folder is not in the cluster's."""
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    done("member", "prepare", folder, "--address", address, "--cluster", directory / "client")
+    return folder / "member.toml"
+
+
+def test_up_goes_on_with_a_newcomer_that_runs_elsewhere(start_cluster, helpers, tmp_path):
+    async def ask_for_it():
+        async with quorate.connect(directory) as client:
+            standing = await standing_of(client, 30)
+            wish = Wish((), (load_member(file),))
+            await client.access.change_members(
+                next_step(standing.configuration, standing.settings, wish, standing.working)
+            )
+
+    cluster = start_cluster().wait_until_up()
+    directory, file = cluster.directory, outsider(cluster.directory, tmp_path / "oslo")
+    assert cluster.redis().incr("counter") == 1
+    assert "oslo does not answer" in done("member", "add", directory, file, "--timeout", 2, code=1)
+    asyncio.run(ask_for_it())
+    cluster.line("oslo is to join, and runs elsewhere")
+    assert any("oslo joins" in note for note in cluster.status()["notes"])
+    done("member", "cancel", directory)
+    cluster.line("the change of members is cancelled")
+
+    command = [sys.executable, "-m", "quorate", "member", "replace", directory, "0", file, "--timeout", "60"]
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as replacing:
+        assert "waiting for oslo to answer" in replacing.stdout.readline()
+        oslo = helpers.quorate_in_background("replica", str(file.parent))
+        assert "done: configuration 1" in replacing.stdout.read()
+    cluster.line("configuration 1: oslo")
+    cluster.kill_replica(1)
+    cluster.line("2 of 4 run here")
+    assert cluster.redis().incr("counter") == 2
+    cluster.end()
+
+    oslo.kill()
+    again = start_cluster(directory=directory).wait_until_up()
+    again.line("oslo is not started: its folder is not in")
+    assert again.redis().incr("counter") == 3
+    again.end()
+    assert "oslo" in done("up", "--dir", directory, "--no-redis", "--fresh", code=2)
 
 
 def test_a_proposal_is_reported_as_json(start_cluster, tmp_path):

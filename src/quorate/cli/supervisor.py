@@ -17,14 +17,14 @@ from quorate.cli.versions import switch
 from quorate.client.aio import AsyncClient, connect
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
-from quorate.folder import LEFT, REPLICA_FILE, ClusterFolder
+from quorate.folder import LEFT, LEFT_FILE, REPLICA_FILE, ClusterFolder
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
 from quorate.monitor.survey import ask_all
 from quorate.runtime.durability import STORAGE_FOLDER
 from quorate.runtime.inspection import CONNECTED
-from quorate.runtime.lifetime import environment_for
+from quorate.runtime.lifetime import environment_for, is_running
 from quorate.services.loading import source_of
 from quorate.services.registry import Gateway, describe, gateway_name
 
@@ -121,8 +121,12 @@ class Supervisor:
 
     async def _start(self, client: AsyncClient) -> None:
         os.environ |= environment_for(self._service)  # else each replica would start twice
+        here = self._cluster.replicas_here()
         for replica_id, folder in enumerate(self._cluster.replicas()):
-            await self._start_replica(folder, f"replica {replica_id}", self._metrics_option(replica_id))
+            if replica_id in here:
+                await self._start_replica(folder, f"replica {replica_id}", self._metrics_option(replica_id))
+            else:
+                say(f"{folder.name} is not started: its folder is not in {self._cluster.path}")
         await self._await_replicas(client)
         await self._use_present_classes(client)
         if self._listener is not None:
@@ -130,7 +134,8 @@ class Supervisor:
         if self._is_laboratory:
             await self._start_page()
         if self._metrics:
-            say(f"/metrics, /livez and /readyz are at {', '.join(f'http://{each}' for each in self._metrics)}")
+            used = [self._metrics[place] for place in (*here, *([-1] if self._listener else []))]
+            say(f"/metrics, /livez and /readyz are at {', '.join(f'http://{each}' for each in used)}")
 
     async def _start_replica(self, folder: Path, title: str, metrics: list[str]) -> None:
         command = LAB_COMMAND if self._is_laboratory else REPLICA_COMMAND
@@ -144,35 +149,47 @@ class Supervisor:
         members = {folder.name for folder in self._cluster.replicas()}
         named = members | ({member.name for member in change.membership.replicas} if change else set())
         for name in sorted(named - self._replicas.keys()):
-            if (self._cluster.path / name / REPLICA_FILE).exists():
-                address = [f"{LOOPBACK}:{free_ports(1)[0]}"] if self._metrics else []
-                await self._start_replica(self._cluster.path / name, name, ["--metrics", *address] if address else [])
-                say(
-                    f"{name} is started: pid {self._replicas[name].pid}" + "".join(f", http://{one}" for one in address)
-                )
+            await self._start_newcomer(self._cluster.path / name)
         if change is not None:
+            for name in sorted(named - members - self._newcomers.keys() - self._replicas.keys()):
+                say(f"{name} is to join, and runs elsewhere")
             self._newcomers |= dict.fromkeys(named - members, change.since)
         for name, since in list(self._newcomers.items()):
             if name in members:
                 del self._newcomers[name]
             elif standing.has_given_up(since):
                 del self._newcomers[name]
-                self._replicas.pop(name).end()
+                say(f"{name} does not join: the change of members is cancelled")
+                if (child := self._replicas.pop(name, None)) is not None:
+                    child.end()
         return standing
+
+    async def _start_newcomer(self, folder: Path) -> None:
+        """Unless it is somebody else's to run."""
+        if not (folder / REPLICA_FILE).exists() or (folder / LEFT_FILE).exists() or is_running(folder):
+            return
+        name, address = folder.name, [f"{LOOPBACK}:{free_ports(1)[0]}"] if self._metrics else []
+        await self._start_replica(folder, name, ["--metrics", *address] if address else [])
+        say(f"{name} is started: pid {self._replicas[name].pid}" + "".join(f", http://{one}" for one in address))
+
+    def _own_members(self) -> dict[int, Child]:
+        """By id the processes of the members that were started here."""
+        folders = enumerate(self._cluster.replicas())
+        return {at: self._replicas[folder.name] for at, folder in folders if folder.name in self._replicas}
 
     def _metrics_option(self, place: int) -> list[str]:
         return ["--metrics", self._metrics[place]] if self._metrics else []
 
     async def _await_replicas(self, client: AsyncClient) -> None:
-        """Report each replica that is up: it answers, and is connected to all others. There is no time limit, since a
-        replica reads a large state from its disk first. If a replica exits, the start has failed."""
+        """Report each replica that is up: it answers, and is connected to the others here. There is no time limit,
+        since a replica reads a large state from its disk first. If a replica exits, the start has failed."""
         up: set[str] = set()
         began = said = time.monotonic()
         while True:
             standing = await self._look(client)
-            names = [folder.name for folder in self._cluster.replicas()]
-            for replica_id, (name, answer) in enumerate(zip(names, standing.answers, strict=True)):
-                are_enough_up = len(up) >= self._quorums.quorum
+            names = {replica_id: self._cluster.replica(replica_id).name for replica_id in self._own_members()}
+            for replica_id, name in names.items():
+                answer, are_enough_up = standing.answers[replica_id], len(up) >= self._quorums.quorum
                 if (
                     name not in up
                     and not isinstance(answer, NoAnswer)
@@ -181,7 +198,7 @@ class Supervisor:
                     up.add(name)
                     self._primary = replica_id if _role(answer) == "primary" else self._primary
                     say(f"replica {replica_id} is up: {_role(answer)}, {answer['address']}, pid {answer['pid']}")
-            waiting, now = {replica_id for replica_id, name in enumerate(names) if name not in up}, time.monotonic()
+            waiting, now = {replica_id for replica_id, name in names.items() if name not in up}, time.monotonic()
             if not waiting:
                 return
             if now >= said + PROGRESS_SECONDS:
@@ -212,16 +229,13 @@ class Supervisor:
 
     def _is_up(self, replica_id: int, answer: Answer, are_enough_up: bool) -> bool:
         """One that has left its view alone waits for the next view change, which may never come."""
-        links = answer.get("links")
+        links, own = answer.get("links"), self._own_members()
         return (
-            answer.get("pid") == self._pid(replica_id)
-            and (are_enough_up or answer.get("status") != CHANGING_VIEW)
+            answer.get("pid") == own[replica_id].pid
+            and (are_enough_up or len(own) < self._quorums.replica_count or answer.get("status") != CHANGING_VIEW)
             and isinstance(links, dict)
-            and all(state == CONNECTED for state in links.values())
+            and all(links.get(str(other), CONNECTED) == CONNECTED for other in own)
         )
-
-    def _pid(self, replica_id: int) -> int:
-        return self._replicas[self._cluster.replica(replica_id).name].pid
 
     async def _start_gateway(self, listener: Listener) -> None:
         arguments = ["gateway", gateway_name(self._service), str(self._cluster.client()), "--listen", str(listener)]
@@ -261,9 +275,9 @@ class Supervisor:
             say(
                 f"  {command} attack equivocate {directory}    # the primary contradicts itself; attack --list has more"
             )
-        if self._quorums.faults:
+        if self._quorums.faults and (primary := self._own_members().get(self._primary)) is not None:
             meaning = f"replica {self._primary}, the primary: the next one takes over in a view change"
-            say(f"  kill -9 {self._pid(self._primary)}    # {meaning}")
+            say(f"  kill -9 {primary.pid}    # {meaning}")
         say("Ctrl-C stops everything.")
 
     # ------------------------------------------------------------------------------------------- watching
@@ -276,9 +290,15 @@ class Supervisor:
     async def _watch_views(self, client: AsyncClient) -> None:
         """Report when the replicas have elected a new primary, and when they have a new configuration."""
         number, view = self._cluster.configuration.number, self._cluster.configuration.first_view
+        trouble = ""
         while True:
             await asyncio.sleep(_WATCH_SECONDS)
-            standing = await self._look(client)
+            try:
+                standing = await self._look(client)
+            except Exception as error:  # noqa: BLE001 - the end of this process would be the end of all replicas
+                if trouble != (trouble := printable(repr(error))):
+                    say(f"the replicas go on, but could not be watched: {trouble}")
+                continue
             configuration, now = standing.configuration, entered_view(standing.report)
             if configuration.number > number:
                 number, view = configuration.number, configuration.first_view
@@ -290,7 +310,7 @@ class Supervisor:
     # --------------------------------------------------------------------------------------------- endings
 
     def _replica_ended(self, child: Child) -> None:
-        members = [self._replicas.get(folder.name) for folder in self._cluster.replicas()]
+        members = self._own_members().values()
         if child.process.returncode == LEFT or child not in members:
             say(
                 f"{child.name} "
@@ -301,7 +321,11 @@ class Supervisor:
             self._give_up(child)
             return
         total = self._quorums.replica_count
-        running = sum(1 for replica in members if replica is not None and replica.is_running)
+        running = sum(1 for replica in members if replica.is_running)
+        if len(members) < total:
+            rest = f"`{own_name()} status` says how those elsewhere are"
+            say(f"{child.name} exited ({child.how_it_ended()}); {running} of {total} run here; {rest}")
+            return
         spare = running - self._quorums.quorum
         if spare >= 0:
             meaning = f"the cluster tolerates {spare} more"

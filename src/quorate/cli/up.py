@@ -185,7 +185,7 @@ def _find_cluster(directory: Path, wanted: Wanted) -> ClusterFolder | None:
         raise ConfigurationError(f"{directory} is not empty, and no cluster's folder; choose another --dir")
     if (directory / UNFINISHED_FILE).exists():
         raise ConfigurationError(f"{directory}: a restore was not ended: do it again, quorate restore FILE {directory}")
-    cluster = load_cluster(directory, ask_passphrase)
+    cluster = load_cluster(directory, ask_passphrase, needs_all=False)
     _compare(directory, cluster.configuration, wanted)
     with hold_folder(directory):  # where it runs already, that says more than a taken port
         _load_service_of(cluster)
@@ -253,7 +253,8 @@ def _listener(gateway: Gateway, address: str | None) -> Listener:
 
 def _prepare(cluster: ClusterFolder, fresh: bool, listener: Listener | None) -> ClusterFolder:
     """Check that nothing of the cluster runs. If its state was only in memory and is gone, start a new history."""
-    for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):
+    for replica_id, folder in cluster.replicas_here().items():
+        member = cluster.configuration.replicas[replica_id]
         if is_running(folder):
             raise ConfigurationError(
                 f"replica {replica_id} of {cluster.path} runs already: stop it, or choose another --dir"
@@ -276,6 +277,16 @@ def _prepare(cluster: ClusterFolder, fresh: bool, listener: Listener | None) -> 
     if why is None:
         write_down(cluster.client(), cluster.configuration)
         return cluster
+    return _start_empty(cluster, why)
+
+
+def _start_empty(cluster: ClusterFolder, why: str) -> ClusterFolder:
+    here = cluster.replicas_here().values()
+    if elsewhere := [folder.name for folder in cluster.replicas() if folder not in here]:
+        raise ConfigurationError(
+            f"{cluster.path} has to start empty ({why}), and that needs the folders of all replicas: "
+            f"stop {', '.join(elsewhere)} and move what is theirs here, or choose another --dir"
+        )
     say(f"starting {cluster.path} empty: {why}")
     return start_new_history(cluster)
 
@@ -283,7 +294,7 @@ def _prepare(cluster: ClusterFolder, fresh: bool, listener: Listener | None) -> 
 def _why_empty(cluster: ClusterFolder) -> str | None:
     """Why the cluster cannot go on from what it kept; None: it can. Raises ConfigurationError if a setting was changed
     on which its storage depends."""
-    replicas = [load_replica(folder) for folder in cluster.replicas()]
+    replicas = [load_replica(folder) for folder in cluster.replicas_here().values()]
     configurations = (cluster.configuration, *(replica.configuration for replica in replicas))
     if len({(one.incarnation, one.restored) for one in configurations}) > 1:
         _refuse_to_choose_an_incarnation(cluster)
