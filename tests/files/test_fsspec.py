@@ -611,6 +611,27 @@ def test_a_file_is_no_directory_and_a_dangling_link_no_target(fs, files, tmp_pat
     assert names(fs) == sorted(os.listdir(tmp_path)) == ["dangling", "tree"]
 
 
+@pytest.mark.parametrize(
+    "path",
+    ["no/../d/f", "no/..", "no/../d", "no/.", "no/../new", "dangling/../d", "dangling/..", "over-no", "over-no/",
+     "with-slash", "d/f/../f", "d/f/.."],
+)  # fmt: skip
+def test_a_path_that_the_kernel_refuses_is_refused_on_both_sides(fs, files, tmp_path, path):
+    (tmp_path / "d").mkdir()
+    (tmp_path / "d/f").write_text("precious")
+    (tmp_path / "f").write_text("other")
+    for name, target in {"dangling": "no", "over-no": "no/../d/f", "with-slash": "d/f/"}.items():
+        (tmp_path / name).symlink_to(target)
+    files("put", ".", "/")
+    before = sorted(tmp_path.rglob("*")), fs.find("/", withdirs=True)
+    for arguments in ((path, "new"), ("f", path)):
+        assert subprocess.run(["cp", "-rH", *arguments], capture_output=True, check=False).returncode
+        files("put", *arguments, code=2)
+        files("get", *arguments, code=2)
+    assert (sorted(tmp_path.rglob("*")), fs.find("/", withdirs=True)) == before
+    assert (tmp_path / "d/f").read_bytes() == fs.cat("/d/f") == b"precious"
+
+
 def test_a_copy_stays_in_its_folder_and_keeps_what_is_in_its_way(fs, files, tmp_path):
     fs.pipe({f"/tree/{name}": b"new" for name in ("directory/file", "link", "fifo", "full", "plain/file")})
     fs.chmod("/tree/link", 0o4755)

@@ -62,12 +62,15 @@ class Local:
     def locate(cls, path: bytes) -> Self:
         """Where a path leads that the user has named. Only here are symbolic links followed."""
         with about(path):
-            with suppress(FileNotFoundError):
-                # `realpath` lets `file/` and `file/..` pass, and finds no name for the pipe behind /dev/stdin.
-                if S_ISFIFO(os.stat(path).st_mode) and not os.path.exists(os.path.realpath(path)):
+            try:
+                found = os.stat(path)  # the kernel judges the path: `realpath` lets `file/` and `missing/..` pass
+            except FileNotFoundError:
+                parent, name = _free_name(path)
+            else:
+                if S_ISFIFO(found.st_mode) and not os.path.exists(os.path.realpath(path)):  # as behind /dev/stdin
                     raise refusal(errno.EINVAL, path, "Pipes are not copied: use a file, or a mount")
-            parent, name = os.path.split(os.path.realpath(path))
-            return cls(path, _opened(parent), name or b".")
+                parent, name = os.path.split(os.path.realpath(path))
+            return cls(path, _opened(parent or b"."), name or b".")
 
     def found_again(self) -> Self:
         return type(self)(self.path, self._parent, self.name)
@@ -164,6 +167,15 @@ def names_descriptor(path: bytes) -> bool:
             return True
         path = os.path.join(parent, os.readlink(path))
     return False
+
+
+def _free_name(path: bytes) -> tuple[bytes, bytes]:
+    """The directory and the name that a path to nothing ends in. The directory may be missing too."""
+    for _ in range(_LINKS_MAX):
+        if not os.path.islink(path := path.rstrip(b"/")):
+            break
+        path = os.path.join(os.path.dirname(path), os.readlink(path))
+    return os.path.split(path)
 
 
 def _opened(path: bytes) -> _Directory:

@@ -47,6 +47,7 @@ class Volume:
     def locate(self, path: bytes, *, follow: bool = True) -> Remote:
         """Where a path leads. Only its last name may be free. *follow* is about a link in that place."""
         directory, left, links = self._root, _names_of(path), 0
+        needs_directory = path.endswith(b"/")
         with about(path):
             while True:
                 place, left = self._advance(path, directory, left or [b"."])
@@ -55,10 +56,11 @@ class Volume:
                         raise refusal(errno.ELOOP)
                     target = place.link_target()
                     directory = self._root if target.startswith(b"/") else place.directory
+                    needs_directory |= not left and target.endswith(b"/")
                     left = _names_of(target) + left
                 elif left:
                     directory = place.existing.inode
-                elif path.endswith(b"/") and place.file is not None and not place.is_directory:
+                elif needs_directory and place.file is not None and not place.is_directory:
                     raise refusal(errno.ENOTDIR)
                 else:
                     return place
