@@ -561,6 +561,14 @@ def test_rm_spares_a_tree_that_took_the_place_of_a_checked_file(fs, files, monke
     assert fs.cat("/second/precious") == b"data"
 
 
+@pytest.mark.parametrize("name", ["request_bytes_max", "reply_bytes_max"])
+def test_no_limit_is_lowered_under_running_clients(rig, fs, name):
+    done = CliRunner().invoke(cli, ["settings", str(rig.client), f"{name}=262144"])
+    assert (done.exit_code, f"with a lower {name}" in done.stderr) == (2, True), done.output
+    fs.pipe("/large", b"x" * 2 * MIB)
+    assert fs.cat("/large") == b"x" * 2 * MIB
+
+
 def test_targets_are_chosen_as_cp_does(fs, files, tmp_path):
     (tmp_path / "tree").mkdir(0o700)
     (tmp_path / "tree/a").write_text("a")

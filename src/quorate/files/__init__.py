@@ -16,4 +16,5 @@ DESCRIPTION: Final = Description(
     load=lazy("quorate.files.tools:load"),
     sample_operation=lazy("quorate.files.tools:sample_operation"),
     dialect=lazy("quorate.files.lab.dialect:FilesAsRegisters"),
+    fixed_at_start=("request_bytes_max", "reply_bytes_max"),
 )
