@@ -57,6 +57,11 @@ def test_a_proposal_behind_one_that_only_python_can_read_is_accepted_whole() -> 
     assert run_seed(962001029, Campaign(rules="compared")).verdict is None
 
 
+def test_a_batch_that_is_proposed_again_with_other_macs_is_held_as_python_holds_it() -> None:
+    """Python got back the earlier form, which had the same digest and the same size."""
+    assert run_seed(57200095, Campaign("improvised", rules="compared")).verdict is None
+
+
 @pytest.mark.parametrize(("rules", "compiled"), [("python", 0), ("mixed", 2), ("compiled", 4), ("compared", 4)])
 def test_the_option_says_how_many_replicas_are_compiled(rules: RulesName, compiled: int) -> None:
     world = World(Selection("calm", (4,), rules=rules).world_of(CALM).plan(CALM))

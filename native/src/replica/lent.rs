@@ -301,7 +301,8 @@ impl PythonCore {
         PyTuple::new(py, requests.collect::<PyResult<Vec<_>>>()?)
     }
 
-    /// `log.OpenBatch`, perhaps one of those that are held already. One digest may have forms of several sizes.
+    /// `log.OpenBatch`, perhaps one of those that are held already. One digest may have several forms: it covers
+    /// neither the encoding nor the requests' authenticators.
     pub fn batch_in_python<'py>(
         &self,
         py: Python<'py>,
@@ -311,7 +312,7 @@ impl PythonCore {
         let digest = PyBytes::new(py, &batch.digest);
         if let Some(held) = held.get_item(&digest)? {
             let held = field(&held, 0)?;
-            if number!(held, size) as usize == batch.size {
+            if number!(held, size) as usize == batch.size && has_frames_of(&held, batch)? {
                 return Ok(held);
             }
         }
@@ -324,6 +325,17 @@ impl PythonCore {
         );
         self.known.open_batch.bind(py).call1(fields)
     }
+}
+
+/// Whether a `log.OpenBatch` has the same frames as a batch of its digest.
+fn has_frames_of(held: &Object<'_>, batch: &Batch) -> PyResult<bool> {
+    for (frame, request) in get!(held, frames).cast::<PyTuple>()?.iter().zip(&batch.requests) {
+        let frame = frame.cast::<PyBytes>()?.as_bytes();
+        if !std::ptr::eq(frame, &*request.frame) && frame != request.frame {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Removes what is not needed any more.
