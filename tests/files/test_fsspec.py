@@ -640,6 +640,25 @@ def test_a_path_that_the_kernel_refuses_is_refused_on_both_sides(fs, files, tmp_
     assert (tmp_path / "d/f").read_bytes() == fs.cat("/d/f") == b"precious"
 
 
+def test_fsspec_takes_dots_and_links_in_local_paths_as_the_kernel_does(fs, tmp_path):
+    fs.pipe("/tree/x", b"x")
+    (tmp_path / "d/sub").mkdir(parents=True)
+    (tmp_path / "link").symlink_to("d/sub")
+    (tmp_path / "dangling").symlink_to("gone/")
+    fs.get("/tree", f"{tmp_path}/link/../new", recursive=True)
+    with pytest.raises(FileNotFoundError):
+        fs.get("/tree/x", f"{tmp_path}/dangling")
+    assert (sorted(os.listdir(tmp_path)), os.listdir(tmp_path / "d/new")) == (["d", "dangling", "link"], ["x"])
+
+
+def test_fsspec_copies_what_is_in_a_tree_that_ends_in_a_dot(fs, tmp_path):
+    fs.pipe({"/tree/x": b"x", "/put/old": b"", "/copied/old": b""})
+    fs.get("/tree/.", str(tmp_path), recursive=True)
+    fs.put(f"{tmp_path}/.", "/put", recursive=True)
+    fs.copy("/tree/.", "/copied", recursive=True)
+    assert (os.listdir(tmp_path), names(fs, "/put"), names(fs, "/copied")) == (["x"], ["old", "x"], ["old", "x"])
+
+
 def test_a_copy_stays_in_its_folder_and_keeps_what_is_in_its_way(fs, files, tmp_path):
     fs.pipe({f"/tree/{name}": b"new" for name in ("directory/file", "link", "fifo", "full", "plain/file")})
     fs.chmod("/tree/link", 0o4755)

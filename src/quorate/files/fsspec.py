@@ -356,7 +356,7 @@ class QuorateFileSystem(LiteralNames):
             os.makedirs(lpath, exist_ok=True)
         else:
             callback.set_size(source.regular.size)
-            os.makedirs(os.path.dirname(os.path.abspath(lpath)), exist_ok=True)
+            os.makedirs(os.path.dirname(lpath) or os.curdir, exist_ok=True)
             target, now = Local.locate(os.fsencode(lpath)), time.time_ns()
             mode = target.file.mode if target.file else 0o666 & ~umask()
             target.make_file(_told(source.blocks(), callback), Stat(mode, 0, now, now))

@@ -42,6 +42,8 @@ class LiteralNames(AbstractFileSystem):  # type: ignore[misc]
         pattern when it chooses the targets."""
         if isinstance(source, list) and isinstance(target, list):
             return source, target
+        if isinstance(source, str) and source.endswith("/."):  # fsspec writes what is in a tree as `tree/`
+            source = source.removesuffix(".")
         names = map(self._strip_protocol, [source] if isinstance(source, str | os.PathLike) else source)
         if not any(has_magic(name) and self.lexists(name) for name in names):
             return source, target

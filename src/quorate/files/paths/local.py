@@ -171,8 +171,9 @@ def names_descriptor(path: bytes) -> bool:
 
 def _free_name(path: bytes) -> tuple[bytes, bytes]:
     """The directory and the name that a path to nothing ends in. The directory may be missing too."""
+    path = path.rstrip(b"/")
     for _ in range(_LINKS_MAX):
-        if not os.path.islink(path := path.rstrip(b"/")):
+        if not os.path.islink(path):
             break
         path = os.path.join(os.path.dirname(path), os.readlink(path))
     return os.path.split(path)
