@@ -86,7 +86,7 @@ class _KeptSocket:
         self._connected = connected
 
     def fileno(self) -> int:
-        raise OSError("this connection stays with its transport, which delays what arrives")
+        return -1  # as of a closed socket: an error would end the replica, which starts again without the delay
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._connected, name)

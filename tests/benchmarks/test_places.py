@@ -6,6 +6,7 @@ import asyncio
 import subprocess
 import sys
 import time
+from dataclasses import replace
 
 import pytest
 from benchmarks.delayed import make_loop_class
@@ -141,6 +142,7 @@ def test_every_party_gets_a_network_and_all_but_the_load_their_share_of_bandwidt
 
 
 def test_compiled_code_does_not_get_round_the_delay(tmp_path):
-    """Request, PRE-PREPARE, PREPARE and REPLY travel one after the other."""
-    with started(FAR_MACS, tmp_path, Load.CLIENT) as (_, running):
-        assert running.load.measure(Order(outstanding=1, seconds=0.2)).latency["p50"] >= 4 * 0.001
+    """Request, PRE-PREPARE, PREPARE and REPLY travel one after the other. The delay is long, or a slow machine would
+    make up for a link without it."""
+    with started(replace(FAR_MACS, links=Links(delay_ms=25.0)), tmp_path, Load.CLIENT) as (_, running):
+        assert running.load.measure(Order(outstanding=1, seconds=1.0)).latency["p50"] >= 4 * 0.025
