@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from functools import cache
+from random import Random
 
 import pytest
 from msgspec.structs import replace
 
+from quorate.core.effects import Move
 from quorate.errors import ConfigurationError
 from quorate.lab.adversary.registry import (
     CLIENT_STRATEGIES,
@@ -16,6 +18,7 @@ from quorate.lab.adversary.registry import (
     STRATEGIES,
     make_traitor,
 )
+from quorate.lab.adversary.traitor import Conspiracy, Tools
 from quorate.lab.sim.plan import ClientPlan, Plan, TraitorPlan
 from quorate.lab.sim.profiles import draw_plan
 from quorate.lab.sim.world import World
@@ -79,6 +82,17 @@ def test_a_lying_client_breaks_nothing(strategy: str, authentication: str) -> No
         network=replace(plan.network, distances=()),
     )
     assert World(lying).run().verdicts == ()
+
+
+@pytest.mark.parametrize("strategy", REPLICA_STRATEGIES)
+def test_a_traitor_follows_a_change_of_members(strategy: str) -> None:
+    world = World(draw_plan(3, "crashes"))
+    world.begin()
+    node, rules = world.replicas[1], world.replicas[1].behaviour
+    move = Move(rules.core.configuration)
+    rules.move(move.configuration)
+    tools = Tools(1, node.authenticator, move.configuration, Random(1), Conspiracy())
+    assert make_traitor([strategy], tools, lambda: rules).settle(10**7, 10**7)[-1] == move
 
 
 def test_every_strategy_names_its_row_of_the_catalogue() -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Protocol
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import ClusterConfiguration
-from quorate.core.effects import Broadcast, Effect, Send
+from quorate.core.effects import Broadcast, Effect, Move, Send
 from quorate.core.ports import Authenticator, Opened
 from quorate.core.quorum import primary_of, quorums_of
 from quorate.messages.codec import Envelope, decode_envelope, encode_envelope
@@ -211,10 +211,12 @@ class Traitor:
         for strategy in self._strategies:
             wall = strategy.wall(wall)
         effects = self._inner.settle(now, wall)
+        # A change of members is no message. Without it the traitor would be a crashed replica from there on.
+        moves = [effects.pop()] if effects and isinstance(effects[-1], Move) else []
         for strategy in self._strategies:
             effects = [said for effect in effects for said in strategy.says(effect, now)]
             effects += strategy.adds(now)
-        return effects
+        return [*effects, *moves]
 
     def next_deadline(self) -> int | None:
         """The earliest deadline of the honest replica and the strategies."""

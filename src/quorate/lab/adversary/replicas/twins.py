@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorate.core.effects import Broadcast, Effect, Send, SendReply
+from quorate.core.effects import Broadcast, Effect, Move, Send, SendReply
 from quorate.core.ports import Opened
 from quorate.lab.adversary.traitor import MakeProcess, Process, Tools
 
@@ -32,13 +32,16 @@ class Twins:
         """What both twins want done. Each one reaches its own side only."""
         self._divide(now)
         effects: list[Effect] = []
+        moves: list[Effect] = []
         for twin, side in zip(self._twins, self._sides, strict=True):
             for effect in twin.settle(now, wall):
                 if isinstance(effect, Broadcast):
                     effects += self._tools.send_each(sorted(side), effect.message, effect.frame)
                 elif isinstance(effect, SendReply) or (isinstance(effect, Send) and effect.receiver in side):
                     effects.append(effect)
-        return effects
+                elif isinstance(effect, Move) and twin is self._twins[0]:
+                    moves.append(effect)
+        return effects + moves
 
     def next_deadline(self) -> int | None:
         """The earlier deadline of the two."""
