@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import wraps
 from pathlib import Path
@@ -24,11 +24,11 @@ from quorate.cli.monitors import load_requester
 from quorate.cli.options import Seconds, directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, printable, say
 from quorate.cli.passphrase import passphrase_option
-from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, in_time, standing_of
+from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, describe, in_time, standing_of
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import Wish, all_steps, named_replicas, next_step
-from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
-from quorate.errors import AwaitsApproval, PermissionDenied, RequestFailed, RequestTimeout
+from quorate.config import ClusterConfiguration, Member, Settings
+from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.folder import client_folder_of
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
@@ -36,6 +36,7 @@ from quorate.monitor.health import NORMAL
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
+from quorate.services import registry
 
 WISH_FILE: Final = "change.json"
 LOOK_SECONDS: Final = 0.2
@@ -195,6 +196,7 @@ class Change:
     async def _announce(self, standing: Standing, wish: Wish) -> None:
         """Check all steps and all newcomers, say what comes of it, and ask."""
         configuration = standing.configuration
+        refuse_lower_limits(standing, wish.settings)
         steps = all_steps(configuration, standing.settings, wish, standing.working)
         if not steps:
             return
@@ -211,7 +213,7 @@ class Change:
             raise click.Abort
 
     async def _await_newcomer(self, configuration: ClusterConfiguration, member: Member) -> None:
-        """It may have been started a moment ago, so it gets the time of an answer."""
+        """Wait `--timeout` seconds for a newcomer to answer: it may have been started only a moment ago."""
         until, where = time.monotonic() + self._options.timeout, f"{member.host}:{member.port}"
         while True:
             hello = await self._greet(configuration, member)
@@ -301,6 +303,16 @@ def refuse_outdated_clients(standing: Standing) -> None:
         )
 
 
+def refuse_lower_limits(standing: Standing, wanted: Mapping[str, bool | int | str]) -> None:
+    """Raise ConfigurationError for a limit with which the calls of running clients would fail."""
+    for name in wanted.keys() & registry.describe(standing.configuration.service).fixed_at_start:
+        least = min(getattr(standing.settings, name), getattr(Settings(), name))
+        if int(wanted[name]) < least:
+            raise ConfigurationError(
+                f"with a lower {name} large calls of this service's running clients would fail: keep {least} or more"
+            )
+
+
 def _progress(change: UnderWay | None) -> str | None:
     if change is None:
         return None
@@ -308,19 +320,3 @@ def _progress(change: UnderWay | None) -> str | None:
         return f"the present configuration ends at sequence number {change.border:,}"
     names = [member.name for member in change.membership.replicas if member.public_key in change.unready]
     return f"waiting for {', '.join(names) or 'the newcomers'} to catch up"
-
-
-def describe(configuration: ClusterConfiguration, settings: Settings, membership: Membership) -> list[str]:
-    """What a membership changes, a line for each thing."""
-    before = {member.public_key: member for member in named_replicas(configuration)}
-    keys = {member.public_key for member in membership.replicas}
-    lines = [f"{member.name} leaves" for key, member in before.items() if key not in keys]
-    for at, member in enumerate(membership.replicas):
-        where = f"{member.host}:{member.port}"
-        if member.public_key not in before:
-            lines.append(f"{member.name} joins as replica {at}, at {where}, with the key {member.public_key[:16]}…")
-        elif at in membership.moved:
-            lines.append(f"{member.name} moves to {where}")
-    old = msgspec.structs.asdict(settings)
-    changed = (name for name, value in membership.settings.items() if old.get(name) != value and name not in NEVER_LIVE)
-    return lines + [f"{name} becomes {membership.settings[name]} (was {old.get(name)})" for name in changed]

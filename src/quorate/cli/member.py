@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.backup.verification import configuration_at
 from quorate.cli import newcomers
-from quorate.cli.changing import Change, Options, change_options, describe
+from quorate.cli.changing import Change, Options, change_options
 from quorate.cli.client import KEY_DIGITS, NO_KEY, certifier
 from quorate.cli.init import address_of, describe_group
 from quorate.cli.options import directory_argument, json_option, timeout_option
@@ -71,12 +71,11 @@ def list_members(directory: Path, timeout: float, as_json: bool) -> None:
     Exit codes: 0 listed; 1 too few replicas answer; 2 DIRECTORY is wrong.
     """
     standing = asyncio.run(look(directory, timeout))
-    configuration, change = standing.configuration, standing.change
+    configuration, change, coming = standing.configuration, standing.change, standing.coming
     rows = [
         {"id": row["id"], **msgspec.to_builtins(one), "status": row["status"]}
         for one, row in zip(named_replicas(configuration), standing.report["replicas"], strict=True)
     ]
-    coming = [] if change is None else describe(configuration, standing.settings, change.membership)
     if as_json:
         under_way = None if change is None else {"since": change.since, "what": coming, "unready": change.unready}
         identity = configuration.identity().hex()

@@ -5,18 +5,19 @@ from __future__ import annotations
 import asyncio
 import math
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 
 import click
 
-from quorate.cli.changing import Options, Watcher, change_options, describe, refuse_outdated_clients
+from quorate.cli.changing import Options, Watcher, change_options, refuse_lower_limits, refuse_outdated_clients
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
 from quorate.cli.monitors import load_requester
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import iso_time, print_json, print_table, printable, say
 from quorate.cli.passphrase import passphrase_option
-from quorate.cli.standing import in_time, standing_of
+from quorate.cli.standing import describe, in_time, standing_of
 from quorate.cli.versions import put_into_force, refuse_unless_staged
 from quorate.client.aio import connect
 from quorate.client.changes import check_proposed
@@ -55,7 +56,8 @@ class _Describer:
             case ChangeMembers(encoded):
                 membership = decode_members(encoded, Membership)
                 if membership.number != self._configuration.number + 1:
-                    return ["a change that another one has overtaken"]
+                    chain = _memberships_of(self._configuration).values()
+                    return [f"overtaken by another change: {_summary(self._configuration, membership, chain)}"]
                 return describe(self._configuration, self._settings, membership) or ["a change of nothing"]
             case AddClient(grant):
                 return [f"add {grant.name}, key {grant.public_key.hex()[:KEY_DIGITS]}…: {_rights(operation)}"]
@@ -171,6 +173,7 @@ async def _approve(options: Options, number: int) -> None:
         if isinstance(operation, ChangeMembers):
             membership = decode_members(operation.membership, Membership)
             refuse_outdated_clients(standing)
+            refuse_lower_limits(standing, membership.settings)
             check_proposed(standing.configuration, standing.settings, membership, standing.working)
         if isinstance(operation, PermitVersion):
             await refuse_unless_staged(client, operation.version, options.timeout / 2)
@@ -280,19 +283,29 @@ def audit(directory: Path, timeout: float, as_json: bool) -> None:
     print_table(["entry", "time", "by", "did", "what"], cells)
 
 
+def _memberships_of(configuration: ClusterConfiguration) -> dict[bytes, Membership]:
+    """Those in the chain, by their encoding."""
+    encoded = (decode_members(one, Transition).membership for one in configuration.chain)
+    return {one: decode_members(one, Membership) for one in encoded}
+
+
 def _summaries_of(configuration: ClusterConfiguration) -> dict[str, str]:
-    """A summary of each configuration in the chain, by its subject in the audit log. It names the replicas and the
-    settings that changed. The first one is compared with the default settings."""
-    details, before = {}, Settings(**{name: getattr(configuration.settings, name) for name in NEVER_LIVE})
-    for encoded in (decode_members(one, Transition).membership for one in configuration.chain):
-        membership = decode_members(encoded, Membership)
-        replicas = [
-            one.name + (f" (to {one.host}:{one.port})" if at in membership.moved else "")
-            for at, one in enumerate(membership.replicas)
-        ]
-        changed = [f"{name}={value}" for name, value in membership.settings.items() if getattr(before, name) != value]
-        details[subject_of_membership(encoded)] = (
-            f"configuration {membership.number}: {', '.join([*replicas, *changed])}"
-        )
-        before = settings_in(membership)
-    return details
+    """A summary of each configuration in the chain, by its subject in the audit log."""
+    memberships = _memberships_of(configuration)
+    return {
+        subject_of_membership(encoded): _summary(configuration, membership, memberships.values())
+        for encoded, membership in memberships.items()
+    }
+
+
+def _summary(configuration: ClusterConfiguration, membership: Membership, chain: Iterable[Membership]) -> str:
+    """Names the replicas, and the settings that differ from the configuration before. If the chain does not have that
+    one, they are compared with the defaults."""
+    defaults = Settings(**{name: getattr(configuration.settings, name) for name in NEVER_LIVE})
+    before = next((settings_in(one) for one in chain if one.number == membership.number - 1), defaults)
+    replicas = [
+        one.name + (f" (to {one.host}:{one.port})" if at in membership.moved else "")
+        for at, one in enumerate(membership.replicas)
+    ]
+    changed = [f"{name}={value}" for name, value in membership.settings.items() if getattr(before, name, None) != value]
+    return f"configuration {membership.number}: {', '.join([*replicas, *changed])}"

@@ -10,11 +10,10 @@ import msgspec
 
 from quorate.cli.changing import Change, Options, change_options
 from quorate.cli.output import print_json, print_table
-from quorate.cli.standing import Standing, look
+from quorate.cli.standing import look
 from quorate.client.changes import Wish
 from quorate.config import NEVER_LIVE, Settings
 from quorate.errors import ConfigurationError
-from quorate.services.registry import describe
 
 
 @click.command()
@@ -38,7 +37,7 @@ def settings(options: Options, changes: tuple[str, ...]) -> None:
             raise ConfigurationError(
                 f"{name} does not change while the cluster runs: docs/reference/settings.md says how"
             )
-        Change(options, ["settings", *changes]).run(lambda standing: _checked(wish, standing))
+        Change(options, ["settings", *changes]).run(lambda standing: wish)
         return
     values = msgspec.structs.asdict(asyncio.run(look(options.directory, options.timeout)).settings)
     if options.as_json:
@@ -47,17 +46,6 @@ def settings(options: Options, changes: tuple[str, ...]) -> None:
         print_table(
             ["setting", "value"], [[name, msgspec.json.encode(value).decode()] for name, value in values.items()]
         )
-
-
-def _checked(wish: Wish, standing: Standing) -> Wish:
-    """Raise ConfigurationError for a limit with which the calls of running clients would fail."""
-    for name in wish.settings.keys() & describe(standing.configuration.service).fixed_at_start:
-        least = min(getattr(standing.settings, name), getattr(Settings(), name))
-        if int(wish.settings[name]) < least:
-            raise ConfigurationError(
-                f"with a lower {name} large calls of this service's running clients would fail: keep {least} or more"
-            )
-    return wish
 
 
 def parse_setting(change: str) -> tuple[str, bool | int | str]:

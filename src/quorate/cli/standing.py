@@ -12,7 +12,8 @@ from typing import Any, Final, NamedTuple, TypeVar, cast
 import msgspec
 
 from quorate.client.aio import AsyncClient, connect
-from quorate.config import ClusterConfiguration, Settings
+from quorate.client.changes import named_replicas
+from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings
 from quorate.errors import MalformedMessage, RequestTimeout
 from quorate.messages.members import Membership, decode_members
 from quorate.monitor.health import Answer, NoAnswer, assess, may_vote
@@ -76,6 +77,12 @@ class Standing:
         return None
 
     @property
+    def coming(self) -> list[str]:
+        """What the change that is under way will do, a line for each thing."""
+        change = self.change
+        return [] if change is None else describe(self.configuration, self.settings, change.membership)
+
+    @property
     def outdated_clients(self) -> list[str]:
         """The names of the clients that cannot follow a change, and are connected to f + 1 replicas."""
         told = (set(cast(list[str], answer.get("outdated_clients") or ())) for answer in self._answers)
@@ -109,3 +116,19 @@ async def in_time(asked: Awaitable[_Answer], timeout: float) -> _Answer:
         raise RequestTimeout(
             f"no answer that enough replicas vouch for came within {timeout:g} seconds; the same command again goes on"
         ) from None
+
+
+def describe(configuration: ClusterConfiguration, settings: Settings, membership: Membership) -> list[str]:
+    """What a membership changes, a line for each thing."""
+    before = {member.public_key: member for member in named_replicas(configuration)}
+    keys = {member.public_key for member in membership.replicas}
+    lines = [f"{member.name} leaves" for key, member in before.items() if key not in keys]
+    for at, member in enumerate(membership.replicas):
+        where = f"{member.host}:{member.port}"
+        if member.public_key not in before:
+            lines.append(f"{member.name} joins as replica {at}, at {where}, with the key {member.public_key[:16]}…")
+        elif at in membership.moved:
+            lines.append(f"{member.name} moves to {where}")
+    old = msgspec.structs.asdict(settings)
+    changed = (name for name, value in membership.settings.items() if old.get(name) != value and name not in NEVER_LIVE)
+    return lines + [f"{name} becomes {membership.settings[name]} (was {old.get(name)})" for name in changed]

@@ -11,7 +11,6 @@ from typing import Any, Final
 import click
 
 from quorate.auth.keys import KeyPair
-from quorate.cli.changing import describe
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
@@ -89,19 +88,14 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     configuration, answers = asyncio.run(_ask(directory, timeout))
     standing = Standing(configuration, answers)
     report = standing.report
-    report["notes"] += [*_change_under_way(standing), *own_certificate(directory, key_pair, configuration)]
+    report["notes"] += [f"under way: {line}" for line in standing.coming]
+    report["notes"] += own_certificate(directory, key_pair, configuration)
     report["laboratory"] = asyncio.run(_ask_laboratory(directory, configuration, timeout))
     if as_json:
         print_json(report)
     else:
         _print(report)
     sys.exit(0 if report["healthy"] else UNHEALTHY)
-
-
-def _change_under_way(standing: Standing) -> list[str]:
-    if (change := standing.change) is None:
-        return []
-    return [f"under way: {line}" for line in describe(standing.configuration, standing.settings, change.membership)]
 
 
 def own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> list[str]:

@@ -85,8 +85,8 @@ class Description(NamedTuple):
     examples: Callable[[str, str], Sequence[str]] = lambda quorate, client: ()
     """For `up`: command lines that need no gateway. It is given the program's name and the client's folder."""
     fixed_at_start: tuple[str, ...] = ()
-    """For `settings`: limits by which its clients choose the size of their calls when they start. They do not learn of
-    a lower one, so it cannot be lowered below its default while the cluster runs."""
+    """For `settings`: the limits that cannot be lowered below their defaults while the cluster runs. The service's
+    clients agree on the size of their calls with the kernel when they start, and cannot take that back."""
 
 
 def describe(name: str) -> Description:
