@@ -58,7 +58,10 @@ class Greeting(asyncio.Protocol):
         *,
         only_asks: bool = False,
     ) -> None:
-        """With *only_asks* it ends after the HELLOs, and after the chain if one side lacks it."""
+        """With *only_asks* it hears the other's HELLO first, and says its own only if one side lacks the chain. Who
+        asks may be no member, and would be logged as a stranger."""
+        self._number = identity.number
+        self._owes_hello = only_asks
         self._only_asks = only_asks
         self._handshake = Handshake(identity, role, secrets.token_bytes(NONCE_BYTES), expected_public_key)
         self._timeout_seconds = timeout_seconds
@@ -91,7 +94,8 @@ class Greeting(asyncio.Protocol):
         self._timer = asyncio.get_running_loop().call_later(self._timeout_seconds, self.refuse, Refusal.SILENCE)
         # Otherwise uvloop 0.21 keeps our PROOF until the turn ends, and the switchboard cannot take the connection.
         self._transport.set_write_buffer_limits(0)
-        self._transport.write(self._handshake.hello)
+        if not self._only_asks:
+            self._transport.write(self._handshake.hello)
 
     def data_received(self, data: bytes) -> None:
         """Take part in the handshake; hand over to the link when it is done."""
@@ -99,7 +103,7 @@ class Greeting(asyncio.Protocol):
             return
         self._handshake.channel = self._transport.get_extra_info(CHANNEL, b"")
         try:
-            answer = self._handshake.feed(data)
+            answer = self._feed(data, self._transport)
         except HandshakeRefused as error:
             self._refuse(error)
             return
@@ -115,6 +119,14 @@ class Greeting(asyncio.Protocol):
             rest = self._handshake.rest()
             if rest:
                 link.data_received(rest)
+
+    def _feed(self, data: bytes, transport: asyncio.Transport) -> bytes:
+        try:
+            return self._handshake.feed(data)
+        finally:  # also before a refusal, which carries the chain
+            if self._owes_hello and self.hello is not None and self.hello.number != self._number:
+                self._owes_hello = False
+                transport.write(self._handshake.hello)
 
     def close(self) -> None:
         """Give up the handshake. Nobody is called."""

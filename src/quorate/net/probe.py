@@ -1,6 +1,6 @@
 """Asks who listens at an address, and in which configuration. No link is opened.
 
-Both sides say HELLO, so whichever knows the later configuration hands its chain to the other (MEMBER-7).
+If the two sides are in different configurations, the later one hands its chain to the other (MEMBER-7).
 """
 
 from __future__ import annotations
