@@ -137,7 +137,7 @@ class ClusterFolder(NamedTuple):
         return {
             replica_id: folder
             for replica_id, folder in enumerate(self.replicas())
-            if not self.configuration.number or (folder.exists() and not (folder / LEFT_FILE).exists())
+            if not self.configuration.number or is_here(folder)
         }
 
     def client(self) -> Path:
@@ -543,6 +543,11 @@ def _describe(error: msgspec.ValidationError) -> str:
 def load_key(path: Path, passphrase_of: PassphraseSource | None = None) -> KeyPair:
     """The private key that a file holds; without a source the environment is asked for its passphrase."""
     return KeyPair(read_seed(path, passphrase_of))
+
+
+def is_here(folder: Path) -> bool:
+    """Whether the folder of a replica is on this machine, and the replica has not left its cluster."""
+    return folder.exists() and not (folder / LEFT_FILE).exists()
 
 
 def _remedy_for_missing(path: Path) -> str:

@@ -17,7 +17,7 @@ from quorate.cli.versions import switch
 from quorate.client.aio import AsyncClient, connect
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
-from quorate.folder import LEFT, LEFT_FILE, REPLICA_FILE, ClusterFolder
+from quorate.folder import LEFT, REPLICA_FILE, ClusterFolder, is_here
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
@@ -165,8 +165,8 @@ class Supervisor:
         return standing
 
     async def _start_newcomer(self, folder: Path) -> None:
-        """Unless it is somebody else's to run."""
-        if not (folder / REPLICA_FILE).exists() or (folder / LEFT_FILE).exists() or is_running(folder):
+        """Start a newcomer, if its folder is here and no other process runs it."""
+        if not (is_here(folder) and (folder / REPLICA_FILE).exists()) or is_running(folder):
             return
         name, address = folder.name, [f"{LOOPBACK}:{free_ports(1)[0]}"] if self._metrics else []
         await self._start_replica(folder, name, ["--metrics", *address] if address else [])
@@ -325,6 +325,8 @@ class Supervisor:
         if len(members) < total:
             rest = f"`{own_name()} status` says how those elsewhere are"
             say(f"{child.name} exited ({child.how_it_ended()}); {running} of {total} run here; {rest}")
+            if running == 0 and total - len(members) < self._quorums.quorum:
+                self._finish(FAILED)
             return
         spare = running - self._quorums.quorum
         if spare >= 0:
