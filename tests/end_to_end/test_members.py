@@ -17,7 +17,7 @@ from end_to_end.counting import Counting, by_appending, by_redis
 from files.fuse.rig import unmount, why_no_mount
 from quorate.cli.standing import standing_of
 from quorate.cli.versions import put_into_force
-from quorate.client.changes import Wish, next_step
+from quorate.client.changes import LIVE_RANGES, Wish, next_step
 from quorate.folder import load_configuration, load_member
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
@@ -61,6 +61,7 @@ def test_a_replica_is_replaced_and_settings_change_under_load_and_all_survives_a
         done("settings", directory, "checkpoint_interval=64", "request_bytes_max=500000", *PATIENT)
         counting.go_on()
     assert "afterwards: 4 replicas, of which 1 may crash or lie" in said
+    assert "unknown public key" not in done("status", directory)
     assert not is_alive(cluster.pids()[0])
     assert not (directory / "replica-0" / "private.key").exists()
     assert "has left" in done("replica", directory / "replica-0", code=4)
@@ -73,6 +74,18 @@ def test_a_replica_is_replaced_and_settings_change_under_load_and_all_survives_a
     assert again.redis().incr("counter") == len(counting.calls) + 1
     done("settings", directory, "view_change_timeout_ms=1000", "--timeout", 30)
     assert names(directory) == ["replica-4", "replica-1", "replica-2", "replica-3"]
+
+
+def test_a_running_gateway_learns_of_members_and_limits(start_cluster):
+    cluster = start_cluster().wait_until_up()
+    redis, large = cluster.redis(), bytes(range(256)) * 12_000
+    assert redis.set("before", large)
+    lowest = [f"{name}={LIVE_RANGES[name][0]}" for name in ("request_bytes_max", "reply_bytes_max")]
+    done("settings", cluster.directory, *lowest)
+    done("member", "add", cluster.directory)
+    assert (redis.set("after", large), redis.set("medium", large[:200_000])) == (True, True)
+    assert redis.mget("before", "after", "medium") == [large, large, large[:200_000]]
+    assert (redis.info()["replicas"], redis.wait(3, 0)) == (5, 3)
 
 
 @contextmanager
@@ -235,7 +248,9 @@ def test_up_goes_on_with_a_newcomer_that_runs_elsewhere(start_cluster, helpers, 
     again = start_cluster(directory=directory).wait_until_up()
     again.line("oslo is not started: its folder is not in")
     assert again.redis().incr("counter") == 3
-    again.end()
+    for replica_id in (1, 2, 3):
+        again.kill_replica(replica_id)
+    assert again.process.wait(30) == 1
     assert "oslo" in done("up", "--dir", directory, "--no-redis", "--fresh", code=2)
 
 

@@ -271,6 +271,7 @@ async def _serve(listener: _Listener, client_dir: Path, others: dict[bytes, Path
         )
         folders = {DEFAULT: client_dir, **others}
         following = [asyncio.create_task(follow_passwords(server.roster.users, folders))]
+        following.append(asyncio.create_task(_follow_cluster(client, server)))
         if listener.certificate is not None:
             following.append(asyncio.create_task(_follow_certificate(listener.certificate)))
         try:
@@ -335,6 +336,13 @@ async def follow_longest_string(
             is_known.set()
         with suppress(TimeoutError):
             await asyncio.wait_for(was_set.wait(), 1.0)
+
+
+async def _follow_cluster(client: AsyncClient, server: RespServer) -> None:
+    """Tell the server of each change of members or settings."""
+    while True:
+        server.follow(_facts(client.configuration), largest_operation(client.configuration))
+        await client.next_configuration()
 
 
 async def _follow_certificate(certificate: GatewayCertificate) -> None:

@@ -20,7 +20,7 @@ from quorate.redis.engine.operation import no_operation
 from quorate.state import Table
 
 PIECE_BYTES: Final = 1 << 20
-"""How large a piece of a reply is."""
+"""How large a piece of a reply is at most."""
 KEPT_MILLISECONDS: Final = 60_000
 AT_ONCE: Final = 4
 """The pieces of so many operations and replies of the largest size have room together."""
@@ -163,18 +163,18 @@ class Pieces:
             raise CommandError(GONE)
         return b"".join(pieces)
 
-    def keep(self, client: bytes, name: bytes, reply: bytes, now: int, largest: int) -> bytes:
-        """Keep a reply in pieces. Returns the result that tells where they are. Raises CommandError if there is no
-        room. Its text is not `NO_ROOM`, after which a gateway would send again what was executed."""
+    def keep(self, client: bytes, name: bytes, reply: bytes, now: int, largest: int, size: int) -> bytes:
+        """Keep a reply in pieces of a size. Returns the result that tells where they are. Raises CommandError if there
+        is no room. Its text is not `NO_ROOM`, after which a gateway would send again what was executed."""
         transfers = self._transfers()
         try:
             self._make_room(transfers, client, len(reply), AT_ONCE * largest)
         except CommandError:
             raise CommandError(REPLY_HAS_NO_ROOM) from None
-        count = -(-len(reply) // PIECE_BYTES)
+        count = -(-len(reply) // size)
         transfer = Transfer(client, name, len(reply), len(reply), count, now + KEPT_MILLISECONDS)
         for number in range(count):
-            self.table.put(_key(transfer, number), reply[number * PIECE_BYTES : (number + 1) * PIECE_BYTES])
+            self.table.put(_key(transfer, number), reply[number * size : (number + 1) * size])
         self._store([*transfers, transfer])
         return _KEPT + encode_part((name, count))
 

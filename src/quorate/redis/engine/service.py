@@ -52,7 +52,7 @@ from quorate.redis.engine.operation import (
 )
 from quorate.redis.engine.parser import CommandParser
 from quorate.redis.engine.permission import check_keys
-from quorate.redis.engine.pieces import Fetch, Forget, Generous, Piece, Whole, decode_part, is_part
+from quorate.redis.engine.pieces import PIECE_BYTES, Fetch, Forget, Generous, Piece, Whole, decode_part, is_part
 from quorate.redis.engine.reply import room_for
 from quorate.redis.engine.script_access import is_script_access
 from quorate.redis.engine.stream import ZERO, Stream, text_of
@@ -129,7 +129,8 @@ class RedisService:
                 reply = self._execute(whole, context, limits, begun)
             if len(reply) <= self._limits.largest_reply:
                 return reply
-            return pieces.keep(client, b"%x" % self._keyspace.clock.version, reply, now, largest)
+            size = min(PIECE_BYTES, self._limits.largest_reply) if context.state_format >= 3 else PIECE_BYTES
+            return pieces.keep(client, b"%x" % self._keyspace.clock.version, reply, now, largest, size)
         except MalformedMessage as error:
             return CommandError(f"ERR {error}").reply
         except CommandError as error:

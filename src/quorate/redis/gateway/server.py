@@ -7,6 +7,7 @@ import errno
 import resource
 import ssl
 from collections.abc import Iterable
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -155,6 +156,13 @@ class RespServer:
             for client in list(self._clients.values()):
                 client.abort()
             await self._are_all_gone.wait()
+
+    def follow(self, cluster: ClusterFacts, message_bytes: int) -> None:
+        """The members or settings of the cluster have changed. See `GatewayLimits.message_bytes`."""
+        self.roster.cluster = cluster
+        if message_bytes != self.limits.message_bytes:
+            self.limits = replace(self.limits, message_bytes=message_bytes)
+            self._large.clear()
 
     def carrier_of(self, invoker: Invoker, operation: bytes, *, is_generous: bool) -> Invoker:
         """What has an operation executed: the user's client, or one that sends pieces if the operation is too large for
