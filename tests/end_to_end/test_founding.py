@@ -132,11 +132,15 @@ def test_four_users_found_a_cluster_and_replace_a_member_by_three_approvals(memb
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("absent", [None, "riga"], ids=["all-took-part", "one-missed-the-change"])
+@pytest.mark.parametrize("absent", [None, "oslo"], ids=["all-took-part", "one-missed-the-changes"])
 def test_the_way_out_keeps_all_data_and_needs_more_than_f_members(members, absent):
     found_and_replace(members, absent)
     members.run("oslo", "quorate init replica --renew-certificates")
     assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "3"
+    for name, code in (("bern", 5), ("lima", 5), ("riga", 0)):
+        members.run(name, "quorate settings admin clock_skew_ms=7000", code)
+    members.run("riga", "quorate backup admin early.backup && cp admin/cluster.toml early.toml")
+    members.run("riga", "install -m 644 early.backup early.toml ../public")
     members.kill()
 
     def with_one_signature(line):
@@ -151,6 +155,7 @@ def test_the_way_out_keeps_all_data_and_needs_more_than_f_members(members, absen
 
     members.follow("The way out", with_one_signature)
     assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "4"
+    assert re.search("clock_skew_ms +7000", members.run("riga", "quorate settings shop"))
     assert "restored already" in members.run("riga", "quorate restore own.backup replica --cluster next.toml", code=2)
     clients = json.loads(members.run("oslo", "quorate client list admin-2 --json"))
     assert {one["name"] for one in clients if not one["revoked_at"]} == {"oslo-2", "riga-2", "shop"}
@@ -158,3 +163,22 @@ def test_the_way_out_keeps_all_data_and_needs_more_than_f_members(members, absen
     members.run("riga", "quorate settings admin-2 clock_skew_ms=6000")
     eventually(lambda: "6000" in (members.home / "bern" / "fresh" / "cluster.toml").read_text(), "the new setting")
     members.run("oslo", "quorate backup admin-2 later.backup && quorate verify later.backup --keys replica")
+    go_back_to_the_early_backup(members)
+    assert members.run("riga", "quorate invoke shop -- INCR orders").strip() == "4"
+
+
+def go_back_to_the_early_backup(members):
+    """It is of the cluster before the first way out, whose members were others."""
+    members.kill()
+    members.run("oslo", "install -m 644 replica/cluster.toml ../public/present.toml")
+    members.run("lima", "quorate member prepare last --name lima-4 --address $ADDRESS --cluster ../public/present.toml")
+    members.run("lima", "cp last/member.toml ../public/lima-4.toml")
+    early = "--backup ../public/early.backup --keys ../public/early.toml"
+    new = "oslo riga ../public/bern.toml ../public/lima-4.toml --admin ../public/oslo-2.toml"
+    members.run("oslo", f"quorate found {new} {early} --out back.toml && quorate endorse replica back.toml {early}")
+    members.run("oslo", "cp back.toml ../public/back-once.toml")
+    members.run("riga", f"cp ../public/back-once.toml back.toml && quorate endorse replica back.toml {early}")
+    members.run("riga", "cp back.toml ../public && quorate join shop back.toml")
+    for name, folder in (("oslo", "replica"), ("riga", "replica"), ("bern", "fresh"), ("lima", "last")):
+        members.run(name, f"quorate restore ../public/early.backup {folder} --cluster ../public/back.toml")
+        members.replicas[name, folder] = members.start(name, f"exec quorate replica {folder}", subprocess.DEVNULL)

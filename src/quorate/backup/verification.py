@@ -21,7 +21,7 @@ from quorate.core.log import open_batch
 from quorate.core.quorum import quorums_of
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
-from quorate.folder import CLUSTER_FILE, client_folder_of, load_configuration
+from quorate.folder import CLUSTER_FILE, client_folder_of, load_configuration, load_configuration_file
 from quorate.messages.access import AccessRow, decode_rows
 from quorate.messages.members import Membership, Transition, decode_members
 from quorate.messages.tree import Path
@@ -114,13 +114,14 @@ class Summary(NamedTuple):
 
 
 def configuration_at(path: FilePath) -> ClusterConfiguration:
-    """The public configuration at *path*: a `cluster.toml`, or a folder of a member or of a cluster, with one in it."""
-    return load_configuration(member_folder_of(path))
+    """The public configuration at *path*: a `cluster.toml`, also a renamed one, or a folder that has one."""
+    folder = member_folder_of(path)
+    return load_configuration(folder) if path.is_dir() else load_configuration_file(path)
 
 
 def member_folder_of(path: FilePath) -> FilePath:
     """The folder with that `cluster.toml`."""
-    if not path.is_dir() and path.name != CLUSTER_FILE:
+    if not path.is_dir() and path.suffix != ".toml":
         raise ConfigurationError(
             f"{path} is no folder and no {CLUSTER_FILE}: name one of these, of the backup's cluster"
         )
@@ -149,16 +150,17 @@ def _compare(reader: BackupReader, configuration: ClusterConfiguration, keys: Fi
     theirs = reader.configuration
     if theirs.cluster_id != configuration.cluster_id:
         raise reader.refused(f"it is of the cluster {theirs.cluster_id}; {keys} is of {configuration.cluster_id}")
-    if not _vouches_for(configuration, theirs):
+    if not vouches_for(configuration, theirs):
         raise reader.refused(
             f"its replicas have other public keys than those in {keys}. If members were replaced and the cluster was "
-            "restored since, give as --keys a folder from before that restore, or give the backup's --fingerprint"
+            f"restored since, give as --keys a folder or a {CLUSTER_FILE} from before that restore. "
+            "`quorate verify` and `quorate restore` also take the backup's --fingerprint"
         )
     if theirs.service != configuration.service:
         raise reader.refused(f"it is of the service {theirs.service}; {keys} says {configuration.service}")
 
 
-def _vouches_for(known: ClusterConfiguration, other: ClusterConfiguration) -> bool:
+def vouches_for(known: ClusterConfiguration, other: ClusterConfiguration) -> bool:
     """Whether a configuration has the same replicas, or a chain leads from one of the two to the other."""
     if [one.public_key for one in other.replicas] == [one.public_key for one in known.replicas]:
         return True
@@ -185,7 +187,7 @@ def verify(
 
     Raises BackupRefused."""
     theirs = reader.configuration
-    believed = theirs if _vouches_for(anchor.configuration, theirs) else anchor.configuration
+    believed = theirs if vouches_for(anchor.configuration, theirs) else anchor.configuration
     believed = replace(believed, cluster_id=anchor.configuration.cluster_id, incarnation=theirs.incarnation)
     clients, sessions, epochs = _tables_of(reader)
     voucher, description = Voucher(believed), reader.description

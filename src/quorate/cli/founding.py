@@ -11,10 +11,11 @@ import click
 from msgspec.structs import replace
 
 from quorate import founding
+from quorate.auth.chain import follow
 from quorate.auth.files import write_new
 from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import fingerprint
-from quorate.backup.verification import configuration_at
+from quorate.backup.verification import configuration_at, open_backup
 from quorate.cli import refounding
 from quorate.cli.client import KEY_DIGITS, certifier
 from quorate.cli.init import describe_group
@@ -59,7 +60,7 @@ _path = click.Path(path_type=Path)
 @click.option("--tls", is_flag=True, help="TLS 1.3 between all members. Each makes its own certificate.")
 @click.option("--set", "changes", multiple=True, metavar="NAME=VALUE", help="A setting; the option may be repeated.")
 @click.option("--backup", type=_path, help="The cluster follows an old one, and begins with this backup of it.")
-@click.option("--keys", type=_path, help="With --backup: a folder of a member of the old cluster.")
+@click.option("--keys", type=_path, help="With --backup: a member's folder or cluster.toml, which vouches for it.")
 @click.option("--certified", is_flag=True, help="With --backup: as `quorate restore` takes it.")
 @click.option("--skip", multiple=True, type=int, metavar="NUMBER", help="With --backup: as `quorate restore` takes it.")
 @click.option("--adopt", is_flag=True, help="With --backup: as `quorate restore` takes it.")
@@ -116,7 +117,8 @@ def _old_cluster(origin: refounding.Origin, service: str | None) -> ClusterConfi
         return None
     if origin.keys is None or service is not None:
         raise ConfigurationError("--backup needs --keys, a folder of the old cluster, and has its own --service")
-    return configuration_at(origin.keys)
+    with open_backup(origin.backup) as reader:  # the folder may have missed the last changes
+        return follow(configuration_at(origin.keys), reader.configuration.chain)
 
 
 def _member(named: str, old: ClusterConfiguration | None) -> Member:
@@ -234,10 +236,11 @@ def _join_client(
 @click.argument("folder", type=_path)
 @click.argument("file", type=_path)
 @click.option("--backup", required=True, type=_path, help="Your own backup of the old cluster.")
+@click.option("--keys", type=_path, help="For a backup from before an earlier restore: a cluster.toml of that time.")
 @click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")
 @json_option
 @passphrase_option
-def endorse(folder: Path, file: Path, backup: Path, wanted: str | None, as_json: bool) -> None:
+def endorse(folder: Path, file: Path, backup: Path, keys: Path | None, wanted: str | None, as_json: bool) -> None:
     """Sign that the cluster in FILE takes the place of the one whose stopped replica is in FOLDER.
 
     FILE is what `quorate found --backup` wrote. It is signed only if your own backup gives the state that it names. The
@@ -250,7 +253,7 @@ def endorse(folder: Path, file: Path, backup: Path, wanted: str | None, as_json:
     """
     successor = refounding.read_cluster_file(file, wanted)
     with writing(file):
-        successor, signers, needed = refounding.endorse(folder, successor, file, backup, not as_json)
+        successor, signers, needed = refounding.endorse(folder, successor, file, backup, keys or folder, not as_json)
     show(successor, as_json)
     if not as_json:
         say(f"{file} is endorsed by {', '.join(signers)}; it needs {needed}")

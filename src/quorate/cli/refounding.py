@@ -13,7 +13,7 @@ from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
 from quorate.backup.refounding import first_checkpoint, refuse_other_state, restore_own
-from quorate.backup.verification import Summary, anchor_of, open_backup
+from quorate.backup.verification import Summary, anchor_of, open_backup, vouches_for
 from quorate.cli.output import say
 from quorate.cli.passphrase import ask_passphrase
 from quorate.cli.reading_bar import reading_bar
@@ -50,6 +50,8 @@ class Origin(NamedTuple):
 
 def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
     """The configuration in a file that somebody has sent, if it has the wanted fingerprint."""
+    if not path.exists():
+        raise ConfigurationError(f"{path} does not exist: name the {CLUSTER_FILE} that was sent to you")
     configuration = load_configuration_file(path / CLUSTER_FILE if path.is_dir() else path)
     if wanted is not None and wanted.strip().lower() != fingerprint(configuration):
         raise ConfigurationError(f"{path} has the fingerprint {fingerprint(configuration)}, not {wanted}: ask why")
@@ -81,9 +83,9 @@ def _beginning_of(configuration: ClusterConfiguration, file: Path) -> Beginning:
 
 
 def endorse(
-    folder: Path, successor: ClusterConfiguration, file: Path, backup: Path, shows: bool
+    folder: Path, successor: ClusterConfiguration, file: Path, backup: Path, keys: Path, shows: bool
 ) -> tuple[ClusterConfiguration, list[str], int]:
-    """Check and sign. Returns what the file says now, who has signed, and how many have to."""
+    """Check the backup by *keys*, and sign. Returns what the file says now, who has signed, and how many have to."""
     beginning, replica = _beginning_of(successor, file), load_replica(folder, ask_passphrase)
     if abs(time.time_ns() // 1000 - beginning.time) > _DAYS_MAX * _DAY:
         raise ConfigurationError(f"{file} was not written within {_DAYS_MAX} days of now: have it assembled anew")
@@ -95,7 +97,7 @@ def endorse(
         with (
             hold_folder(folder),
             reading_bar("reading", reader.size, shows) as tell,
-            first_checkpoint(reader, anchor_of(reader, folder, None), successor, folder, tell) as first,
+            first_checkpoint(reader, anchor_of(reader, keys, None), successor, folder, tell) as first,
         ):
             refuse_other_state(first, beginning, reader.name)
             successor = founding.endorse(replica, successor)
@@ -114,8 +116,10 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, shows: b
     if old is not None and old.domain() == new.domain():
         raise ConfigurationError(f"{folder} is restored already: start it. A second time it would forget its votes")
     with hold_folder(folder), signals_as_ctrl_c(), open_backup(backup) as reader:
-        anchor = anchor_of(reader, None if old is None else folder, beginning.source)
-        founding.refuse_unless_successor(follow(anchor.configuration, reader.configuration.chain), new, file)
+        # If this folder does not know the backup's members, the endorsers vouch for them.
+        knows_them = old is not None and vouches_for(old, reader.configuration)
+        anchor = anchor_of(reader, folder if knows_them else None, beginning.source)
+        founding.refuse_unless_successor(follow(old or anchor.configuration, reader.configuration.chain), new, file)
         try:
             with (
                 reading_bar("restoring", reader.size, shows) as tell,
