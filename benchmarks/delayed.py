@@ -86,7 +86,9 @@ class _KeptSocket:
         self._connected = connected
 
     def fileno(self) -> int:
-        return -1  # as of a closed socket: an error would end the replica, which starts again without the delay
+        """Say what a closed socket says, so that the compiled links leave the connection with the delaying transport.
+        An exception would end the replica."""
+        return -1
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._connected, name)
