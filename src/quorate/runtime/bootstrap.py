@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import ctypes
-import gc
 import logging
 import os
 import resource
 import secrets
 import signal
 from collections.abc import AsyncIterator, Coroutine, Iterator
-from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
 from typing import Any, Final
 
@@ -30,7 +28,6 @@ from quorate.net.links import Dialer, Identity, LinkHandler, LinkLimits, Listene
 from quorate.net.switchboard import switchboard_if_compiled
 from quorate.net.tls import Credentials, credentials_of
 from quorate.runtime.attempts import Executing
-from quorate.runtime.collector import Freezer
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.disk_probe import HANGS_SECONDS, DiskProbe
@@ -44,6 +41,7 @@ from quorate.runtime.leaving import leave
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
 from quorate.runtime.logged_service import SlowCalls, WatchedService
 from quorate.runtime.lookout import Lookout, Sources
+from quorate.runtime.memory import drop_state, settle_memory
 from quorate.runtime.monitors import Monitors
 from quorate.runtime.moving import ask_when_alone, keeps_service, lacking_version
 from quorate.runtime.node import Core, Node
@@ -74,10 +72,6 @@ _FILES: Final = 65_536
 """So many open files a replica asks the system for. Each link is one."""
 _STOP_SECONDS: Final = 2.0
 """When the replica stops, queued messages have so much time to leave."""
-_M_TRIM_THRESHOLD: Final = -1
-_M_MMAP_THRESHOLD: Final = -3
-_FREED_BYTES_KEPT: Final = 64 << 20
-_BLOCK_BYTES_REUSED: Final = 16 << 20
 
 
 class Fittings:
@@ -129,6 +123,7 @@ class Assembly:
         self.folder: Final = folder
         found = find(folder) if ended is None else go_on_with(ended.found, folder, ended.has_lost_votes)
         self.found: Found = found
+        self.has_read_its_state: Final = ended is None
         self.authenticator: Final = authenticator_of(folder.key_pair, configuration)
         greet = self.authenticator.greet_clients
         self.half: Final = greet(secrets.token_bytes(HALF_BYTES)) if names_halves(configuration) else NO_HALF
@@ -165,6 +160,12 @@ class Assembly:
     def has_lost_votes(self) -> bool:
         """Whether the replica has yet to recover."""
         return self.replica.core.succession.has_lost_votes
+
+    def retire(self) -> None:
+        """Its configuration has ended. Cut the references from the core back to here: they are cycles through the
+        native core, which the garbage collector cannot see."""
+        self.telemetry.standing = dict
+        self.replica.core.succession.learning.is_hindered = bool
 
     def hear_of(self, chain: tuple[bytes, ...]) -> None:
         """Somebody says that the configuration is over."""
@@ -299,6 +300,7 @@ async def _run_configurations(folder: ReplicaFolder, fittings: Fittings, end: as
 
 async def _successor_of(ended: Assembly, folder: ReplicaFolder, fittings: Fittings) -> Assembly:
     """The next assembly takes over the service. If it cannot, it begins as after a restart."""
+    ended.retire()
     is_in_memory = folder.configuration.settings.durability == "memory"
     has_storage = is_in_memory or ended.found.keeper is not None
     if has_storage and keeps_service(ended.folder.configuration, folder.configuration):
@@ -306,12 +308,14 @@ async def _successor_of(ended: Assembly, folder: ReplicaFolder, fittings: Fittin
     if is_in_memory and not ended.has_lost_votes:
         hand_over(ended.replica, ended.service, [], ended.found.service)
     await _close_storage(ended)
+    drop_state(ended.found.service)
     return Assembly(folder, fittings)
 
 
 async def _close_storage(assembly: Assembly) -> None:
     if assembly.found.keeper is not None:
         await asyncio.to_thread(assembly.found.keeper.close)
+        assembly.found.keeper.detach()
     if assembly.results is not None:
         await asyncio.to_thread(assembly.results.sync)
 
@@ -337,8 +341,9 @@ async def _work(
         _watch_storage(assembly)
         if is_first:
             _announce(assembly)
-            _settle_memory()
         fittings.has_started(assembly)
+        if assembly.has_read_its_state:
+            settle_memory()
         tasks += map(asyncio.ensure_future, _chores(assembly, identity, end, fittings))
         await _first_of(end, moved)
         if end.done():
@@ -523,19 +528,3 @@ def _allow_many_files() -> None:
     wanted = _FILES if hard == resource.RLIM_INFINITY else min(hard, _FILES)
     if soft != resource.RLIM_INFINITY and soft < wanted:
         resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-
-
-def _settle_memory() -> None:
-    """The state was read. The garbage collector need not look at it again, and memory that was needed only for
-    reading is given back to the system. The C library would keep it.
-
-    From now on it keeps some of what is freed: each checkpoint frees the bodies of an interval, and to get fresh pages
-    for the next ones takes a quarter of the time of large writes."""
-    gc.collect()
-    gc.freeze()
-    gc.callbacks.append(Freezer())
-    with suppress(OSError, AttributeError):  # only the GNU C library has it
-        library = ctypes.CDLL(None)
-        library.malloc_trim(0)
-        library.mallopt(_M_TRIM_THRESHOLD, _FREED_BYTES_KEPT)
-        library.mallopt(_M_MMAP_THRESHOLD, _BLOCK_BYTES_REUSED)

@@ -48,6 +48,12 @@ class CompiledKeeper(Keeper):
         state.add_done_callback(self._end_state)
         return state
 
+    def detach(self) -> None:
+        """Call nobody any more, and leave the event loop."""
+        super().detach()
+        self._unfinished.clear()
+        asyncio.get_running_loop().remove_reader(self.writer.fileno())
+
     def _end_state(self, state: Future[list[Path]]) -> None:
         if not state.cancelled() and state.exception() is None:
             self.writer.state_written()

@@ -135,6 +135,11 @@ class Keeper:
         self._file.close()
         self._states.close()
 
+    def detach(self) -> None:
+        """Call nobody any more, so that a closed keeper and its replica can be freed."""
+        self.look(0)
+        self.when_damaged, self.when_changed = lambda what: None, _nothing
+
     def _forget_states(self, stable: int) -> None:
         """No state before this checkpoint is needed any more."""
         if not self._closing.is_set():

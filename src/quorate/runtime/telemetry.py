@@ -81,13 +81,13 @@ class Telemetry:
         self._logger = logging.getLogger(_NAME)
         self._replica_id = replica_id
         self._now = now
-        self._standing = standing
+        self.standing = standing
         self._last: dict[tuple[str, ...], int] = {}
 
     def say(self, level: int, event: str, fields: Fields | None = None, error: BaseException | None = None) -> None:
         """Log one line, followed by the traceback of *error*."""
         if self._logger.isEnabledFor(level):
-            own = {"replica": self._replica_id, **self._standing()}
+            own = {"replica": self._replica_id, **self.standing()}
             self._logger.log(level, event, exc_info=error, extra={"fields": own | dict(fields or {})})
 
     def say_now_and_then(
