@@ -93,7 +93,8 @@ class RequestRefused(RequestFailed):
     """The client or the replicas refused the request.
 
     Executed: Possibly, at most once, if the replicas closed the session or revoked the client while the request was on
-    its way. Not if the client itself refused: the operation is too large, too many wait already, or it is closed.
+    its way. Yes, if the message says that they no longer have its result. Not if the client itself refused: the
+    operation is too large, too many wait already, or it is closed.
 
     Safe to retry: Only if the operation is idempotent, or the message says that the client itself refused for one of
     those three reasons."""

@@ -897,3 +897,30 @@ class TestAccess:
         bench.open(b"a", b"b")
 
         assert bench.certificate(Outcome.READ_ONLY, b"1", None) == [Completed((b"1", None), True)]
+
+
+def test_dig_3_results_of_an_earlier_configuration_are_kept_and_its_votes_are_not():
+    bench, large = Bench(), bytes(5000)
+    bench.open(b"get")
+    bench.reply(3, Outcome.EXECUTED, large)
+    bench.reply(2, Outcome.EXECUTED, b"wrong" * 1000)
+    for _ in range(2):
+        bench.session.follow(configuration_of(4), bench.now)
+    assert bench.digest(0, large) == []
+    assert bench.digest(1, large) == [Completed((large,))]
+
+
+@pytest.mark.parametrize(("answering", "gives_up"), [((0, 1, 2), True), ((0, 1), False), ((), False)])
+def test_dig_6_a_request_fails_if_a_quorum_has_only_the_digest_of_its_results(answering, gives_up):
+    bench, large = Bench(), bytes(5000)
+    bench.open(b"get")
+    for replica in (0, 1, 2):
+        bench.digest(replica, large)
+    rounds, ended = 0, []
+    while rounds < 30 and not ended:
+        for replica in answering:
+            bench.digest(replica, large)
+        bench.now = bench.session.next_deadline()
+        rounds, ended = rounds + 1, bench.settle()
+    assert rounds > 10
+    assert ["was executed" in str(one.error) for one in ended] == [True] * gives_up

@@ -23,6 +23,7 @@ from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
 from quorate.net.handshake import NO_HALF
 from quorate.redis.tools import redis_operation
+from samples import long_except
 
 pytestmark = pytest.mark.processes
 
@@ -86,6 +87,23 @@ def test_a_running_gateway_learns_of_members_and_limits(start_cluster):
     assert (redis.set("after", large), redis.set("medium", large[:200_000])) == (True, True)
     assert redis.mget("before", "after", "medium") == [large, large, large[:200_000]]
     assert (redis.info()["replicas"], redis.wait(3, 0)) == (5, 3)
+
+
+@pytest.mark.parametrize("setting", long_except(["clock_skew_ms", "operation_work_ms"], ["operation_work_ms"]))
+def test_a_large_result_that_is_on_its_way_at_the_border_arrives(start_cluster, tmp_path, setting):
+    async def pop():
+        async with quorate.connect(tmp_path / "slow") as client:
+            await client.invoke(redis_operation([b"RPUSH", b"jobs", large]), 30)
+            popping = asyncio.ensure_future(client.invoke(redis_operation([b"LPOP", b"jobs"]), 60))
+            while cluster.redis().llen("jobs"):
+                await asyncio.sleep(0)
+            done("settings", cluster.directory, f"{setting}=3000")  # meanwhile this client reads nothing
+            client.follow(load_configuration(cluster.directory / "client"))
+            return await popping
+
+    cluster, large = start_cluster().wait_until_up(), bytes(100_000)
+    done("client", "add", cluster.directory, "slow", "--out", tmp_path / "slow")
+    assert large in asyncio.run(pop())
 
 
 @contextmanager

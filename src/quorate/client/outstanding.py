@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from enum import Enum, auto
+from typing import Final
 
 from quorate.client.pacing import FixedPacing
 from quorate.client.votes import Votes
 from quorate.core.quorum import Quorums, designated_of
-from quorate.messages.protocol import Request
+from quorate.messages.protocol import Reply, Request
+
+FRUITLESS_ROUNDS_MAX: Final = 12
+"""Twice as many repetitions as it can take until every replica has had its turn to send the results (DIG-5)."""
 
 
 class Step(Enum):
@@ -25,7 +29,7 @@ class Outstanding:
 
     __slots__ = (
         *("began", "deadline", "designated", "frame", "interval", "is_signed", "request", "step", "votes", "whole_due"),
-        *("has_lost_primary", "progress", "sent_to_all", "was_asked_whole"),
+        *("digest_senders", "fruitless_rounds", "has_lost_primary", "progress", "sent_to_all", "was_asked_whole"),
     )
 
     def __init__(
@@ -61,6 +65,23 @@ class Outstanding:
         """When it was last sent to all, because it is large or was repeated."""
         self.progress: Sequence[int] = ()
         """By replica, the progress of its link at the last look (LINK-8). Empty: the client does not look."""
+        self.digest_senders: set[int] = set()
+        """Who has sent a digest since the request was last repeated."""
+        self.fruitless_rounds = 0
+
+    def take(self, reply: Reply) -> None:
+        """Count an authentic reply."""
+        self.votes.take(reply)
+        if isinstance(reply.results, bytes):
+            self.digest_senders.add(reply.replica)
+
+    def end_round(self, quorum: int) -> bool:
+        """DIG-6: the request is about to be repeated. Returns whether its results are lost: again and again a quorum
+        has sent only their digest. Rounds in which fewer answer do not count, as the network may be down."""
+        if len(self.digest_senders) >= quorum and self.votes.agreed() is not None:
+            self.fruitless_rounds += 1
+        self.digest_senders.clear()
+        return self.fruitless_rounds >= FRUITLESS_ROUNDS_MAX
 
     def lacks_results(self, now: int) -> bool:
         """Whether enough replicas agree on a digest, and nobody has sent the results. The replica that has to send

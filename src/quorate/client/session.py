@@ -51,6 +51,10 @@ _BACK_OFF_MAX: Final = 16
 """The pauses between copies grow up to so many times the first one."""
 SIGNED_AFTERWARDS: Final = 100
 """After a request that had to be sent again, so many of the next ones are signed from the start (REQ-3)."""
+RESULTS_LOST: Final = (
+    "the request was executed, but the replicas no longer have its large result, for example since they were restarted "
+    "or replaced before it arrived: call again only if the operation is idempotent"
+)
 
 
 class SendRequest(NamedTuple):
@@ -215,7 +219,7 @@ class Session:
             return
         self._views.state(reply.replica, reply.view)
         if self._outstanding is not None and self.awaits(reply.session, reply.timestamp):
-            self._outstanding.votes.take(reply)
+            self._outstanding.take(reply)
         elif self._rest is not None and self._rest.awaits(reply.session, reply.timestamp):
             self._rest.receive(reply)
 
@@ -259,7 +263,7 @@ class Session:
             self._outstanding = None
             self._fail("request_bytes_max was lowered while the request was on its way: outcome unknown")
             return
-        self._wait_for(sent.step, sent.request, frame, True, now)
+        self._wait_for(sent.step, sent.request, frame, True, now).votes.keep_results_of(sent.votes)
         self._effects.append(SendRequest(self._everyone, frame))
 
     def abandon(self) -> None:
@@ -396,7 +400,7 @@ class Session:
         self._wait_for(step, request, frame, is_signed, now)
         self._effects.append(self._first_copy(step, frame, now))
 
-    def _wait_for(self, step: Step, request: Request, frame: bytes, is_signed: bool, began: int) -> None:
+    def _wait_for(self, step: Step, request: Request, frame: bytes, is_signed: bool, began: int) -> Outstanding:
         has_path, results_time = self._configuration.settings.read_only_path, self._pacing.results_time(began)
         interval = self._pacing.interval(len(frame)) + results_time // MAKING_SHARE
         self._outstanding = Outstanding(step, request, frame, is_signed, self._quorums, has_path, began, interval)
@@ -404,6 +408,7 @@ class Session:
             self._outstanding.sent_to_all = began
         if results_time or self._outstanding.sent_to_all is not None:
             self._outstanding.progress = (0,) * len(self._everyone)
+        return self._outstanding
 
     def _first_copy(self, step: Step, frame: bytes, now: int) -> SendRequest:
         """Send the first copy to the probable primary. A large request goes to all (SEP-1), and so does another one
@@ -453,6 +458,10 @@ class Session:
         if now >= outstanding.deadline and outstanding.is_on_its_way(self._pacing, now):
             outstanding.deadline = now + self._pacing.interval()
         if now >= outstanding.deadline:
+            if outstanding.end_round(self._quorums.quorum):
+                self._outstanding = None
+                self._fail(RESULTS_LOST)
+                return
             if not outstanding.is_signed:
                 outstanding.frame = self._authenticator.seal(outstanding.request, True)
                 outstanding.is_signed = True

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from quorate.core.quorum import Quorums
 from quorate.messages.digests import are_large, reply_digest
-from quorate.messages.protocol import Reply
+from quorate.messages.protocol import REPLICAS_MAX, Reply
 
 Results = tuple[bytes | None, ...]
 
@@ -36,6 +36,15 @@ class Votes:
         self._quorums = quorums
         self._has_read_only_path = has_read_only_path
         self._votes: dict[int, Vote] = {}
+        self._earlier: list[Vote] = []
+        """Replies of earlier configurations that had large results. They do not count."""
+
+    def keep_results_of(self, earlier: Votes) -> None:
+        """DIG-3: keep the large results that came in an earlier configuration. Those who have them may have left, and
+        the new members know only their digest."""
+        votes = (*earlier._earlier, *earlier._votes.values())
+        distinct = {vote.said: vote for vote in votes if isinstance(vote.said, bytes) and vote.ballot}
+        self._earlier = list(distinct.values())[:REPLICAS_MAX]
 
     def take(self, reply: Reply) -> None:
         """Count an authentic reply. A digest and the results that it belongs to count as the same (DIG-3)."""
@@ -81,7 +90,8 @@ class Votes:
         said = self.agreed()
         if not isinstance(said, bytes):
             return said
-        return next((vote.ballot for vote in self._votes.values() if vote.said == said and vote.ballot), None)
+        votes = (*self._votes.values(), *self._earlier)
+        return next((vote.ballot for vote in votes if vote.said == said and vote.ballot), None)
 
     def agreed(self) -> Ballot | bytes | None:
         """What enough replicas agree on. Tentative replies count together only if they are of one view (TENT-4)."""

@@ -299,7 +299,8 @@ async def _run_configurations(folder: ReplicaFolder, fittings: Fittings, end: as
 
 
 async def _successor_of(ended: Assembly, folder: ReplicaFolder, fittings: Fittings) -> Assembly:
-    """The next assembly takes over the service. If it cannot, it begins as after a restart."""
+    """The next assembly takes over the service. If it cannot, it begins as after a restart, but with the results that
+    clients may still ask for: all replicas would lose these at once."""
     ended.retire()
     is_in_memory = folder.configuration.settings.durability == "memory"
     has_storage = is_in_memory or ended.found.keeper is not None
@@ -309,7 +310,10 @@ async def _successor_of(ended: Assembly, folder: ReplicaFolder, fittings: Fittin
         hand_over(ended.replica, ended.service, [], ended.found.service)
     await _close_storage(ended)
     drop_state(ended.found.service)
-    return Assembly(folder, fittings)
+    assembly = Assembly(folder, fittings)
+    core = assembly.replica.core
+    core.large_results.take_over(ended.replica.core.large_results, core.settings.reply_bytes_max)
+    return assembly
 
 
 async def _close_storage(assembly: Assembly) -> None:
