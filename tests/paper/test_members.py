@@ -38,12 +38,12 @@ def stranger(number):
 class Scene(ChangingWorld):
     """Nothing goes wrong but what a test does."""
 
-    def __init__(self, *changes, requests=30):
+    def __init__(self, *changes, requests=30, status_interval_ms=20):
         calm = draw_plan(1, "calm", reads=True, defaults=False)
-        settings = Settings(checkpoint_interval=4, view_change_timeout_ms=200, status_interval_ms=20)
+        settings = Settings(checkpoint_interval=4, view_change_timeout_ms=200, status_interval_ms=status_interval_ms)
         clients = (ClientPlan(requests=requests),)
         calm = replace(calm, network=NetworkPlan(delay=1000, spread=500), faults=(), safety=60_000_000)
-        super().__init__(replace(calm, settings=settings, clients=clients, changes=changes), events_max=100_000)
+        super().__init__(replace(calm, settings=settings, clients=clients, changes=changes), events_max=300_000)
         self.reaches = lambda sender, receiver, message: True
         """The message None is the chain."""
         self.said = []
@@ -124,6 +124,17 @@ def test_member_2_a_newcomer_holds_nobody_up_and_stays_one_over_a_restart():
     scene.mend()
     assert scene.finish().number == 1
     assert scene.votes_of(NEWCOMER, 0) == []
+
+
+@pytest.mark.parametrize("distance", [0, 40_000, 150_000])
+def test_member_2_a_newcomer_catches_up_though_checkpoints_pass_before_it_can_ask_for_them(distance):
+    class Far(Scene):
+        def _arrivals(self, sender, receiver, frame):
+            longer = distance if NEWCOMER in (sender, receiver) else 0
+            return [arrival + longer for arrival in super()._arrivals(sender, receiver, frame)]
+
+    scene = Far(REPLACE_3, requests=10_000, status_interval_ms=100)
+    scene.until(lambda: scene.latest.number == 1, seconds=10)
 
 
 GOOD = next_step(FIRST, FIRST.settings, Wish((KEYS[3],), (stranger(9),)), KEYS)
@@ -356,3 +367,8 @@ SEEDS = [(4, seed) for seed in range(40)] + [(7, seed) for seed in range(8)]
 def test_changes_beside_traitors_crashes_and_lost_disks_break_no_rule(world):
     replicas, seed = world
     assert list(world_of(draw_plan(seed, "members", replicas)).run().verdicts) == []
+
+
+def test_a_large_result_is_not_lost_with_the_replicas_that_executed_it():
+    """The client had the result, lacked a quorum for it, and dropped it at the border."""
+    assert list(world_of(draw_plan(58300294, "members"), events_max=300_000).run().verdicts) == []

@@ -20,6 +20,9 @@ DIVERGED: Final = "others vouch for another state than the own; what differs is 
 PACE_MAX: Final = 8
 """At most so many steps of hashing in one turn, of a millisecond each. They are done while nothing can be executed
 before the last checkpoint is hashed."""
+LINGER_TIME: Final = 1_000_000
+"""Microseconds: the longest round trip of a newcomer for which checkpoints linger."""
+LINGERING_MAX: Final = 32
 
 
 def hold(core: Core, sequence_number: int, tables: TablesSnapshot) -> HeldCheckpoint:
@@ -224,6 +227,7 @@ def stabilise_passed(core: Core) -> None:
 def stabilise(core: Core, sequence_number: int, certificate: tuple[bytes, ...]) -> None:
     """CP-4: the low watermark h moves to this checkpoint, which is held here. Forget everything at and below it."""
     digest = core.checkpoints.held[sequence_number].digest
+    let_linger(core)
     core.log.move_low_watermark(sequence_number)
     checkpoints = core.checkpoints
     checkpoints.votes = {number: votes for number, votes in checkpoints.votes.items() if number > sequence_number}
@@ -234,6 +238,15 @@ def stabilise(core: Core, sequence_number: int, certificate: tuple[bytes, ...]) 
     core.persist(StableRecord(sequence_number, digest, certificate))
     core.persist(Forget(sequence_number))
     core.trace("stable", sequence_number=sequence_number, digest=digest)
+
+
+def let_linger(core: Core) -> None:
+    """MEMBER-2: while there are newcomers, keep the checkpoint that was stable so far a little longer. In a busy
+    group each one would be gone before a newcomer that has heard of it can ask for it."""
+    succession = core.succession
+    succession.lingering = {number: until for number, until in succession.lingering.items() if core.now < until}
+    if succession.newcomers and len(succession.lingering) < LINGERING_MAX:
+        succession.lingering[core.log.low_watermark] = core.now + core.status_interval + LINGER_TIME
 
 
 def stable_records(core: Core) -> tuple[CheckpointRecord, StableRecord] | None:
@@ -247,8 +260,8 @@ def stable_records(core: Core) -> tuple[CheckpointRecord, StableRecord] | None:
 
 
 def release_old(core: Core) -> None:
-    """Forget the checkpoints below the low watermark, unless another replica is fetching them."""
-    pinned = {number for number, _, _ in core.pins.values()}
+    """Forget the checkpoints below the low watermark, unless another replica is fetching them, or may begin to."""
+    pinned = {number for number, _, _ in core.pins.values()} | core.succession.lingering.keys()
     core.checkpoints.held = {
         number: held
         for number, held in core.checkpoints.held.items()

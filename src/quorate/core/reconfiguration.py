@@ -84,6 +84,7 @@ def inherit(core: Core, old: Core) -> None:
     core.checkpoints.held, core.checkpoints.hashing = old.checkpoints.held, old.checkpoints.hashing
     core.guard.unfrozen, core.diverged_at, core.scrub.damaged = old.guard.unfrozen, old.diverged_at, old.scrub.damaged
     core.last_executed, core.log.low_watermark = old.last_executed, old.log.low_watermark
+    checkpoints.release_old(core)
     core.large_results = old.large_results
     core.keys.counter = old.keys.counter
     core.keys.due = 0 if old.keys.counter else None

@@ -175,6 +175,8 @@ class Succession:
         self.has_lost_votes = False
         """Whether this replica has to recover before it votes, in this configuration or a later one (MEMBER-11)."""
         self.newcomers: tuple[bytes, ...] = ()
+        self.lingering: dict[int, int] = {}
+        """By sequence number, until when a checkpoint below the low watermark is kept for them."""
         self.learning = Learning()
         self.signed: dict[int, tuple[NewConfiguration, bytes]] = {}
         """The newest NEW-CONFIGURATION of each replica."""

@@ -102,6 +102,8 @@ class Judge:
         self._promised: list[Attempt] = []
         """What clients have got an answer to, although no replica is known to have committed it."""
         self._hearers = self._all_hearers()
+        self._may_lack_results = False
+        """Whether a correct replica has restarted or fetched a state, and so has only the digests of large results."""
 
     def _all_hearers(self) -> dict[str, Callable[[int, Details], None]]:
         return {
@@ -159,7 +161,7 @@ class Judge:
 
     def see_start(self, replica: int) -> None:
         """The process of a replica starts. It goes on from a checkpoint, with empty memory."""
-        self._executed_here.pop(replica, None)
+        self._may_lack_results |= self._executed_here.pop(replica, None) is not None
         self.rotten.end(replica)
         self.revocations.see_start(replica)
 
@@ -264,6 +266,11 @@ class Judge:
         """A client will never learn the outcome of a request."""
         self._record(attempt, END_OF_TIME, None)
 
+    def see_results_lost(self) -> None:
+        """A correct client has given up on large results (DIG-6)."""
+        if not self._may_lack_results:
+            self.accuse("liveness", "a client got only the digest of its results, though no replica has lost any")
+
     def check_histories(self) -> None:
         """Check that everything was executed that clients got an answer to, and that their answers about each register
         are linearizable."""
@@ -327,6 +334,7 @@ class Judge:
 
     def _hear_fetched(self, replica: int, details: Details) -> None:
         """A replica has taken over a state, and goes on executing from there."""
+        self._may_lack_results = True
         number, rotten = details["sequence_number"], self.rotten
         if replica in rotten.repaired:
             is_laggard = number > self._executed_here.get(replica, -1)
@@ -384,12 +392,13 @@ def sizes_of(core: Core) -> list[tuple[str, int, int]]:
     """The tables of a replica: name, number of entries, and how many there may be."""
     log, window, replicas = core.log, core.log.window, core.replica_count
     digests = core.quorums.faults + 3
+    kept = replicas + len(core.succession.lingering)
     return [
         ("slots", len(log.slots), window),
         ("P", len(log.prepared_claims), window),
         ("Q", sum(map(len, log.pre_prepared_claims.values())), window * digests),
         ("history", len(log.history), window),
-        ("checkpoints held", len(core.checkpoints.held), window // core.settings.checkpoint_interval + 1 + replicas),
+        ("checkpoints held", len(core.checkpoints.held), window // core.settings.checkpoint_interval + 1 + kept),
         ("CHECKPOINTs", sum(map(len, core.checkpoints.votes.values())), window * replicas),
         ("VIEW-CHANGEs", len(core.views.view_changes), replicas),
         ("waiting requests", len(core.waiting), core.settings.waiting_requests_max),
