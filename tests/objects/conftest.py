@@ -10,7 +10,24 @@ import pytest
 from quorate.core.ports import Context
 from quorate.objects.classes import NAMES, kind_of
 from quorate.objects.opened import call_of_all, deletion, open_object, perform
+from quorate.objects.served import Served
 from quorate.services.objects import ObjectsService
+
+
+@pytest.fixture(autouse=True)
+def only_needed_versions_are_used(monkeypatch):
+    """A newcomer is let in with the versions that the catalogue calls needed. So no test may come to use another."""
+    switch, unforeseen = Served._switch, set()
+
+    def checked(served, version):
+        catalogue = served._catalogue
+        needed = {"", catalogue.version}.union(*(one.needed_versions() for one in catalogue.classes.values()))
+        unforeseen.update({version} - needed)
+        return switch(served, version)
+
+    monkeypatch.setattr(Served, "_switch", checked)
+    yield
+    assert not unforeseen
 
 
 class Replica:

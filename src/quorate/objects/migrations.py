@@ -132,6 +132,15 @@ class History(msgspec.Struct, array_like=True):
         """The class is in another module now."""
         self.former_modules, self.module = sorted({*self.former_modules, self.module}), module
 
+    def needed_versions(self) -> set[str]:
+        """The versions that an object of the class may still have to go through."""
+        stages: list[Migration | Declared | Stage | None] = []
+        for migration in self.migrations:
+            stages += () if migration.is_abandoned else (migration, migration.replaced, migration.kept_by)
+        for annotation in (one for each in self.annotations.values() for one in each):
+            stages += () if annotation.converts_from is None else (annotation.converts_from, annotation.first)
+        return {stage.version for stage in stages if stage is not None and stage.version}
+
 
 class Catalogue(msgspec.Struct, array_like=True):
     """What is remembered of all classes."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import Final
 
 from quorate.config import ClusterConfiguration
@@ -39,13 +40,12 @@ async def ask_when_alone(identity: Identity, own_id: int, roster: Roster, creden
 
 
 def lacking_version(name: str, service: Service) -> str | None:
-    """The version of the replicated classes that is in force and not on this machine. Versions do not travel with the
-    state, and a member without it would execute nothing."""
+    """A version of the replicated classes that the state needs, and that is not on this machine. Versions do not travel
+    with the state, and all members without it would stop at the same call."""
     service = service.inner if isinstance(service, KeptService) else service
     if (path := source_of(name)) is None or not isinstance(service, ObjectsService):
         return None
-    version = service.version_in_force
-    try:
-        return None if version in staged(path) else version
-    except OSError:
-        return version
+    lacking = service.needed_versions()
+    with suppress(OSError):
+        lacking -= set(staged(path))
+    return min(lacking, default=None)

@@ -385,6 +385,13 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         version: str | None = self.table.get(VERSION_KEY)
         return version
 
+    def needed_versions(self) -> set[str]:
+        """The version in force, and those that a later call may need for a migration or a conversion."""
+        row = self.table.get(CATALOGUE)
+        histories = () if row is None else read_catalogue(row).classes.values()
+        in_force = set(filter(None, [self.version_in_force]))
+        return in_force.union(*(history.needed_versions() for history in histories))
+
     def adopt(self, version: str) -> None:
         """Let the state name this version."""
         self.table.put(VERSION_KEY, version)
