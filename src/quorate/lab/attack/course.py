@@ -153,7 +153,13 @@ class Course:
             problems += await self._await_caught_up(eye, correct)
         after = await self._look(eye, record=True)
         await self._forget(workload, values)
+        correct = self._staying(eye, correct)
         return self._judge(before, after, workload, values, times, replicas, correct, problems)
+
+    def _staying(self, eye: AsyncClient, replicas: frozenset[int]) -> frozenset[int]:
+        """Those that have kept their ids, if the members were changed meanwhile."""
+        pairs = zip(self._configuration.replicas, eye.configuration.replicas, strict=False)
+        return replicas & {at for at, (old, new) in enumerate(pairs) if old.public_key == new.public_key}
 
     async def _attack_for_a_while(self, look: Look, replicas: Sequence[int]) -> None:
         attack = self._attack
@@ -192,6 +198,7 @@ class Course:
         deadline = now() + int(CAUGHT_UP_SECONDS * 1_000_000)
         while True:
             look = await self._look(eye)
+            correct = self._staying(eye, correct)
             executed = look.executed(correct)
             if len(executed) == len(correct) and min(executed) == max(executed):
                 return []
