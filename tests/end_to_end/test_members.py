@@ -4,6 +4,7 @@ import asyncio
 import importlib
 import json
 import shutil
+import signal
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
@@ -315,3 +316,62 @@ def test_a_client_that_has_only_asked_for_the_status_needs_no_retransmission(sta
     directory = start_cluster(with_redis=False).wait_until_up().directory
     done("settings", directory, *PATIENT)
     assert asyncio.run(look_then_write()) == b":1\r\n"
+
+
+def test_a_newcomer_that_lacks_the_version_of_a_migration_is_not_let_in(start_cluster, helpers, tmp_path, monkeypatch):
+    module, elsewhere = tmp_path / "tally.py", tmp_path / "elsewhere"
+    module.write_text(TALLY)
+    monkeypatch.chdir(tmp_path)
+    directory = start_cluster("--service", "tally", with_redis=False).wait_until_up().directory
+    migration = "\n    def upgrade(self, old: dict) -> None:\n        self.total = old['count']\n"
+    for rest in (migration, ""):
+        module.write_text(TALLY.replace("count", "total") + rest)
+        done("stage", "tally")
+        done("upgrade", directory, "tally")
+    elsewhere.mkdir()
+    shutil.copy(module, elsewhere)
+    monkeypatch.chdir(elsewhere)
+    file = outsider(directory, elsewhere / "oslo")
+    helpers.quorate_in_background("replica", "oslo")
+    said = done("member", "replace", directory, 0, file, "--wait", 6, "--timeout", 60, code=1)
+    assert "the same command again goes on waiting" in said
+    shutil.copytree(tmp_path / "tally.versions", "tally.versions", dirs_exist_ok=True)
+    assert "done: configuration 1" in done("member", "replace", directory, 0, file)
+
+
+def test_a_repeated_command_destroys_the_key_of_a_replica_that_has_left_meanwhile(start_cluster):
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    cluster.kill_replica(2)
+    done("member", "replace", cluster.directory, 2, "--wait", 0.01, code=1)
+    cluster.line("configuration 1: ")
+    assert "done: configuration 1" in done("member", "replace", cluster.directory, 2)
+    assert not (cluster.directory / "replica-2" / "private.key").exists()
+
+
+@pytest.mark.parametrize("end", long_except(["cancel", "restore"], ["restore"]))
+def test_an_interrupted_command_begins_anew_if_its_change_is_gone(start_cluster, tmp_path, end):
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    directory = cluster.directory
+    done("backup", directory, tmp_path / "backup")
+    cluster.process.send_signal(signal.SIGSTOP)  # so that nobody starts the newcomer
+    done("member", "replace", directory, 2, "--wait", 0.01, code=1)
+    shutil.rmtree(directory / "replica-4")
+    cluster.process.send_signal(signal.SIGCONT)
+    if end == "cancel":
+        done("member", "cancel", directory)
+    else:
+        cluster.end()
+        done("restore", tmp_path / "backup", directory, "--replace")
+        start_cluster(directory=directory).wait_until_up()
+    assert "done: configuration 1" in done("member", "replace", directory, 2, "--wait", 30)
+
+
+@pytest.mark.long
+def test_an_attack_is_judged_fairly_though_a_member_is_replaced_meanwhile(start_cluster):
+    directory = start_cluster("--lab").wait_until_up().directory
+    command = [sys.executable, "-m", "quorate", "attack", "wrong-replies", directory, "--replica", "3"]
+    with subprocess.Popen([*command, "--seconds", "20"], stdout=subprocess.PIPE, text=True) as attack:
+        attack.stdout.readline()
+        done("member", "replace", directory, 1)
+        said = attack.stdout.read()
+    assert attack.returncode == 0, said

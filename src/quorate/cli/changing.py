@@ -134,6 +134,16 @@ class _Kept(msgspec.Struct):
     wish: Wish
     is_proposed: bool = False
     """Whether the command ended with a proposal. Otherwise it was interrupted."""
+    incarnation: str = ""
+    """Newcomers that were made before a restore cannot join afterwards."""
+    leaving: list[Member] = []
+    """Their keys have to be destroyed, also if the change has ended between two runs."""
+
+
+def forget_wish(directory: Path) -> None:
+    """Let the next command begin anew."""
+    with suppress(OSError):
+        (client_folder_of(directory) / WISH_FILE).unlink()
 
 
 class Change:
@@ -152,7 +162,7 @@ class Change:
     def run(self, make_wish: Callable[[Standing], Wish]) -> None:
         """Fulfil the wish that was kept for this command, or else a new one."""
         configuration = asyncio.run(self._run(make_wish))
-        self._forget()
+        forget_wish(self._options.directory)
         if self._options.as_json:
             replicas = [{"id": at, **msgspec.to_builtins(one)} for at, one in enumerate(named_replicas(configuration))]
             print_json({"configuration": configuration.number, "replicas": replicas})
@@ -164,22 +174,23 @@ class Change:
             standing = await standing_of(client, self._options.timeout)
             _refuse_old_format(standing)
             refuse_outdated_clients(standing)
-            wish = self._resumed(standing) or make_wish(standing)
-            self._keep(wish)
-            leaving = [one for one in named_replicas(standing.configuration) if one.public_key in wish.leaving]
+            kept = self._resumed(standing) or self._begun(standing.configuration, make_wish(standing))
+            self._keep(kept)
+            wish = kept.wish
             await self._announce(standing, wish)
             while (step := self._next_step(standing, wish)) is not None:
                 try:
                     await self._take(client, step, standing.change)
                 except AwaitsApproval:
-                    self._keep(wish, is_proposed=True)
+                    self._keep(kept, is_proposed=True)
                     raise
                 standing = await self._watcher.until_all_vote(
                     client, [*standing.working, *(one.public_key for one in wish.joining)]
                 )
-            for member in leaving:  # one that lagged, and that nobody connects to, would never hear of it
+            for member in kept.leaving:  # one that lagged, and that nobody connects to, would never hear of it
                 await self._greet(client.configuration, member)
-                self.when_left(member)
+                if all(one.name != member.name for one in named_replicas(client.configuration)):  # or it was reused
+                    self.when_left(member)
             return client.configuration
 
     def _next_step(self, standing: Standing, wish: Wish) -> Membership | None:
@@ -209,7 +220,7 @@ class Change:
         self._watcher.tell(f"afterwards{in_steps}: {describe_group(len(steps[-1].replicas))}")
         is_asked = sys.stdin.isatty() and not self._options.is_confirmed and standing.change is None
         if is_asked and not click.confirm("Go on?", err=True):
-            self._forget()
+            forget_wish(self._options.directory)
             raise click.Abort
 
     async def _await_newcomer(self, configuration: ClusterConfiguration, member: Member) -> None:
@@ -246,32 +257,32 @@ class Change:
         try:
             await self._watcher.until_begun(client, step, since)
         except _Cancelled:
-            self._forget()
+            forget_wish(self._options.directory)
             raise
 
-    def _resumed(self, standing: Standing) -> Wish | None:
+    def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> _Kept:
+        leaving = [one for one in named_replicas(configuration) if one.public_key in wish.leaving]
+        return _Kept(self._command, wish, incarnation=configuration.incarnation, leaving=leaving)
+
+    def _resumed(self, standing: Standing) -> _Kept | None:
         """The wish of an earlier run of this command. If that one made a proposal which has been carried out, this run
         means a new change. If it was interrupted, its change must not be made twice."""
         try:
             kept = msgspec.json.decode((self._folder / WISH_FILE).read_bytes(), type=_Kept)
         except (OSError, msgspec.DecodeError):
             return None
-        if kept.command != self._command:
+        if (kept.command, kept.incarnation) != (self._command, standing.configuration.incarnation):
             return None
         if next_step(standing.configuration, standing.settings, kept.wish, standing.working) is None:
             if kept.is_proposed:
                 return None
             self._watcher.tell("an interrupted run of this command has made its change: for another, give it again")
-        return kept.wish
+        return kept
 
-    def _keep(self, wish: Wish, *, is_proposed: bool = False) -> None:
-        text = msgspec.json.encode(_Kept(self._command, wish, is_proposed)).decode()
+    def _keep(self, kept: _Kept, *, is_proposed: bool = False) -> None:
+        text = msgspec.json.encode(msgspec.structs.replace(kept, is_proposed=is_proposed)).decode()
         with suppress(OSError):  # a folder that is read-only can still make the change
             replace_file(self._folder / WISH_FILE, text, 0o644)
-
-    def _forget(self) -> None:
-        with suppress(OSError):
-            (self._folder / WISH_FILE).unlink()
 
 
 async def _as_proposed(client: AsyncClient, step: Membership) -> Membership:

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.backup.verification import configuration_at
 from quorate.cli import newcomers
-from quorate.cli.changing import Change, Options, change_options
+from quorate.cli.changing import Change, Options, change_options, forget_wish
 from quorate.cli.client import KEY_DIGITS, NO_KEY, certifier
 from quorate.cli.init import address_of, describe_group
 from quorate.cli.options import directory_argument, json_option, timeout_option
@@ -236,6 +236,8 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
             return None if change is None else await in_time(client.access.cancel_change(change.since), timeout)
 
     number = asyncio.run(run())
+    if number is not None:
+        forget_wish(directory)
     if as_json:
         print_json({"cancelled_at": number})
     else:
