@@ -144,3 +144,15 @@ def test_older_formats_keep_their_results_and_digests():
         assert cluster.ask(A, operation) == Refused(NO_OPERATION)
     assert isinstance(cluster.ask(A, GOVERNED[0]), Accepted)
     assert cluster.tables.snapshot().approvals == b""
+
+
+@pytest.mark.parametrize("prefixes", [(), (b"x" * 500,) * 16], ids=["rows", "bytes"])
+def test_access_6_one_administrator_cannot_fill_the_access_table(prefixes, monkeypatch):
+    monkeypatch.setattr("quorate.core.access.CLIENTS_MAX", 200)
+    cluster = Cluster(needed=2)
+    additions = (AddClient(Grant(b"%032d" % number, f"c{number}", prefixes=prefixes)) for number in count())
+    last = next(one for one in additions if not isinstance(cluster.ask(A, one), Accepted))
+    assert cluster.open() == [(1, (A,))]
+    assert isinstance(cluster.ask(B, last), Accepted)
+    assert isinstance(cluster.ask(B, RevokeClient(last.grant.public_key)), Accepted)
+    assert [type(cluster.ask(one, GOVERNED[0])) for one in (B, C)] == [Proposed, Accepted]

@@ -64,6 +64,10 @@ class AccessTable:
         """The sequence number at which a client was revoked; 0: it was not."""
         return self._rows[client].revoked_at
 
+    def is_half_full(self) -> bool:
+        """Whether half of its rows or of its bytes are used."""
+        return 2 * len(self._rows) >= CLIENTS_MAX or 2 * len(self._encoded) >= ACCESS_BYTES_MAX
+
     def execute(self, operation: bytes, sequence_number: int) -> AccessResult:
         """ACCESS-1: apply an administrator's operation. Applying it again changes nothing."""
         try:

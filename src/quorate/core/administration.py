@@ -92,15 +92,15 @@ def administer(tables: Tables, client: bytes, operation: bytes, sequence_number:
 
 
 def change_if_approved(tables: Tables, client: bytes, operation: AccessOperation, number: int) -> AccessResult:
-    """ACCESS-6: all changes but those of ordinary clients need the approvals of enough administrators."""
+    """ACCESS-6: all changes but those of ordinary clients need the approvals of enough administrators. So does a new
+    client once the access table is half full: its rows stay for good, and a full one takes no new administrator."""
     before = _governed(tables)
     action, result = _action_of(tables, operation), _apply(tables, operation, number)
     if (after := _governed(tables)) == before:
         return result
     _become(tables, before)
-    approvers = (
-        (client,) if action in ORDINARY else tables.approvals.approve(client, encode_access(operation), tables.time)
-    )
+    is_ordinary = action in ORDINARY and not (isinstance(operation, AddClient) and tables.access.is_half_full())
+    approvers = (client,) if is_ordinary else tables.approvals.approve(client, encode_access(operation), tables.time)
     if not isinstance(approvers, tuple):
         return approvers
     tables.approvals.record(number, tables.time, approvers, action, _subject_of(tables, operation))
