@@ -137,6 +137,14 @@ def test_member_2_a_newcomer_catches_up_though_checkpoints_pass_before_it_can_as
     scene.until(lambda: scene.latest.number == 1, seconds=10)
 
 
+def test_member_2_newcomers_that_are_ready_at_different_times_join_with_the_longest_status_interval():
+    scene = Scene(MemberChange(20_000, 2, ()), status_interval_ms=LIVE_RANGES["status_interval_ms"][1])
+    scene.cut(NEWCOMER)
+    scene.wait(55)
+    scene.mend()
+    scene.until(lambda: scene.latest.number == 1, seconds=60)
+
+
 GOOD = next_step(FIRST, FIRST.settings, Wish((KEYS[3],), (stranger(9),)), KEYS)
 
 

@@ -13,6 +13,7 @@ from typing import Final
 
 from quorate.core import admission, allowance, backup, checkpoints, pieces, reconfiguration, state_transfer
 from quorate.core.context import Core
+from quorate.core.members import READY_LASTS
 from quorate.core.ports import Opened
 from quorate.core.state import Mode
 from quorate.core.vouchers import Target
@@ -21,7 +22,7 @@ from quorate.messages.members import ready_request
 from quorate.messages.protocol import BackupAnswer, BackupPieces, Checkpoint, FetchBackup, FetchState, StatePieces
 
 READY_INTERVALS: Final = 20
-"""So many status intervals pass before a newcomer says again that it is ready."""
+"""So many status intervals pass before a newcomer says again that it is ready, unless that would expire before."""
 RECENT_INTERVALS: Final = 50
 """A checkpoint that was fetched no longer ago is recent, unless it was the first: that one may have taken hours."""
 BUSY_INTERVALS: Final = 20
@@ -98,7 +99,7 @@ def say_ready(core: Core) -> None:
     row = core.tables.members.readiness(key)
     if change is None or row is None or change.border or core.diverged_at is not None:
         return
-    learning.ready_due = core.now + READY_INTERVALS * core.status_interval
+    learning.ready_due = core.now + min(READY_INTERVALS * core.status_interval, READY_LASTS // 3)
     if learning.is_hindered():
         return
     learning.timestamp = max(core.wall, learning.timestamp + 1, row.timestamp + 1)
