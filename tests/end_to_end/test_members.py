@@ -296,6 +296,20 @@ def test_a_command_whose_proposal_was_carried_out_proposes_anew(start_cluster, t
     assert "replica-4 leaves" in done("member", "replace", directory, 0, code=5)
 
 
+@pytest.mark.long
+def test_a_proposal_from_before_a_restore_is_listed_as_overtaken(start_cluster, tmp_path):
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    directory = cluster.directory
+    done("client", "add", directory, "second", "--out", tmp_path / "second", "--admin")
+    done("proposal", "require", directory, 2)
+    done("settings", directory, "clock_skew_ms=6000", code=5)
+    done("backup", directory, tmp_path / "backup")
+    cluster.end()
+    done("restore", tmp_path / "backup", directory, "--replace")
+    start_cluster(directory=directory).wait_until_up()
+    assert "overtaken" in done("proposal", "list", directory)
+
+
 def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_path, monkeypatch):
     directory = start_cluster(with_redis=False).wait_until_up().directory
     done("client", "add", directory, "old", "--out", tmp_path / "old")
@@ -348,8 +362,8 @@ def test_a_repeated_command_destroys_the_key_of_a_replica_that_has_left_meanwhil
     assert not (cluster.directory / "replica-2" / "private.key").exists()
 
 
-@pytest.mark.parametrize("end", long_except(["cancel", "restore"], ["restore"]))
-def test_an_interrupted_command_begins_anew_if_its_change_is_gone(start_cluster, tmp_path, end):
+@pytest.mark.parametrize("end", long_except(["cancel", "overtaken", "restore"], ["restore"]))
+def test_an_interrupted_command_begins_anew_if_its_change_is_gone(start_cluster, helpers, tmp_path, end):
     cluster = start_cluster(with_redis=False).wait_until_up()
     directory = cluster.directory
     done("backup", directory, tmp_path / "backup")
@@ -359,11 +373,18 @@ def test_an_interrupted_command_begins_anew_if_its_change_is_gone(start_cluster,
     cluster.process.send_signal(signal.SIGCONT)
     if end == "cancel":
         done("member", "cancel", directory)
+    elif end == "overtaken":
+        done("client", "add", directory, "second", "--out", tmp_path / "second", "--admin")
+        done("member", "cancel", tmp_path / "second")
+        file = outsider(directory, tmp_path / "oslo")
+        helpers.quorate_in_background("replica", str(file.parent))
+        done("member", "replace", tmp_path / "second", 2, file, "--timeout", 60)
     else:
         cluster.end()
         done("restore", tmp_path / "backup", directory, "--replace")
         start_cluster(directory=directory).wait_until_up()
-    assert "done: configuration 1" in done("member", "replace", directory, 2, "--wait", 30)
+    done("member", "replace", directory, 2, "--wait", 60)
+    assert names(directory) == ["replica-0", "replica-1", "replica-4", "replica-3"]
 
 
 @pytest.mark.long

@@ -138,6 +138,14 @@ class _Kept(msgspec.Struct):
     """Newcomers that were made before a restore cannot join afterwards."""
     leaving: list[Member] = []
     """Their keys have to be destroyed, also if the change has ended between two runs."""
+    number: int = 0
+    """Of the configuration in which it was wished."""
+
+    def is_overtaken(self, configuration: ClusterConfiguration) -> bool:
+        """Whether a restore or another change has come first. The command's words may name other replicas now."""
+        keys = {member.public_key for member in configuration.replicas}
+        has_joined = all(member.public_key in keys for member in self.wish.joining)
+        return configuration.incarnation != self.incarnation or (configuration.number != self.number and not has_joined)
 
 
 def forget_wish(directory: Path) -> None:
@@ -262,7 +270,7 @@ class Change:
 
     def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> _Kept:
         leaving = [one for one in named_replicas(configuration) if one.public_key in wish.leaving]
-        return _Kept(self._command, wish, incarnation=configuration.incarnation, leaving=leaving)
+        return _Kept(self._command, wish, False, configuration.incarnation, leaving, configuration.number)
 
     def _resumed(self, standing: Standing) -> _Kept | None:
         """The wish of an earlier run of this command. If that one made a proposal which has been carried out, this run
@@ -271,7 +279,7 @@ class Change:
             kept = msgspec.json.decode((self._folder / WISH_FILE).read_bytes(), type=_Kept)
         except (OSError, msgspec.DecodeError):
             return None
-        if (kept.command, kept.incarnation) != (self._command, standing.configuration.incarnation):
+        if kept.command != self._command or kept.is_overtaken(standing.configuration):
             return None
         if next_step(standing.configuration, standing.settings, kept.wish, standing.working) is None:
             if kept.is_proposed:
