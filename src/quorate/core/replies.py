@@ -7,7 +7,7 @@ DIG-2  If a client asks again, every replica sends the results whole: the replic
 DIG-5  Copies of very large results would fill a narrow link. So the replicas behind that one take turns, f for each
        repetition, and the others send the digest. Once every replica has had its turn, DIG-2 holds.
 
-What a client makes of the replies (DIG-3, DIG-4) is in `client.votes` and `client.session`.
+What a client makes of the replies (DIG-3, DIG-4, DIG-6) is in `client.votes` and `client.session`.
 """
 
 from __future__ import annotations
