@@ -468,7 +468,13 @@ def load_cluster(
     directory = Path(path)
     _, configuration = load_client(directory / CLIENT_FOLDER, passphrase_of)
     cluster = ClusterFolder(directory, latest_configuration(directory, configuration))
-    for replica_id, folder in enumerate(cluster.replicas()) if needs_all else cluster.replicas_here().items():
+    here = cluster.replicas_here()
+    for replica_id, folder in enumerate(cluster.replicas()) if needs_all else here.items():
+        if replica_id not in here:
+            raise ConfigurationError(
+                f"{folder.name} is not in {directory}, and this needs the folders of all replicas: copy its folder "
+                f"to {folder}, or take the way out in docs/operations/founding.md"
+            )
         replica = load_replica(folder, passphrase_of)
         if is_behind(replica.configuration, cluster.configuration):
             replica = replica._replace(configuration=cluster.configuration)

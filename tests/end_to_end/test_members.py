@@ -396,3 +396,22 @@ def test_an_attack_is_judged_fairly_though_a_member_is_replaced_meanwhile(start_
         done("member", "replace", directory, 1)
         said = attack.stdout.read()
     assert attack.returncode == 0, said
+
+
+def test_certificates_are_renewed_for_members_elsewhere_and_proposed_clients(start_cluster, helpers, tmp_path):
+    cluster = start_cluster("--tls", with_redis=False).wait_until_up()
+    directory, oslo = cluster.directory, tmp_path / "oslo"
+    file = outsider(directory, oslo)
+    running = helpers.quorate_in_background("replica", str(oslo))
+    done("member", "replace", directory, 0, file, "--timeout", 60)
+    done("client", "add", directory, "second", "--out", tmp_path / "second", "--admin")
+    done("proposal", "require", directory, 2)
+    done("client", "add", directory, "third", "--out", tmp_path / "third", "--admin", code=5)
+    assert "client third" in done("init", directory, "--renew-certificates")
+    assert "the folder that `quorate init` made" in done("init", oslo, "--renew-certificates", code=2)
+    assert "needs the folders of all replicas" in done("init", directory, "--renew", code=2)
+    running.kill()
+    running.wait()
+    shutil.copy(directory / "authority" / "replicas" / "oslo.pem", oslo / "tls.pem")
+    helpers.quorate_in_background("replica", str(oslo))
+    eventually(lambda: cluster.status()["replicas"][0]["status"] == "normal", "oslo with its new certificate", 60)

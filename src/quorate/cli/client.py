@@ -24,7 +24,7 @@ from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase
 from quorate.client.administration import Administration
 from quorate.client.aio import connect
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration
-from quorate.errors import ConfigurationError, PermissionDenied, RequestTimeout
+from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestTimeout
 from quorate.folder import (
     AUTHORITY_FOLDER,
     CLIENT_FILE,
@@ -174,17 +174,26 @@ def _add_with_folder(
         entry = create_client(out, configuration, wanted, passphrase, certify)
     else:
         entry = _present(out, wanted)
+    place = _authority_of(directory, authority)
     if monitor:
         done = _ChangedClient(
             name, entry.public_key, None, monitors.admit(ClusterFolder(directory, configuration), entry, out)
         )
     else:
-        done = _submit(directory, entry, out, timeout, is_new=is_new)
+        try:
+            done = _submit(directory, entry, out, timeout, is_new=is_new)
+        except AwaitsApproval:
+            _note_for_renewal(configuration, place, name, out)
+            raise
         (out / monitors.LINE_FILE).unlink(missing_ok=True)
+    _note_for_renewal(configuration, place, name, out)
+    return done
+
+
+def _note_for_renewal(configuration: ClusterConfiguration, authority: Path, name: str, folder: Path) -> None:
     if configuration.settings.transport == "tls" and configuration.has_dealer:
         with suppress(OSError):  # the authority may be on a read-only medium; renewing has --client for that
-            added_clients.note(_authority_of(directory, authority), name, out)
-    return done
+            added_clients.note(authority, name, folder)
 
 
 def _need_name(name: str) -> None:

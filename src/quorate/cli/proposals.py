@@ -57,7 +57,9 @@ class _Describer:
                 membership = decode_members(encoded, Membership)
                 if membership.previous != self._configuration.identity():
                     chain = _memberships_of(self._configuration).values()
-                    return [f"overtaken by another change or a restore: {_summary(self._configuration, membership, chain)}"]
+                    return [
+                        f"overtaken by another change or a restore: {_summary(self._configuration, membership, chain)}"
+                    ]
                 return describe(self._configuration, self._settings, membership) or ["a change of nothing"]
             case AddClient(grant):
                 return [f"add {grant.name}, key {grant.public_key.hex()[:KEY_DIGITS]}…: {_rights(operation)}"]

@@ -7,7 +7,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
-from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, open_authority, renew_certificate
+from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, open_authority, renew_certificate
+from quorate.auth.files import replace_file
 from quorate.auth.keyfile import read_seed
 from quorate.cli import added_clients
 from quorate.cli.output import say
@@ -15,9 +16,11 @@ from quorate.cli.passphrase import ask_passphrase
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
 from quorate.folder import (
+    CLIENT_FOLDER,
     CLUSTER_FILE,
     KEY_FILE,
     ClusterFolder,
+    is_here,
     load_cluster,
     load_configuration,
     load_key,
@@ -67,40 +70,54 @@ def _explain(cluster: ClusterFolder) -> None:
 def renew_certificates(directory: Path, clients: Sequence[Path] = ()) -> None:
     """Let the authority of the cluster in *directory* sign new certificates, also for the folders *clients*, and say
     what to copy where. Without a dealer *directory* is one member's folder, which signs for itself."""
-    if (directory / CLUSTER_FILE).exists() and not (own := load_configuration(directory)).has_dealer:
-        _renew_own_certificate(directory, own)
+    if (directory / CLUSTER_FILE).exists() and not (directory / CLIENT_FOLDER).is_dir():
+        _renew_own_certificate(directory, load_configuration(directory))
         return
-    cluster = load_cluster(directory, ask_passphrase)
+    cluster = load_cluster(directory, ask_passphrase, needs_all=False)
     if cluster.configuration.settings.transport != "tls":
         raise ConfigurationError(f"{directory} holds a cluster without TLS, which needs no certificates")
     authority = open_authority(cluster.authority(), read_seed(cluster.authority() / KEY_FILE, ask_passphrase))
-    for folder, _, _ in cluster.members():
+    here = [member for member in cluster.members() if is_here(member[0])]
+    for folder, _, _ in here:
         authority.refuse_unless_believed(folder / AUTHORITY_FILE)
     named = [added_clients.open_client(folder, authority) for folder in clients]
     try:
-        for folder, name, host in cluster.members():
+        for folder, name, host in here:
             renew_certificate(folder, authority, name, host, load_key(folder / KEY_FILE, ask_passphrase))
-        added = added_clients.renew(cluster, authority, named)
+        others = _issue_for_replicas_elsewhere(cluster, authority)
+        others += [(path, f"client {name}") for path, name in added_clients.renew(cluster, authority, named)]
     except OSError as error:
         raise ConfigurationError(
             f"{directory}: a certificate cannot be written: {error.strerror}; doing it again mends what is half done"
         ) from error
     say(f"{directory} has new certificates, signed by {cluster.authority()}")
     say(f"Copy {CERTIFICATE_FILE} of each folder over the old one, one member after the other:")
-    for folder, name, host in cluster.members():
+    for folder, name, host in here:
         say(f"  {folder}  {name}" + ("" if host is None else f" at {host}"))
-    for path, name in added:
-        say(
-            f"  {path}  client {name}"
-            + ("" if path.name == CERTIFICATE_FILE else f"; name it {CERTIFICATE_FILE} there")
-        )
+    for path, name in others:
+        say(f"  {path}  {name}" + ("" if path.name == CERTIFICATE_FILE else f"; name it {CERTIFICATE_FILE} there"))
+    say(f"If `quorate member list {directory}` shows other replicas, give this command again after it.")
     say("If `quorate client list` shows other clients, give their folders with --client.")
     say("A member that runs takes it for its next connections; it need not be stopped.")
+
+
+def _issue_for_replicas_elsewhere(cluster: ClusterFolder, authority: Authority) -> list[tuple[Path, str]]:
+    """Make a certificate for each replica that has joined from another machine. Returns the files, with the names of
+    their replicas. Raises OSError."""
+    place, issued = cluster.authority() / "replicas", []
+    for folder, name, host in cluster.members():
+        if not is_here(folder):
+            place.mkdir(mode=0o700, exist_ok=True)
+            replace_file(path := place / f"{folder.name}.pem", authority.issue(name, host, None), 0o600)
+            issued.append((path, f"{name} at {host}"))
+    return issued
 
 
 def _renew_own_certificate(folder: Path, configuration: ClusterConfiguration) -> None:
     if configuration.settings.transport != "tls":
         raise ConfigurationError(f"{folder} is of a cluster without TLS, which needs no certificates")
+    if configuration.has_dealer:
+        raise ConfigurationError(f"an authority signs for {folder}: name the folder that `quorate init` made")
     try:
         certify_self(folder, load_key(folder / KEY_FILE, ask_passphrase), configuration, "member")
     except OSError as error:
