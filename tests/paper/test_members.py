@@ -342,6 +342,32 @@ def test_member_11_a_copy_of_a_newcomers_folder_recovers_before_it_votes():
     scene.finish()
 
 
+def test_member_11_newcomers_that_have_waited_through_another_change_have_lost_no_votes():
+    class Early(Scene):
+        def _newcomer(self):
+            latest, self.latest = self.latest, self._cluster.configuration
+            member = super()._newcomer()
+            self.latest = latest
+            return member
+
+    scene = Early(MemberChange(20_000, 0, (), {"clock_skew_ms": 6000}), MemberChange(30_000, 3, ()))
+    scene.until(lambda: scene.latest.number == 2)
+    assert not any(scene.core(NEWCOMER + at).succession.has_lost_votes for at in range(3))
+    scene.finish()
+
+
+@pytest.mark.parametrize("is_clean", [False, True])
+def test_member_11_a_newcomer_that_would_have_to_recover_is_not_ready(is_clean):
+    scene = Scene(REPLACE_3)
+    scene.cut(NEWCOMER)
+    scene.wait(0.1)
+    scene.node(NEWCOMER).recover(is_clean=is_clean)
+    scene.mend()
+    scene.wait(2)
+    assert scene.core(NEWCOMER).last_executed > 0
+    assert (scene.core(0).log.border, scene.latest.number) == (None, 0)
+
+
 def test_member_11_a_new_configuration_ends_no_recovery():
     """The replica had voted in the new configuration, and comes back with the old `cluster.toml` and no disk."""
     scene = Scene(REPLACE_3, requests=100)

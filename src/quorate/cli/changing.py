@@ -338,4 +338,4 @@ def _progress(change: UnderWay | None) -> str | None:
     if change.border:
         return f"the present configuration ends at sequence number {change.border:,}"
     names = [member.name for member in change.membership.replicas if member.public_key in change.unready]
-    return f"waiting for {', '.join(names) or 'the newcomers'} to catch up"
+    return f"waiting for {', '.join(names) or 'the newcomers'} to catch up (a newcomer's log says if it cannot)"

@@ -94,13 +94,15 @@ def learn(core: Core) -> None:
 
 
 def say_ready(core: Core) -> None:
-    """Have it ordered, if the checkpoint names this newcomer. The checkpoint is on disk before the request leaves."""
+    """Have it ordered, if the checkpoint names this newcomer. The checkpoint is on disk before the request leaves.
+
+    One that may have lost votes is never ready (MEMBER-11): its recovery would need a quorum without it."""
     learning, key, change = core.succession.learning, core.auth.public_key, core.tables.members.change
     row = core.tables.members.readiness(key)
     if change is None or row is None or change.border or core.diverged_at is not None:
         return
     learning.ready_due = core.now + min(READY_INTERVALS * core.status_interval, READY_LASTS // 3)
-    if learning.is_hindered():
+    if core.succession.has_lost_votes or learning.is_hindered():
         return
     learning.timestamp = max(core.wall, learning.timestamp + 1, row.timestamp + 1)
     request = ready_request(key, learning.timestamp, change.since)

@@ -66,11 +66,12 @@ def end(core: Core, successor: ClusterConfiguration) -> None:
     """A later configuration is proved. This core does nothing more. The runtime starts the next one, or lets the
     replica leave (MEMBER-12).
 
-    MEMBER-11: a newcomer that has no checkpoint has not said that it is ready. So another folder with its key has, and
-    may have voted since."""
+    MEMBER-11: a newcomer that has no checkpoint has not said that it is ready. If it is a member all the same,
+    another folder with its key has said so, and may have voted since."""
     if core.mode is Mode.ENDED:
         return
-    if core.mode is Mode.LEARNING and not core.log.low_watermark:
+    is_member = successor.id_of(core.auth.public_key) < successor.replica_count
+    if core.mode is Mode.LEARNING and is_member and not core.log.low_watermark:
         core.succession.has_lost_votes = True
     core.mode = Mode.ENDED
     core.outbox.append(Move(successor))

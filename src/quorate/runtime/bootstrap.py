@@ -62,6 +62,10 @@ _STAYS_SILENT: Final = (
     "if nothing is left, start the cluster anew, empty: `quorate init --renew` "
     "with the folder of the whole cluster, or `quorate up`"
 )
+_NEVER_READY: Final = (
+    "if it is a member already, it recovers. Otherwise it cannot join: give its change up with "
+    "`quorate member cancel`, and begin again with a new folder"
+)
 _LOOK_SECONDS: Final = 0.5
 """So often a replica checks whether it is its turn to recover."""
 _ALONE_SECONDS: Final = 2.0
@@ -523,6 +527,7 @@ def _announce(assembly: Assembly) -> None:
         assembly.telemetry.say(logging.WARNING, "state-damaged", {"damage": assembly.found.damage, "remedy": remedy})
     if assembly.found.votes_lost is not None:
         remedy = _STAYS_SILENT if assembly.replica.report().status == LOST_VOTES else _RECOVERS
+        remedy = remedy if assembly.folder.is_member else _NEVER_READY
         assembly.telemetry.say(logging.WARNING, "votes-lost", {"why": assembly.found.votes_lost, "remedy": remedy})
 
 
