@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import wraps
 from pathlib import Path
@@ -97,22 +97,23 @@ class Watcher:
         if client.configuration.membership not in (step, None) and client.configuration.number == step.number:
             raise RequestFailed("the change was cancelled, and another one was made")
 
-    async def until_all_vote(self, client: AsyncClient, expected: list[str]) -> Standing:
-        """Wait for the newcomers, and for those that worked before. One of the latter may be faulty, or on the way to
+    async def until_all_vote(self, client: AsyncClient, newcomers: list[str], others: Sequence[str] = ()) -> Standing:
+        """Wait for the newcomers, and for the others that worked before. One of these may be faulty, or on the way to
         another machine, so they get only the time of an answer."""
         patience = time.monotonic() + self._options.timeout
         while True:
             standing = await standing_of(client, GLANCE_SECONDS)
             rows = zip(named_replicas(standing.configuration), standing.report["replicas"], strict=True)
-            late = {
-                one.name: row["status"] for one, row in rows if one.public_key in expected and row["status"] != NORMAL
-            }
+            expected = ((one, row["status"]) for one, row in rows if one.public_key in (*newcomers, *others))
+            late = {one: status for one, status in expected if status != NORMAL}
+            is_fetching = any(status == "joining" and one.public_key in newcomers for one, status in late.items())
             is_over = time.monotonic() >= patience and standing.report["faults_left"] >= 0
-            if not late or (is_over and "joining" not in late.values()):
-                for name, status in late.items():
-                    self.tell(f"{name} is {status}: `{own_name()} status` says more")
+            if not late or (is_over and not is_fetching):
+                for one, status in late.items():
+                    self.tell(f"{one.name} is {status}: `{own_name()} status` says more")
                 return standing
-            await self._wait(f"configuration {standing.configuration.number} has begun; waiting for {', '.join(late)}")
+            names = ", ".join(one.name for one in late)
+            await self._wait(f"configuration {standing.configuration.number} has begun; waiting for {names}")
 
     async def _wait(self, progress: str | None, other_remedy: str = "") -> None:
         self._progress = progress or self._progress
@@ -193,7 +194,7 @@ class Change:
                     self._keep(kept, is_proposed=True)
                     raise
                 standing = await self._watcher.until_all_vote(
-                    client, [*standing.working, *(one.public_key for one in wish.joining)]
+                    client, [one.public_key for one in wish.joining], standing.working
                 )
             for member in kept.leaving:  # one that lagged, and that nobody connects to, would never hear of it
                 await self._greet(client.configuration, member)
