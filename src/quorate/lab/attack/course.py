@@ -200,7 +200,7 @@ class Course:
             look = await self._look(eye)
             correct = self._staying(eye, correct)
             executed = look.executed(correct)
-            if len(executed) == len(correct) and min(executed) == max(executed):
+            if len(executed) == len(correct) and len(set(executed)) <= 1:
                 return []
             if now() > deadline:
                 return [f"correct replicas do not catch up within {CAUGHT_UP_SECONDS:.0f} seconds: {executed}"]
