@@ -182,6 +182,7 @@ def test_backups_verify_and_restore_across_changes(start_cluster, tmp_path):
     cluster = start_cluster().wait_until_up()
     directory, first, count = cluster.directory, tmp_path / "first", cluster.redis().incr
     shutil.copytree(directory / "client", first)
+    shutil.copytree(directory, tmp_path / "outdated", ignore=shutil.ignore_patterns("storage"))
     count("counter")
     done("backup", directory, tmp_path / "before")
     done("member", "replace", directory, 1)
@@ -197,6 +198,7 @@ def test_backups_verify_and_restore_across_changes(start_cluster, tmp_path):
         restored = start_cluster(directory=tmp_path / f"new-{name}").wait_until_up()
         assert (restored.redis().get("counter"), len(restored.pids())) == (value, 5)
         restored.end()
+    assert "replica-1 has left" in done("restore", tmp_path / "after", tmp_path / "outdated", "--replace", code=2)
     done("restore", tmp_path / "folders", directory, "--replace")
     again = start_cluster(directory=directory).wait_until_up()
     done("member", "remove", directory, "replica-0")
@@ -388,12 +390,14 @@ def test_an_interrupted_command_begins_anew_if_its_change_is_gone(start_cluster,
 
 
 @pytest.mark.long
-def test_an_attack_is_judged_fairly_though_a_member_is_replaced_meanwhile(start_cluster):
+@pytest.mark.parametrize("replaced", [(1,), (0, 1, 2)], ids=str)
+def test_an_attack_is_judged_fairly_though_members_are_replaced_meanwhile(start_cluster, replaced):
     directory = start_cluster("--lab").wait_until_up().directory
     command = [sys.executable, "-m", "quorate", "attack", "wrong-replies", directory, "--replica", "3"]
-    with subprocess.Popen([*command, "--seconds", "20"], stdout=subprocess.PIPE, text=True) as attack:
+    with subprocess.Popen([*command, "--seconds", "40"], stdout=subprocess.PIPE, text=True) as attack:
         attack.stdout.readline()
-        done("member", "replace", directory, 1)
+        for replica in replaced:
+            done("member", "replace", directory, replica)
         said = attack.stdout.read()
     assert attack.returncode == 0, said
 

@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from quorate.auth.authenticator import ReplicaAuthenticator
+from quorate.auth.chain import follow
 from quorate.auth.files import is_free, new_folder, replace_file
 from quorate.auth.keyfile import PassphraseSource
 from quorate.backup import classes, stored, trust
@@ -171,6 +172,7 @@ class Restorer:
             for folder in (directory, *cluster.replicas()):
                 stack.enter_context(hold_folder(folder))
             _refuse_unfit(cluster, self._reader.configuration.service, may_replace)
+            _refuse_former_members(cluster, self._reader.configuration.chain)
             summary, state = self.state(stack.enter_context(stored.filling(self._anchor.configuration, directory)))
             configuration = cluster.configuration.anew(secrets.token_hex(16), restored=True)
             try:
@@ -288,6 +290,17 @@ def _chosen_part(summary: Summary, choices: Choices, name: str) -> Summary:
         if not summary.sequence_number < number <= summary.last:
             raise ConfigurationError(f"--skip {number}: {name} has no batch of that number after its checkpoint")
     return summary
+
+
+def _refuse_former_members(cluster: ClusterFolder, chain: tuple[bytes, ...]) -> None:
+    """A key may have been replaced because it was stolen."""
+    latest = {member.public_key for member in follow(cluster.configuration, chain).replicas}
+    for folder, member in zip(cluster.replicas(), cluster.configuration.replicas, strict=True):
+        if member.public_key not in latest:
+            raise ConfigurationError(
+                f"{folder.name} has left the cluster before this backup was made, and its key would count again: "
+                f"restore into a new folder, with --keys {cluster.path}"
+            )
 
 
 def _refuse_unfit(cluster: ClusterFolder, service: str, may_replace: bool) -> None:
