@@ -8,6 +8,8 @@ from quorate import native
 from quorate.core.context import Core
 from quorate.lab.campaign.selection import Selection
 from quorate.lab.sim.explore import run_seed
+from quorate.lab.sim.profiles import PROFILES
+from samples import long_except
 
 
 def count_cores():
@@ -17,9 +19,9 @@ def count_cores():
 
 
 @pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
-def test_a_simulated_world_leaves_no_replica_behind():
-    selection = Selection("mixed", (4,), (), "", (), "compiled")
-    run_seed(0, selection.world_of(0))
+@pytest.mark.parametrize("profile", long_except(list(PROFILES), ["lossy", "members", "defects"]))
+def test_a_simulated_world_leaves_no_replica_behind(profile):
+    selection = Selection(profile, (4,), (), "", (), "compiled")
     before = count_cores()
     run_seed(1, selection.world_of(1))
     assert count_cores() <= before

@@ -8,7 +8,7 @@ import tempfile
 import time
 import warnings
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from importlib.util import find_spec
 from pathlib import Path
 from types import FunctionType
@@ -67,7 +67,8 @@ def run_observed(seed: int, campaign: Campaign, checks: Counts) -> SeedReport:
     world = world_of(plan)
     count_looks(world.judge, checks)
     started = time.perf_counter()
-    outcome = world.run()
+    with closing(world):
+        outcome = world.run()
     return SeedReport(campaign, plan, outcome, time.perf_counter() - started)
 
 

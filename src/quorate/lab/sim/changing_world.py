@@ -88,6 +88,11 @@ class ChangingWorld(World):
         super().begin()
         self._next_change()
 
+    def close(self) -> None:
+        """Let go of the replicas."""
+        super().close()
+        self.honest.clear()
+
     # Addresses and ids
 
     def id_at(self, address: int) -> int:

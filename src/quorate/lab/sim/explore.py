@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import closing
 from functools import partial
 from typing import NamedTuple
 
@@ -137,7 +138,8 @@ def run_seed(seed: int, campaign: Campaign) -> SeedReport:
     """Draw the plan of a seed and run it."""
     plan = campaign.plan(seed)
     started = time.perf_counter()
-    outcome = world_of(plan).run()
+    with closing(world_of(plan)) as world:
+        outcome = world.run()
     return SeedReport(campaign, plan, outcome, time.perf_counter() - started)
 
 

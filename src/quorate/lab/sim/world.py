@@ -224,6 +224,12 @@ class World:
             check_states(self.replicas, self.judge)
         return self._outcome()
 
+    def close(self) -> None:
+        """Let go of the replicas. Their services may refer to this world, and the garbage collector cannot see a cycle
+        through the native core."""
+        for node in self.replicas:
+            node.behaviour = None
+
     def begin(self) -> None:
         """Start all processes, and let happen what the plan says."""
         self.start()
