@@ -366,6 +366,11 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         """The id of the replica with this key; n if it is no member."""
         return [*self._keys(), public_key.hex()].index(public_key.hex())
 
+    def has_admitted(self, public_key: bytes) -> bool:
+        """Whether any change in the chain has named this key as a member's."""
+        memberships = (decode_members(decode_members(one, Transition).membership, Membership) for one in self.chain)
+        return any(public_key in membership.public_keys() for membership in memberships)
+
     def name_of(self, replica_id: int) -> str:
         """The name of a replica, which is that of its folder too."""
         return self.replicas[replica_id].name or f"replica-{replica_id}"

@@ -110,9 +110,11 @@ def save_configuration(folder: Path, configuration: ClusterConfiguration) -> Non
 def enter(folder: ReplicaFolder, configuration: ClusterConfiguration) -> ReplicaFolder:
     """Write down that a replica goes on in a later configuration. From then on it never runs an earlier one."""
     entered = folder._replace(configuration=configuration)
+    was_member = folder.is_member or configuration.has_admitted(folder.key_pair.public_key)
     try:
-        if folder.is_member and not entered.is_member:
+        if was_member and not entered.is_member:
             mark_left(folder.path, folder.member)
+        _mend_configuration(folder)
         save_configuration(folder.path, configuration)
     except OSError as error:
         raise ConfigurationError(
@@ -122,6 +124,14 @@ def enter(folder: ReplicaFolder, configuration: ClusterConfiguration) -> Replica
     if load_configuration(folder.path).voting_domain() != configuration.voting_domain():
         raise ConfigurationError(f"{folder.path / CLUSTER_FILE} was changed while the replica ran: start it again")
     return entered
+
+
+def _mend_configuration(folder: ReplicaFolder) -> None:
+    """Put back the `cluster.toml` that a replica runs with, if a bad edit has made it unreadable. Raises OSError."""
+    try:
+        load_configuration(folder.path)
+    except ConfigurationError:
+        replace_file(folder.path / CLUSTER_FILE, render_configuration(folder.configuration), 0o644)
 
 
 def mark_left(folder: Path, member: Member) -> None:

@@ -14,9 +14,11 @@ from quorate.config import Member, Settings
 from quorate.core.members import Members, border_after
 from quorate.core.state import Mode
 from quorate.errors import AuthenticationFailed, ConfigurationError
+from quorate.folder import ReplicaFolder, ReplicaSettings, render_configuration
 from quorate.lab.sim.changing_world import ChangingWorld, world_of
 from quorate.lab.sim.plan import ClientPlan, MemberChange, NetworkPlan
 from quorate.lab.sim.profiles import draw_plan
+from quorate.member_folders import enter
 from quorate.messages.access import Accepted, Refused
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.members import Transition, decode_members, encode_members
@@ -406,3 +408,19 @@ def test_changes_beside_traitors_crashes_and_lost_disks_break_no_rule(world):
 def test_a_large_result_is_not_lost_with_the_replicas_that_executed_it():
     """The client had the result, lacked a quorum for it, and dropped it at the border."""
     assert list(world_of(draw_plan(58300294, "members"), events_max=300_000).run().verdicts) == []
+
+
+def test_member_12_a_newcomer_that_has_slept_through_its_whole_membership_leaves(tmp_path):
+    scene = Scene(MemberChange(20_000, 1, ()), MemberChange(30_000, 0, (4,)))
+    first = scene.latest
+    scene.until(lambda: scene.core(0).log.border)
+    scene.cut(NEWCOMER)
+    scene.until(lambda: scene.latest.number == 2, seconds=10)
+    (tmp_path / "cluster.toml").write_text(render_configuration(first))
+    (tmp_path / "member.toml").write_text(f'host = "a"\nport = 1\npublic_key = "{KEYS[0]}"\n')
+    for key, has_left in ((key_pair(9), False), (scene._keys[NEWCOMER], True)):
+        assert enter(ReplicaFolder(tmp_path, ReplicaSettings(), key, first), scene.latest).has_left is has_left
+
+
+def test_a_world_ends_in_which_a_newcomer_is_removed_before_it_has_joined():
+    assert list(world_of(draw_plan(61000084, "members")).run().verdicts) == []

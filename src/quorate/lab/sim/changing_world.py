@@ -181,7 +181,8 @@ class ChangingWorld(World):
         address, configuration = node.address, effect.configuration
         if self._dies_at_border(node):
             return
-        was_member, self.configurations[address] = self._is_member(address), configuration
+        was_member = self._is_member(address) or configuration.has_admitted(self._keys[address].public_key)
+        self.configurations[address] = configuration
         self.latest = max(self.latest, configuration, key=lambda one: one.number)
         self.tell(address, f"enters configuration {configuration.number}")
         self.count("configuration entered")
