@@ -43,7 +43,7 @@ from quorate.runtime.logged_service import SlowCalls, WatchedService
 from quorate.runtime.lookout import Lookout, Sources
 from quorate.runtime.memory import drop_state, settle_memory
 from quorate.runtime.monitors import Monitors
-from quorate.runtime.moving import ask_when_alone, keeps_service, lacking_version
+from quorate.runtime.moving import ask_when_alone, keeps_service, lacking_version, tell_settings
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
@@ -303,18 +303,23 @@ async def _run_configurations(folder: ReplicaFolder, fittings: Fittings, end: as
 
 
 async def _successor_of(ended: Assembly, folder: ReplicaFolder, fittings: Fittings) -> Assembly:
-    """The next assembly takes over the service. If it cannot, it begins as after a restart, but with the results that
-    clients may still ask for: all replicas would lose these at once."""
+    """The next assembly takes over the service. If it cannot, it reads the state as after a restart.
+
+    All replicas get here at once. So it always keeps the results that clients may still ask for, and the certificate,
+    whose file may be invalid by now."""
     ended.retire()
     is_in_memory = folder.configuration.settings.durability == "memory"
     has_storage = is_in_memory or ended.found.keeper is not None
-    if has_storage and keeps_service(ended.folder.configuration, folder.configuration):
-        return Assembly(folder, fittings, ended)
-    if is_in_memory and not ended.has_lost_votes:
-        hand_over(ended.replica, ended.service, [], ended.found.service)
-    await _close_storage(ended)
-    drop_state(ended.found.service)
-    assembly = Assembly(folder, fittings)
+    if has_storage and keeps_service(ended.found.service, ended.folder.configuration, folder.configuration):
+        assembly = Assembly(folder, fittings, ended)
+        tell_settings(ended.found.service, folder.configuration.settings)  # after a tentative batch was undone
+    else:
+        if is_in_memory and not ended.has_lost_votes:
+            hand_over(ended.replica, ended.service, [], ended.found.service)
+        await _close_storage(ended)
+        drop_state(ended.found.service)
+        assembly = Assembly(folder, fittings)
+    assembly.credentials = ended.credentials
     core = assembly.replica.core
     core.large_results.take_over(ended.replica.core.large_results, core.settings.reply_bytes_max)
     return assembly
@@ -452,7 +457,8 @@ async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]
     members = folder.configuration.replicas
     settings = folder.configuration.settings
     limits = LinkLimits(client_rate=Rate(settings.client_bytes_per_second, settings.client_requests_per_second))
-    credentials = assembly.credentials = credentials_of(folder.path, folder.key_pair, folder.configuration)
+    credentials = assembly.credentials or credentials_of(folder.path, folder.key_pair, folder.configuration)
+    assembly.credentials = credentials
     refused = assembly.telemetry.handshake_refused
     listener = await listen(
         *folder.listens_at,

@@ -6,7 +6,7 @@ import asyncio
 from contextlib import suppress
 from typing import Final
 
-from quorate.config import ClusterConfiguration
+from quorate.config import ClusterConfiguration, Settings
 from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.net.handshake import Identity
@@ -14,18 +14,29 @@ from quorate.net.probe import probe
 from quorate.net.tls import Credentials
 from quorate.runtime.durable_service import KeptService
 from quorate.runtime.open_links import Roster
-from quorate.services.loading import source_of
+from quorate.services.loading import source_of, with_settings
 from quorate.services.objects import ObjectsService
 from quorate.services.versions import staged
 
 SETTINGS_OF_SERVICES: Final = ("request_bytes_max", "reply_bytes_max", "operation_work_ms")
-"""A service is made with these (`services.loading`). If one changes, the replica reads its state into a new one."""
+"""A service with `for_settings` is made with these. If one changes, the replica reads its state into a new one."""
 ALONE_SECONDS: Final = 3.0
 
 
-def keeps_service(before: ClusterConfiguration, after: ClusterConfiguration) -> bool:
+def keeps_service(service: Service, before: ClusterConfiguration, after: ClusterConfiguration) -> bool:
     """Whether the next configuration can go on with the same service."""
+    if not hasattr(_unwrapped(service), "for_settings"):
+        return True
     return all(getattr(before.settings, name) == getattr(after.settings, name) for name in SETTINGS_OF_SERVICES)
+
+
+def tell_settings(service: Service, settings: Settings) -> None:
+    """Give a service that is kept the settings of the next configuration."""
+    with_settings(settings, _unwrapped(service))
+
+
+def _unwrapped(service: Service) -> Service:
+    return service.inner if isinstance(service, KeptService) else service
 
 
 async def ask_when_alone(identity: Identity, own_id: int, roster: Roster, credentials: Credentials | None) -> None:
@@ -42,7 +53,7 @@ async def ask_when_alone(identity: Identity, own_id: int, roster: Roster, creden
 def lacking_version(name: str, service: Service) -> str | None:
     """A version of the replicated classes that the state needs, and that is not on this machine. Versions do not travel
     with the state, and all members without it would stop at the same call."""
-    service = service.inner if isinstance(service, KeptService) else service
+    service = _unwrapped(service)
     if (path := source_of(name)) is None or not isinstance(service, ObjectsService):
         return None
     lacking = service.needed_versions()

@@ -71,10 +71,11 @@ def load_service(name: str, settings: Settings = _SETTINGS) -> Service:
     missing = [method for method in _METHODS if not callable(getattr(service, method, None))]
     if missing:
         raise ConfigurationError(f"service {name!r} is no quorate.Service: it lacks {', '.join(missing)}")
-    return _with(settings, cast(Service, service))
+    return with_settings(settings, cast(Service, service))
 
 
-def _with(settings: Settings, service: Service) -> Service:
+def with_settings(settings: Settings, service: Service) -> Service:
+    """Tell a service the settings that it can take at any time."""
     if isinstance(service, ObjectsService):
         service.reply_bytes_max = settings.reply_bytes_max
     return service
@@ -94,7 +95,7 @@ def resume_service(name: str, settings: Settings) -> Service:
                 service = service_of(name, versions.kinds(version), versions)()
                 fields = {"why": str(error), "meanwhile": "the version that is in force goes on from its kept copy"}
                 logging.getLogger("quorate").warning("classes-unusable", extra={"fields": fields})
-                return _with(settings, service)
+                return with_settings(settings, service)
         raise
 
 

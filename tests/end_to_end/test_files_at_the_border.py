@@ -1,0 +1,80 @@
+"""A change needs none of the files that a running replica can do without. A bad deployment damages them at all."""
+
+import importlib
+import shutil
+import sys
+
+import pytest
+
+import quorate
+from end_to_end.test_members import TALLY, by_class, done
+from quorate.folder import load_configuration
+from samples import long_except
+
+pytestmark = pytest.mark.processes
+
+OWN = """
+import quorate
+
+class Own(quorate.TableService):
+    @classmethod
+    def for_settings(cls, settings):
+        return cls()
+
+    def execute(self, operation, context):
+        self.table.put(b"count", (self.table.get(b"count") or 0) + 1)
+        return b"%d" % self.table.get(b"count")
+
+    def only_reads(self, operation):
+        return False
+"""
+LARGE = """
+    notes: list[str] = []
+
+    def large(self) -> bytes:
+        self.count += 1
+        return bytes(2_000_000)
+"""
+CASES = [
+    (service, durability, damage)
+    for service in ("tally", "own:Own", "redis")
+    for durability, damage in (("memory", "removed"), ("sync", "garbled"))
+]
+IN_USE = ("lock", "executing")
+
+
+@pytest.fixture(autouse=True)
+def modules(tmp_path, monkeypatch):
+    (tmp_path / "tally.py").write_text(TALLY + LARGE)
+    (tmp_path / "own.py").write_text(OWN)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    yield
+    sys.modules.pop("tally", None)
+
+
+def increment(directory, service):
+    if service != "tally":
+        return int(done("invoke", directory / "client", "--", "INCR", "counter"))
+    with by_class(directory) as call:
+        return call()
+
+
+@pytest.mark.parametrize("case", long_except(CASES, CASES[:1]), ids="-".join)
+def test_a_change_stops_no_replica_whose_files_are_damaged(start_cluster, tmp_path, case):
+    service, durability, damage = case
+    cluster = start_cluster("--tls", "--service", service, "--durability", durability, with_redis=False).wait_until_up()
+    client = cluster.directory / "client"
+    assert increment(cluster.directory, service) == 1
+
+    shutil.rmtree(tmp_path / "tally.versions", ignore_errors=True)
+    for path in (*tmp_path.glob("*.py"), *cluster.directory.glob("replica-*/*")):
+        if path.is_file() and path.name not in IN_USE:
+            path.unlink() if damage == "removed" else path.write_text("= not what it was")
+    done("settings", client, "operation_work_ms=700", "reply_bytes_max=1000000", "--wait", 30)
+
+    if service == "tally":  # its service stays, and has to know the new limit
+        with quorate.connect_sync(client) as connected, pytest.raises(quorate.OperationFailed):
+            connected.open(importlib.import_module("tally").Tally, "one").large()
+    assert increment(cluster.directory, service) == 2
+    assert load_configuration(cluster.directory / "replica-0").number == 1
