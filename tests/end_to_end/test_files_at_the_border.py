@@ -2,11 +2,14 @@
 
 import importlib
 import shutil
+import subprocess
 import sys
+from contextlib import ExitStack
 
 import pytest
 
 import quorate
+from end_to_end.conftest import eventually, is_alive
 from end_to_end.test_members import TALLY, by_class, done
 from quorate.folder import load_configuration
 from samples import long_except
@@ -78,3 +81,47 @@ def test_a_change_stops_no_replica_whose_files_are_damaged(start_cluster, tmp_pa
             connected.open(importlib.import_module("tally").Tally, "one").large()
     assert increment(cluster.directory, service) == 2
     assert load_configuration(cluster.directory / "replica-0").number == 1
+
+
+@pytest.mark.long
+def test_a_replica_with_an_invalid_certificate_leaves_and_destroys_its_key(start_cluster):
+    cluster = start_cluster("--tls", with_redis=False).wait_until_up()
+    (cluster.directory / "replica-3" / "tls.pem").write_text("no certificate")
+    done("member", "remove", cluster.directory / "client", 3)
+    eventually(lambda: not (cluster.directory / "replica-3" / "private.key").exists(), "the end of the key")
+
+
+WRITTEN = [
+    (pattern, setting)
+    for pattern in ("replica-*/cluster.toml", "replica-*/storage/*/conditions.log")
+    for setting in ("clock_skew_ms", "operation_work_ms")
+]
+
+
+@pytest.mark.parametrize("case", long_except(WRITTEN, WRITTEN[:1]), ids="-".join)
+def test_replicas_that_cannot_write_at_the_border_go_on_when_they_can(start_cluster, case):
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    assert increment(cluster.directory, "redis") == 1
+    paths = list(cluster.directory.glob(case[0]))
+    for path in paths:  # not even root can put a file in the place of a folder
+        path.unlink()
+        path.mkdir()
+    done("settings", cluster.directory / "client", f"{case[1]}=3000", "--wait", 0.01, code=1)
+    eventually(lambda: cluster.output.count("configuration-waits") >= 2, "more than f that wait", 60)
+    for path in paths:
+        path.rmdir()
+    assert "done: configuration 1" in done("settings", cluster.directory / "client", f"{case[1]}=3000")
+    assert increment(cluster.directory, "redis") == 2
+    assert all(map(is_alive, cluster.pids().values()))
+
+
+def test_a_change_is_refused_if_too_many_replicas_could_not_write_it_down(start_cluster):
+    directory = start_cluster(with_redis=False).wait_until_up().directory
+    with ExitStack() as stack:
+        for path in (directory / name / "cluster.toml" for name in ("replica-1", "replica-2")):
+            if subprocess.run(["mount", "--bind", path, path], check=False, capture_output=True).returncode:
+                pytest.skip("this user may not mount")
+            stack.callback(subprocess.run, ["umount", "--lazy", path], check=True)
+        assert "replica 1 cannot replace its cluster.toml" in done("status", directory)
+        assert "the cluster would stop" in done("settings", directory, "clock_skew_ms=6000", code=2)
+    done("settings", directory, "clock_skew_ms=6000")

@@ -16,6 +16,7 @@ from quorate.client.changes import named_replicas
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings
 from quorate.errors import MalformedMessage, RequestTimeout
 from quorate.messages.members import Membership, decode_members
+from quorate.monitor.disks import is_full
 from quorate.monitor.health import Answer, NoAnswer, assess, may_vote
 from quorate.monitor.survey import ask_all
 
@@ -46,11 +47,18 @@ class Standing:
 
     @property
     def working(self) -> list[str]:
-        """The keys of the replicas that vote, the primary first."""
-        rows = filter(may_vote, self.report["replicas"])
+        """The keys of the replicas that vote and could write a change down, the primary first."""
+        voting = filter(may_vote, self.report["replicas"])
+        rows = (row for row in voting if not is_full(row) and row["id"] not in self.read_only)
         primary = (self.report["view"] or 0) % self.report["n"]
         ids = sorted((row["id"] for row in rows), key=lambda replica_id: (replica_id - primary) % self.report["n"])
         return [self.configuration.replicas[replica_id].public_key for replica_id in ids]
+
+    @property
+    def read_only(self) -> list[int]:
+        """The ids of the replicas that cannot replace their `cluster.toml`."""
+        answers = enumerate(self.answers)
+        return [at for at, one in answers if not isinstance(one, NoAnswer) and one.get("configuration_read_only")]
 
     @property
     def settings(self) -> Settings:

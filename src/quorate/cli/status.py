@@ -89,6 +89,10 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     standing = Standing(configuration, answers)
     report = standing.report
     report["notes"] += [f"under way: {line}" for line in standing.coming]
+    report["notes"] += [
+        f"replica {one} cannot replace its cluster.toml, as a change needs: mount its whole folder, writable"
+        for one in standing.read_only
+    ]
     report["notes"] += own_certificate(directory, key_pair, configuration)
     report["laboratory"] = asyncio.run(_ask_laboratory(directory, configuration, timeout))
     if as_json:

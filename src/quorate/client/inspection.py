@@ -119,6 +119,7 @@ class _Report(Struct):
     disk: _Disk | None = None
     conditions: list[str] | None = None
     configuration: Natural | None = None
+    configuration_read_only: bool | None = None
     change: _Change | None = None
 
 

@@ -21,8 +21,8 @@ from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, stored_by
 from quorate.core.replica import Replica
 from quorate.errors import ConfigurationError, QuorateError
-from quorate.folder import HasLeft, ReplicaFolder
-from quorate.member_folders import enter
+from quorate.folder import CLUSTER_FILE, HasLeft, ReplicaFolder
+from quorate.member_folders import enter, may_save_configuration
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import Dialer, Identity, LinkHandler, LinkLimits, Listener, Rate, listen
 from quorate.net.switchboard import switchboard_if_compiled
@@ -43,7 +43,7 @@ from quorate.runtime.logged_service import SlowCalls, WatchedService
 from quorate.runtime.lookout import Lookout, Sources
 from quorate.runtime.memory import drop_state, settle_memory
 from quorate.runtime.monitors import Monitors
-from quorate.runtime.moving import ask_when_alone, keeps_service, lacking_version, tell_settings
+from quorate.runtime.moving import ask_when_alone, keep_trying, keeps_service, lacking_version, tell_settings
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
@@ -189,6 +189,12 @@ class Assembly:
             self.telemetry.say_now_and_then(logging.WARNING, "classes-missing", (), fields)
         return version is not None
 
+    def _is_read_only(self) -> bool:
+        if is_read_only := not may_save_configuration(self.folder.path):
+            why = f"{self.folder.path / CLUSTER_FILE} cannot be replaced; until then this replica does not join"
+            self.telemetry.say_now_and_then(logging.WARNING, "configuration-waits", (), {"why": why})
+        return is_read_only
+
     def _lookout(self, clock: Clock) -> Lookout:
         replica, configuration = self.replica, self.folder.configuration
         sources = Sources(
@@ -232,7 +238,7 @@ class Assembly:
             entropy=secrets.token_bytes,
             predecessor=None if ended is None else ended.replica,
         )
-        replica.core.succession.learning.is_hindered = self._lacks_classes
+        replica.core.succession.learning.is_hindered = lambda: self._lacks_classes() or self._is_read_only()
         replica.core.guard.attempts = attempts
         return replica
 
@@ -266,10 +272,12 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
             remedy = "`quorate restore BACKUP FOLDER --cluster FILE` makes it a replica of that one"
             raise ConfigurationError(f"{folder.path} has endorsed a successor of this cluster: {remedy}")
         _allow_many_files()
+        # Once for all configurations: the files may be invalid at a border, and the certificate in use stays good.
+        credentials = credentials_of(folder.path, folder.key_pair, folder.configuration)
         if not folder.has_left:
-            folder = await _run_configurations(folder, fittings or Fittings(), end)
+            folder = await _run_configurations(folder, fittings or Fittings(), credentials, end)
         if not end.done():
-            leaving = asyncio.ensure_future(leave(folder))
+            leaving = asyncio.ensure_future(leave(folder, credentials))
             await _first_of(leaving, end)
             if not end.done():
                 leaving.result()
@@ -281,45 +289,48 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
         return is_to_recover
 
 
-async def _run_configurations(folder: ReplicaFolder, fittings: Fittings, end: asyncio.Future[bool]) -> ReplicaFolder:
+async def _run_configurations(
+    folder: ReplicaFolder, fittings: Fittings, credentials: Credentials | None, end: asyncio.Future[bool]
+) -> ReplicaFolder:
     """MEMBER-8: run one assembly for each configuration, until *end* or until the replica has left. Returns its folder
     as it is then."""
     assembly, is_first = Assembly(folder, fittings), True
     try:
         while True:
+            assembly.credentials = credentials
             async with fittings.around(assembly):
                 successor = await _work(assembly, end, fittings, is_first)
             if successor is None:
                 assembly.telemetry.say(logging.INFO, "stopped")
                 return folder
-            folder, is_first = enter(folder, successor), False
+            folder, is_first = await keep_trying(partial(enter, folder, successor), assembly.telemetry, end), False
             fields = {"configuration": successor.number, "replicas": successor.replica_count}
             assembly.telemetry.say(logging.INFO, "configuration-entered", fields)
             if folder.has_left:
                 return folder
-            assembly = await _successor_of(assembly, folder, fittings)
+            assembly = await _successor_of(assembly, folder, fittings, end)
     finally:
         await _close_storage(assembly)
 
 
-async def _successor_of(ended: Assembly, folder: ReplicaFolder, fittings: Fittings) -> Assembly:
+async def _successor_of(
+    ended: Assembly, folder: ReplicaFolder, fittings: Fittings, end: asyncio.Future[bool]
+) -> Assembly:
     """The next assembly takes over the service. If it cannot, it reads the state as after a restart.
 
-    All replicas get here at once. So it always keeps the results that clients may still ask for, and the certificate,
-    whose file may be invalid by now."""
+    All replicas get here at once. So it always keeps the results that clients may still ask for."""
     ended.retire()
     is_in_memory = folder.configuration.settings.durability == "memory"
     has_storage = is_in_memory or ended.found.keeper is not None
     if has_storage and keeps_service(ended.found.service, ended.folder.configuration, folder.configuration):
-        assembly = Assembly(folder, fittings, ended)
+        assembly = await keep_trying(partial(Assembly, folder, fittings, ended), ended.telemetry, end)
         tell_settings(ended.found.service, folder.configuration.settings)  # after a tentative batch was undone
     else:
         if is_in_memory and not ended.has_lost_votes:
             hand_over(ended.replica, ended.service, [], ended.found.service)
         await _close_storage(ended)
         drop_state(ended.found.service)
-        assembly = Assembly(folder, fittings)
-    assembly.credentials = ended.credentials
+        assembly = await keep_trying(partial(Assembly, folder, fittings), ended.telemetry, end)
     core = assembly.replica.core
     core.large_results.take_over(ended.replica.core.large_results, core.settings.reply_bytes_max)
     return assembly
@@ -457,8 +468,7 @@ async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]
     members = folder.configuration.replicas
     settings = folder.configuration.settings
     limits = LinkLimits(client_rate=Rate(settings.client_bytes_per_second, settings.client_requests_per_second))
-    credentials = assembly.credentials or credentials_of(folder.path, folder.key_pair, folder.configuration)
-    assembly.credentials = credentials
+    credentials = assembly.credentials
     refused = assembly.telemetry.handshake_refused
     listener = await listen(
         *folder.listens_at,

@@ -19,6 +19,7 @@ from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.folder import ReplicaFolder
+from quorate.member_folders import may_save_configuration
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.net.handshake import NO_HALF, Refusal, names_halves
 from quorate.net.links import Dialer
@@ -112,6 +113,7 @@ class Inspector:
             "uptime_seconds": (clock.now() - self._started) / 1_000_000,
             "links": {str(other): self._link_state(other) for other in others},
             "client_links": roster.client_link_count(),
+            "configuration_read_only": not may_save_configuration(folder.path),
             "outdated_clients": self._outdated_clients(),
             "dropped_frames": driver.dropped_frames,
             "storage_trouble": driver.trouble,

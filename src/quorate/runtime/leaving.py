@@ -18,7 +18,7 @@ from quorate.member_folders import destroy_key
 from quorate.net.handshake import Identity
 from quorate.net.links import Link, Listener, listen
 from quorate.net.probe import probe
-from quorate.net.tls import credentials_of
+from quorate.net.tls import Credentials
 
 ASK_SECONDS: Final = 0.25
 ASK_SECONDS_MAX: Final = 5.0
@@ -39,11 +39,10 @@ class _NoLinks:
         pass
 
 
-async def leave(folder: ReplicaFolder) -> None:
+async def leave(folder: ReplicaFolder, credentials: Credentials | None) -> None:
     """Hand out the chain for as long as that is needed, and destroy the key."""
     configuration, own = folder.configuration, folder.key_pair.public_key
     identity = Identity(folder.key_pair, configuration, lambda key: "former" if key == own else None)
-    credentials = credentials_of(folder.path, folder.key_pair, configuration)
     informed: set[int] = set()
     is_over = asyncio.Event()
 

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import logging
+from collections.abc import Callable
 from contextlib import suppress
-from typing import Final
+from typing import Final, TypeVar
 
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
+from quorate.errors import ConfigurationError
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import Credentials
+from quorate.runtime.disk_writer import RETRY_SECONDS
 from quorate.runtime.durable_service import KeptService
 from quorate.runtime.open_links import Roster
+from quorate.runtime.telemetry import Telemetry
 from quorate.services.loading import source_of, with_settings
 from quorate.services.objects import ObjectsService
 from quorate.services.versions import staged
@@ -21,6 +26,8 @@ from quorate.services.versions import staged
 SETTINGS_OF_SERVICES: Final = ("request_bytes_max", "reply_bytes_max", "operation_work_ms")
 """A service with `for_settings` is made with these. If one changes, the replica reads its state into a new one."""
 ALONE_SECONDS: Final = 3.0
+
+_Result = TypeVar("_Result")
 
 
 def keeps_service(service: Service, before: ClusterConfiguration, after: ClusterConfiguration) -> bool:
@@ -37,6 +44,19 @@ def tell_settings(service: Service, settings: Settings) -> None:
 
 def _unwrapped(service: Service) -> Service:
     return service.inner if isinstance(service, KeptService) else service
+
+
+async def keep_trying(write: Callable[[], _Result], telemetry: Telemetry, end: asyncio.Future[bool]) -> _Result:
+    """Repeat a step of the crossing for as long as the disk refuses it, or until *end*. All replicas may have a full
+    disk, and those without storage would lose the state if they exited."""
+    while True:
+        try:
+            return write()
+        except ConfigurationError as error:
+            if end.done() or not isinstance(error.__cause__, OSError):
+                raise
+            telemetry.say_now_and_then(logging.WARNING, "configuration-waits", (), {"why": str(error)})
+        await asyncio.sleep(RETRY_SECONDS)
 
 
 async def ask_when_alone(identity: Identity, own_id: int, roster: Roster, credentials: Credentials | None) -> None:
