@@ -183,11 +183,11 @@ class Assembly:
 
     def _lacks_classes(self) -> bool:
         service = self.folder.configuration.service
-        if (version := lacking_version(service, self.found.service)) is not None:
-            remedy = f"copy the folder {service}.versions from a replica's machine; until then it does not join"
-            fields = {"version": version, "remedy": remedy}
+        if (lacking := lacking_version(service, self.found.service)) is not None:
+            remedy = f"bring {service}.versions and its libraries from a replica's machine; until then it does not join"
+            fields = {"version": lacking[0], "why": lacking[1], "remedy": remedy}
             self.telemetry.say_now_and_then(logging.WARNING, "classes-missing", (), fields)
-        return version is not None
+        return lacking is not None
 
     def _is_read_only(self) -> bool:
         if is_read_only := not may_save_configuration(self.folder.path):

@@ -5,13 +5,12 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Final, TypeVar
 
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
-from quorate.errors import ConfigurationError
+from quorate.errors import ConfigurationError, NotReady
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import Credentials
@@ -21,7 +20,7 @@ from quorate.runtime.open_links import Roster
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.loading import source_of, with_settings
 from quorate.services.objects import ObjectsService
-from quorate.services.versions import staged
+from quorate.services.versions import folder_of
 
 SETTINGS_OF_SERVICES: Final = ("request_bytes_max", "reply_bytes_max", "operation_work_ms")
 """A service with `for_settings` is made with these. If one changes, the replica reads its state into a new one."""
@@ -70,13 +69,19 @@ async def ask_when_alone(identity: Identity, own_id: int, roster: Roster, creden
             await asyncio.gather(*(probe(identity, one.host, one.port, credentials) for one in unheard))
 
 
-def lacking_version(name: str, service: Service) -> str | None:
-    """A version of the replicated classes that the state needs, and that is not on this machine. Versions do not travel
-    with the state, and all members without it would stop at the same call."""
+def lacking_version(name: str, service: Service) -> tuple[str, str] | None:
+    """A version of the replicated classes that the state needs and this machine cannot load, and why. Versions do not
+    travel with the state, and all members without it would stop at the same call.
+
+    An empty file says that an earlier version is lost everywhere. Otherwise no member could ever be replaced."""
     service = _unwrapped(service)
     if (path := source_of(name)) is None or not isinstance(service, ObjectsService):
         return None
-    lacking = service.needed_versions()
-    with suppress(OSError):
-        lacking -= set(staged(path))
-    return min(lacking, default=None)
+    for version in sorted(service.needed_versions()):
+        kept = folder_of(path) / f"{version}.py"
+        try:
+            if version == service.version_in_force or not kept.exists() or kept.stat().st_size:
+                service.try_version(version)
+        except (NotReady, OSError) as error:
+            return version, str(error)
+    return None

@@ -392,6 +392,14 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         in_force = set(filter(None, [self.version_in_force]))
         return in_force.union(*(history.needed_versions() for history in histories))
 
+    def try_version(self, version: str) -> None:
+        """Load a version, and go on with the present one. Raises NotReady if this machine cannot use it."""
+        if self._versions is not None and self._version is not None:
+            try:
+                self._versions.kinds(version)
+            finally:
+                self._versions.kinds(self._version)
+
     def adopt(self, version: str) -> None:
         """Let the state name this version."""
         self.table.put(VERSION_KEY, version)
