@@ -18,6 +18,7 @@ def test_a_member_that_claims_to_be_joining_holds_the_command_up_only_if_it_is_n
     configuration = configuration_of(4)
     keys = [member.public_key for member in configuration.replicas]
     monkeypatch.setattr(changing, "standing_of", standing_of)
+    monkeypatch.setattr(changing, "load_requester", lambda folder: (None, configuration))
     watcher = changing.Watcher(changing.Options(tmp_path, timeout=0, wait=0, is_confirmed=True, as_json=False))
     asyncio.run(watcher.until_all_vote(None, keys[3:], keys[:3]))
     assert "replica-0 is joining" in capsys.readouterr().out

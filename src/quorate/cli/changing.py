@@ -73,13 +73,34 @@ class _Cancelled(RequestFailed):
 
 
 class Watcher:
-    """Waits for a change, and shows its progress."""
+    """Waits for a change and its newcomers, and shows its progress."""
 
     def __init__(self, options: Options) -> None:
         self._options = options
+        self._key_pair, _ = load_requester(options.directory)
         self._said = ("", 0.0)
         self._progress = "the change is under way"
         self._until = time.monotonic() + options.wait
+
+    async def await_newcomer(self, configuration: ClusterConfiguration, member: Member) -> None:
+        """Wait `--timeout` seconds for a newcomer to answer: it may have been started only a moment ago."""
+        until, where = time.monotonic() + self._options.timeout, f"{member.host}:{member.port}"
+        while True:
+            hello = await self.greet(configuration, member)
+            if hello is not None and hello.public_key.hex() == member.public_key:
+                return
+            if time.monotonic() >= until:
+                raise RequestFailed(
+                    f"nothing was changed: {member.name} does not answer at {where}. Start it "
+                    "there with `quorate replica FOLDER`; it waits until it is let in"
+                )
+            self.tell(f"waiting for {member.name} to answer at {where}")
+            await asyncio.sleep(LOOK_SECONDS)
+
+    async def greet(self, configuration: ClusterConfiguration, member: Member) -> Hello | None:
+        """What a replica says at its address. It gets the chain if it lacks it."""
+        credentials = credentials_of(client_folder_of(self._options.directory), self._key_pair, configuration)
+        return await probe(Identity(self._key_pair, configuration), member.host, member.port, credentials)
 
     async def watch(self, client: AsyncClient, step: Membership, since: int) -> None:
         """Wait for a change that was accepted at a sequence number, until its newcomers vote."""
@@ -161,7 +182,6 @@ class Change:
     def __init__(self, options: Options, command: list[str]) -> None:
         self._options = options
         self._command = command
-        self._key_pair, _ = load_requester(options.directory)
         self._folder = client_folder_of(options.directory)
         self._watcher = Watcher(options)
         self.starts_newcomers = False
@@ -197,7 +217,7 @@ class Change:
                     client, [one.public_key for one in wish.joining], standing.working
                 )
             for member in kept.leaving:  # one that lagged, and that nobody connects to, would never hear of it
-                await self._greet(client.configuration, member)
+                await self._watcher.greet(client.configuration, member)
                 if all(one.name != member.name for one in named_replicas(client.configuration)):  # or it was reused
                     self.when_left(member)
             return client.configuration
@@ -222,7 +242,7 @@ class Change:
             return
         for member in () if self.starts_newcomers else wish.joining:
             if member not in configuration.replicas:
-                await self._await_newcomer(configuration, member)
+                await self._watcher.await_newcomer(configuration, member)
         for line in describe(configuration, standing.settings, steps[-1]):
             self._watcher.tell(line)
         in_steps = f", in {len(steps)} steps" if len(steps) > 1 else ""
@@ -231,25 +251,6 @@ class Change:
         if is_asked and not click.confirm("Go on?", err=True):
             forget_wish(self._options.directory)
             raise click.Abort
-
-    async def _await_newcomer(self, configuration: ClusterConfiguration, member: Member) -> None:
-        """Wait `--timeout` seconds for a newcomer to answer: it may have been started only a moment ago."""
-        until, where = time.monotonic() + self._options.timeout, f"{member.host}:{member.port}"
-        while True:
-            hello = await self._greet(configuration, member)
-            if hello is not None and hello.public_key.hex() == member.public_key:
-                return
-            if time.monotonic() >= until:
-                raise RequestFailed(
-                    f"nothing was changed: {member.name} does not answer at {where}. Start it "
-                    "there with `quorate replica FOLDER`; it waits until it is let in"
-                )
-            self._watcher.tell(f"waiting for {member.name} to answer at {where}")
-            await asyncio.sleep(LOOK_SECONDS)
-
-    async def _greet(self, configuration: ClusterConfiguration, member: Member) -> Hello | None:
-        credentials = credentials_of(self._folder, self._key_pair, configuration)
-        return await probe(Identity(self._key_pair, configuration), member.host, member.port, credentials)
 
     async def _take(self, client: AsyncClient, step: Membership, under_way: UnderWay | None) -> None:
         """Submit one step, and wait until the client is in its configuration."""

@@ -45,6 +45,12 @@ def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted:
     return tuple(made)
 
 
+def is_made_beside(configuration: ClusterConfiguration, member: Member) -> bool:
+    """Whether a newcomer is one of `make_newcomers`. These are started only once their change is accepted."""
+    is_beside = all(one.host == member.host for one in configuration.replicas)
+    return is_beside and member.name.removeprefix("replica-").isdecimal()
+
+
 def _ports(directory: Path, configuration: ClusterConfiguration, wanted: int) -> list[int]:
     """Those of replicas that have left come first. A client that has slept since then looks there."""
     used, former = {member.port for member in configuration.replicas}, []

@@ -14,10 +14,11 @@ from quorate.cli.changing import Options, Watcher, change_options, refuse_lower_
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
 from quorate.cli.monitors import load_requester
+from quorate.cli.newcomers import is_made_beside
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import iso_time, print_json, print_table, printable, say
 from quorate.cli.passphrase import passphrase_option
-from quorate.cli.standing import describe, in_time, standing_of
+from quorate.cli.standing import Standing, describe, in_time, standing_of
 from quorate.cli.versions import put_into_force, refuse_unless_staged
 from quorate.client.aio import connect
 from quorate.client.changes import check_proposed
@@ -161,7 +162,20 @@ def approve(options: Options, number: int) -> None:
         say(outcome)
 
 
+async def _check_change(watcher: Watcher, standing: Standing, membership: Membership) -> None:
+    """Check again all that the proposer's command has checked: that may have been days ago."""
+    configuration = standing.configuration
+    refuse_outdated_clients(standing)
+    refuse_lower_limits(standing, membership.settings)
+    check_proposed(configuration, standing.settings, membership, standing.working)
+    present = {member.public_key for member in configuration.replicas}
+    for member in membership.replicas:
+        if member.public_key not in present and not is_made_beside(configuration, member):
+            await watcher.await_newcomer(configuration, member)
+
+
 async def _approve(options: Options, number: int) -> None:
+    watcher = Watcher(options)
     async with connect(options.directory) as client:
         listed = await in_time(client.access.proposals(), options.timeout)
         found = [decode_operation(one.operation) for one in listed.rows if one.number == number]
@@ -174,16 +188,14 @@ async def _approve(options: Options, number: int) -> None:
             click.echo(printable(line), err=options.as_json)
         if isinstance(operation, ChangeMembers):
             membership = decode_members(operation.membership, Membership)
-            refuse_outdated_clients(standing)
-            refuse_lower_limits(standing, membership.settings)
-            check_proposed(standing.configuration, standing.settings, membership, standing.working)
+            await _check_change(watcher, standing, membership)
         if isinstance(operation, PermitVersion):
             await refuse_unless_staged(client, operation.version, options.timeout / 2)
         if sys.stdin.isatty() and not options.is_confirmed:
             click.confirm("Approve?", err=True, abort=True)
         since = await in_time(client.access.approve(operation), options.timeout)
         if isinstance(operation, ChangeMembers):
-            await Watcher(options).watch(client, membership, since)
+            await watcher.watch(client, membership, since)
         if isinstance(operation, PermitVersion):
             await in_time(put_into_force(client, operation.version), options.timeout)
 
