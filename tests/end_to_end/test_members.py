@@ -5,6 +5,7 @@ import importlib
 import json
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 from contextlib import ExitStack, contextmanager
@@ -334,24 +335,34 @@ def test_a_client_that_has_only_asked_for_the_status_needs_no_retransmission(sta
     assert asyncio.run(look_then_write()) == b":1\r\n"
 
 
-def test_a_newcomer_that_lacks_the_version_of_a_migration_is_not_let_in(start_cluster, helpers, tmp_path, monkeypatch):
+@pytest.mark.parametrize("lack", long_except(["file", "import", "file for good"], ["import"]))
+def test_a_newcomer_that_lacks_the_version_of_a_migration_is_not_let_in(
+    start_cluster, helpers, tmp_path, monkeypatch, lack
+):
     module, elsewhere = tmp_path / "tally.py", tmp_path / "elsewhere"
     module.write_text(TALLY)
     monkeypatch.chdir(tmp_path)
     directory = start_cluster("--service", "tally", with_redis=False).wait_until_up().directory
     migration = "\n    def upgrade(self, old: dict) -> None:\n        self.total = old['count']\n"
-    for rest in (migration, ""):
+    (tmp_path / "library").touch()  # it stands for one that only the migration needs
+    for rest in (migration + "\nopen('library').close()\n", ""):
         module.write_text(TALLY.replace("count", "total") + rest)
         done("stage", "tally")
         done("upgrade", directory, "tally")
     elsewhere.mkdir()
     shutil.copy(module, elsewhere)
     monkeypatch.chdir(elsewhere)
+    if lack == "import":
+        shutil.copytree(tmp_path / "tally.versions", "tally.versions")
     file = outsider(directory, elsewhere / "oslo")
     helpers.quorate_in_background("replica", "oslo")
     said = done("member", "replace", directory, 0, file, "--wait", 6, "--timeout", 60, code=1)
     assert "the same command again goes on waiting" in said
-    shutil.copytree(tmp_path / "tally.versions", "tally.versions", dirs_exist_ok=True)
+    (elsewhere / "library").touch()
+    (elsewhere / "tally.versions").mkdir(exist_ok=True)
+    for kept in (tmp_path / "tally.versions").glob("*.py"):
+        if not (copy := elsewhere / "tally.versions" / kept.name).exists():
+            copy.write_bytes(b"" if lack == "file for good" else kept.read_bytes())
     assert "done: configuration 1" in done("member", "replace", directory, 0, file)
 
 
@@ -419,3 +430,26 @@ def test_certificates_are_renewed_for_members_elsewhere_and_proposed_clients(sta
     shutil.copy(directory / "authority" / "replicas" / "oslo.pem", oslo / "tls.pem")
     helpers.quorate_in_background("replica", str(oslo))
     eventually(lambda: cluster.status()["replicas"][0]["status"] == "normal", "oslo with its new certificate", 60)
+
+
+def test_no_approval_lets_in_a_newcomer_that_does_not_answer(start_cluster, helpers, tmp_path):
+    directory, second = start_cluster(with_redis=False).wait_until_up().directory, tmp_path / "second"
+    done("client", "add", directory, "second", "--out", second, "--admin")
+    done("proposal", "require", directory, 2)
+    file = outsider(directory, tmp_path / "oslo")
+    oslo = helpers.quorate_in_background("replica", str(file.parent))
+    done("member", "replace", directory, 0, file, "--timeout", 60, code=5)
+    oslo.kill()
+    assert "oslo does not answer" in done("proposal", "approve", second, 1, "--timeout", 5, "--wait", 1, code=1)
+
+
+@pytest.mark.long
+def test_a_replica_that_was_moved_to_a_taken_port_is_moved_again(start_cluster, helpers):
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    client, folder = cluster.directory / "client", cluster.directory / "replica-1"
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        for port in (taken.getsockname()[1], *free_ports(1)):
+            done("member", "move", client, 1, f"127.0.0.1:{port}", "--timeout", 5)
+        done("join", folder, client / "cluster.toml")
+        helpers.quorate_in_background("replica", str(folder))
+        eventually(lambda: cluster.status()["healthy"], "all four", 60)

@@ -36,9 +36,12 @@ from quorate.folder import (
     load_configuration,
     load_key,
     load_member,
+    load_replica,
     render_configuration,
 )
+from quorate.member_folders import enter
 from quorate.messages.approvals import APPROVALS_MAX
+from quorate.runtime.lifetime import hold_folder
 from quorate.services.loading import service_named
 from quorate.services.registry import DEFAULT_SERVICE
 
@@ -205,13 +208,25 @@ def _join_replica(folder: Path, key_pair: KeyPair, configuration: ClusterConfigu
             "`quorate member prepare --cluster`"
         )
     if configuration.chain:
-        raise ConfigurationError(f"{file} is from after a change. Start the replica: it learns that from the others")
+        _follow_changes(folder, configuration, file)
+        return
     founding.refuse_unless_assembled(configuration, file)
     if not (folder / CLUSTER_FILE).exists():
         founding.certify_self(folder, key_pair, configuration, configuration.name_of(replica_id))
         founding.install(folder, configuration)
     elif load_configuration(folder).domain() != configuration.domain():
         raise ConfigurationError(f"{folder} is a replica of another cluster: `quorate member prepare` makes a new one")
+
+
+def _follow_changes(folder: Path, configuration: ClusterConfiguration, file: Path) -> None:
+    """A member that cannot listen at its old address does not start, and so never hears of its new one."""
+    if not (folder / CLUSTER_FILE).exists() or not (replica := load_replica(folder, ask_passphrase)).is_member:
+        raise ConfigurationError(f"{file} is from after a change. Start the replica: it learns that from the others")
+    latest = follow(replica.configuration, configuration.chain)
+    if latest.voting_domain() != configuration.voting_domain():
+        raise ConfigurationError(f"{file} does not follow from {folder / CLUSTER_FILE}: take a present member's")
+    with hold_folder(folder):
+        enter(replica, latest)
 
 
 def _join_client(
