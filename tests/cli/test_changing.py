@@ -1,13 +1,17 @@
-"""How long a command waits once a configuration has begun."""
+"""What the commands that change a cluster refuse, resume and wait for."""
 
 import asyncio
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
-from core.group import configuration_of
+from core.group import configuration_of, key_pair
 from quorate.cli import changing
-from quorate.errors import RequestTimeout
+from quorate.client.changes import Wish, named_replicas, next_step, preview
+from quorate.config import Member
+from quorate.errors import ConfigurationError, RequestTimeout
 
 
 def test_a_member_that_claims_to_be_joining_holds_the_command_up_only_if_it_is_new(monkeypatch, tmp_path, capsys):
@@ -24,3 +28,44 @@ def test_a_member_that_claims_to_be_joining_holds_the_command_up_only_if_it_is_n
     assert "replica-0 is joining" in capsys.readouterr().out
     with pytest.raises(RequestTimeout, match="waiting for replica-0"):
         asyncio.run(watcher.until_all_vote(None, keys[:1], keys[1:]))
+
+
+FIRST = configuration_of(4)
+KEYS = [member.public_key for member in FIRST.replicas]
+NEW = Member("127.0.0.1", 9, key_pair(9).public_key.hex(), "new")
+
+
+def moving(replica_id):
+    return Wish(moving=(replace(named_replicas(FIRST)[replica_id], port=9),))
+
+
+WISHES = {
+    "move an end": (moving(2), False),
+    "move the other end": (moving(1), False),
+    "move a third": (moving(3), True),
+    "replace": (Wish((KEYS[3],), (NEW,)), False),
+    "add": (Wish((), (NEW,)), False),
+    "remove": (Wish((KEYS[2],)), False),
+    "settings": (Wish(settings={"clock_skew_ms": 6000}), False),
+}
+
+
+@pytest.mark.parametrize("name", WISHES)
+def test_a_link_that_is_down_forbids_only_the_changes_that_need_it(name):
+    wish, is_refused = WISHES[name]
+    standing = SimpleNamespace(configuration=FIRST, working=KEYS, report={"dead_links": [{"between": [1, 2]}]})
+    with pytest.raises(ConfigurationError, match="would stop") if is_refused else nullcontext():
+        changing.refuse_dead_links(standing, next_step(FIRST, FIRST.settings, wish, KEYS))
+
+
+@pytest.mark.parametrize("name", WISHES)
+def test_no_wish_is_resumed_after_another_change_has_shifted_the_ids(name):
+    def after(wish):
+        return preview(FIRST, next_step(FIRST, FIRST.settings, wish, KEYS))
+
+    wish, _ = WISHES[name]
+    kept = changing._Kept([name], wish, incarnation=FIRST.incarnation)
+    assert kept.is_overtaken(after(Wish((KEYS[0],))))
+    assert not kept.is_overtaken(FIRST)
+    if wish.leaving or wish.joining:  # to make these twice would do harm
+        assert not kept.is_overtaken(after(wish))

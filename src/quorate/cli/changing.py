@@ -28,11 +28,13 @@ from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, describe, i
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import Wish, all_steps, named_replicas, next_step
 from quorate.config import ClusterConfiguration, Member, Settings
+from quorate.core.quorum import quorums_of
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.folder import client_folder_of
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
 from quorate.monitor.health import NORMAL
+from quorate.monitor.links import can_form_quorums
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
@@ -166,8 +168,9 @@ class _Kept(msgspec.Struct):
     def is_overtaken(self, configuration: ClusterConfiguration) -> bool:
         """Whether a restore or another change has come first. The command's words may name other replicas now."""
         keys = {member.public_key for member in configuration.replicas}
-        has_joined = all(member.public_key in keys for member in self.wish.joining)
-        return configuration.incarnation != self.incarnation or (configuration.number != self.number and not has_joined)
+        joining = {member.public_key for member in self.wish.joining}
+        has_begun = joining <= keys if joining else not keys.issuperset(self.wish.leaving)
+        return configuration.incarnation != self.incarnation or (configuration.number != self.number and not has_begun)
 
 
 def forget_wish(directory: Path) -> None:
@@ -204,9 +207,11 @@ class Change:
             _refuse_old_format(standing)
             refuse_outdated_clients(standing)
             kept = self._resumed(standing) or self._begun(standing.configuration, make_wish(standing))
-            self._keep(kept)
             wish = kept.wish
+            if wish.joining:  # their folders are made, and serve the next run too if this one is refused
+                self._keep(kept)
             await self._announce(standing, wish)
+            self._keep(kept)
             while (step := self._next_step(standing, wish)) is not None:
                 try:
                     await self._take(client, step, standing.change)
@@ -240,6 +245,8 @@ class Change:
         steps = all_steps(configuration, standing.settings, wish, standing.working)
         if not steps:
             return
+        for step in steps if standing.change is None else ():
+            refuse_dead_links(standing, step)
         for member in () if self.starts_newcomers else wish.joining:
             if member not in configuration.replicas:
                 await self._watcher.await_newcomer(configuration, member)
@@ -322,6 +329,20 @@ def refuse_outdated_clients(standing: Standing) -> None:
             f"nothing was changed: that would shut out {', '.join(names)}, whose version of Quorate cannot follow a "
             "change. Update what uses that key, or stop it, or revoke it"
         )
+
+
+def refuse_dead_links(standing: Standing, step: Membership) -> None:
+    """Raise ConfigurationError if the members of a step could form no quorum, as links between them are down."""
+    configuration, working = standing.configuration, standing.working
+    ids = {member.public_key: at for at, member in enumerate(configuration.replicas)}
+    group = [
+        ids.get(member.public_key, configuration.replica_count + at)
+        for at, member in enumerate(step.replicas)
+        if member.public_key not in ids or (member.public_key in working and at not in step.moved)
+    ]
+    dead = {tuple(link["between"]) for link in standing.report["dead_links"]}
+    if not can_form_quorums(group, dead, quorums_of(len(step.replicas)).quorum):
+        raise ConfigurationError(f"the cluster would stop: first mend the links that `{own_name()} status` names")
 
 
 def refuse_lower_limits(standing: Standing, wanted: Mapping[str, bool | int | str]) -> None:

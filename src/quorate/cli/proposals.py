@@ -10,7 +10,14 @@ from pathlib import Path
 
 import click
 
-from quorate.cli.changing import Options, Watcher, change_options, refuse_lower_limits, refuse_outdated_clients
+from quorate.cli.changing import (
+    Options,
+    Watcher,
+    change_options,
+    refuse_dead_links,
+    refuse_lower_limits,
+    refuse_outdated_clients,
+)
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
 from quorate.cli.monitors import load_requester
@@ -168,6 +175,7 @@ async def _check_change(watcher: Watcher, standing: Standing, membership: Member
     refuse_outdated_clients(standing)
     refuse_lower_limits(standing, membership.settings)
     check_proposed(configuration, standing.settings, membership, standing.working)
+    refuse_dead_links(standing, membership)
     present = {member.public_key for member in configuration.replicas}
     for member in membership.replicas:
         if member.public_key not in present and not is_made_beside(configuration, member):
