@@ -21,8 +21,8 @@ from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, stored_by
 from quorate.core.replica import Replica
 from quorate.errors import ConfigurationError, QuorateError
-from quorate.folder import CLUSTER_FILE, HasLeft, ReplicaFolder
-from quorate.member_folders import enter, may_save_configuration
+from quorate.folder import HasLeft, ReplicaFolder
+from quorate.member_folders import enter
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import Dialer, Identity, LinkHandler, LinkLimits, Listener, Rate, listen
 from quorate.net.switchboard import switchboard_if_compiled
@@ -36,6 +36,7 @@ from quorate.runtime.durability import Found, find, go_on_with, let_recover, sto
 from quorate.runtime.first_start import warn_if_late
 from quorate.runtime.hand_over import hand_over
 from quorate.runtime.hearing import Heard
+from quorate.runtime.hindrances import is_hindered
 from quorate.runtime.inspection import Inspector, Parts
 from quorate.runtime.leaving import leave
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
@@ -43,7 +44,7 @@ from quorate.runtime.logged_service import SlowCalls, WatchedService
 from quorate.runtime.lookout import Lookout, Sources
 from quorate.runtime.memory import drop_state, settle_memory
 from quorate.runtime.monitors import Monitors
-from quorate.runtime.moving import ask_when_alone, keep_trying, keeps_service, lacking_version, tell_settings
+from quorate.runtime.moving import ask_when_alone, keep_trying, keeps_service, tell_settings
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
@@ -181,19 +182,8 @@ class Assembly:
     def _epoch_of(self, replica_id: int) -> int:
         return self.replica.core.tables.recoveries.epoch_of(replica_id)
 
-    def _lacks_classes(self) -> bool:
-        service = self.folder.configuration.service
-        if (lacking := lacking_version(service, self.found.service)) is not None:
-            remedy = f"bring {service}.versions and its libraries from a replica's machine; until then it does not join"
-            fields = {"version": lacking[0], "why": lacking[1], "remedy": remedy}
-            self.telemetry.say_now_and_then(logging.WARNING, "classes-missing", (), fields)
-        return lacking is not None
-
-    def _is_read_only(self) -> bool:
-        if is_read_only := not may_save_configuration(self.folder.path):
-            why = f"{self.folder.path / CLUSTER_FILE} cannot be replaced; until then this replica does not join"
-            self.telemetry.say_now_and_then(logging.WARNING, "configuration-waits", (), {"why": why})
-        return is_read_only
+    def _is_hindered(self) -> bool:
+        return is_hindered(self.folder, self.found.service, self.roster, self.telemetry)
 
     def _lookout(self, clock: Clock) -> Lookout:
         replica, configuration = self.replica, self.folder.configuration
@@ -238,7 +228,7 @@ class Assembly:
             entropy=secrets.token_bytes,
             predecessor=None if ended is None else ended.replica,
         )
-        replica.core.succession.learning.is_hindered = lambda: self._lacks_classes() or self._is_read_only()
+        replica.core.succession.learning.is_hindered = self._is_hindered
         replica.core.guard.attempts = attempts
         return replica
 

@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
-from quorate.errors import ConfigurationError, NotReady
+from quorate.errors import ConfigurationError
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import Credentials
@@ -18,9 +18,7 @@ from quorate.runtime.disk_writer import RETRY_SECONDS
 from quorate.runtime.durable_service import KeptService
 from quorate.runtime.open_links import Roster
 from quorate.runtime.telemetry import Telemetry
-from quorate.services.loading import source_of, with_settings
-from quorate.services.objects import ObjectsService
-from quorate.services.versions import folder_of
+from quorate.services.loading import with_settings
 
 SETTINGS_OF_SERVICES: Final = ("request_bytes_max", "reply_bytes_max", "operation_work_ms")
 """A service with `for_settings` is made with these. If one changes, the replica reads its state into a new one."""
@@ -31,17 +29,18 @@ _Result = TypeVar("_Result")
 
 def keeps_service(service: Service, before: ClusterConfiguration, after: ClusterConfiguration) -> bool:
     """Whether the next configuration can go on with the same service."""
-    if not hasattr(_unwrapped(service), "for_settings"):
+    if not hasattr(unwrapped(service), "for_settings"):
         return True
     return all(getattr(before.settings, name) == getattr(after.settings, name) for name in SETTINGS_OF_SERVICES)
 
 
 def tell_settings(service: Service, settings: Settings) -> None:
     """Give a service that is kept the settings of the next configuration."""
-    with_settings(settings, _unwrapped(service))
+    with_settings(settings, unwrapped(service))
 
 
-def _unwrapped(service: Service) -> Service:
+def unwrapped(service: Service) -> Service:
+    """The service without the wrapper that writes its checkpoints."""
     return service.inner if isinstance(service, KeptService) else service
 
 
@@ -67,21 +66,3 @@ async def ask_when_alone(identity: Identity, own_id: int, roster: Roster, creden
         if 1 + len(tuple(roster.replicas())) < quorums_of(len(replicas)).quorum:
             unheard = [one for at, one in enumerate(replicas) if at > own_id and roster.replica(at) is None]
             await asyncio.gather(*(probe(identity, one.host, one.port, credentials) for one in unheard))
-
-
-def lacking_version(name: str, service: Service) -> tuple[str, str] | None:
-    """A version of the replicated classes that the state needs and this machine cannot load, and why. Versions do not
-    travel with the state, and all members without it would stop at the same call.
-
-    An empty file says that an earlier version is lost everywhere. Otherwise no member could ever be replaced."""
-    service = _unwrapped(service)
-    if (path := source_of(name)) is None or not isinstance(service, ObjectsService):
-        return None
-    for version in sorted(service.needed_versions()):
-        kept = folder_of(path) / f"{version}.py"
-        try:
-            if version == service.version_in_force or not kept.exists() or kept.stat().st_size:
-                service.try_version(version)
-        except (NotReady, OSError) as error:
-            return version, str(error)
-    return None
