@@ -27,6 +27,7 @@ CHANGES: Final = (
     "member replace {} 3",
     "member replace {} 0",
     "settings {} clock_skew_ms=6000",
+    "settings {} operation_work_ms=900",
     "member add {} --count 3",
     "member remove {} 4 5 6",
 )
