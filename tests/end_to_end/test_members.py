@@ -17,6 +17,7 @@ import quorate
 from end_to_end.conftest import eventually, is_alive, run_quorate
 from end_to_end.counting import Counting, by_appending, by_redis
 from files.fuse.rig import unmount, why_no_mount
+from quorate.cli.backup import _back_up
 from quorate.cli.standing import standing_of
 from quorate.cli.versions import put_into_force
 from quorate.client.changes import LIVE_RANGES, Wish, next_step
@@ -466,3 +467,14 @@ def test_a_newcomer_that_reaches_no_quorum_is_not_let_in(start_cluster, helpers,
     done("member", "add", cluster.directory, file, "--wait", 15, code=1)
     assert len(names(cluster.directory)) == 4
     assert cluster.redis().incr("counter") == 1
+
+
+def test_a_backup_that_a_change_interrupts_begins_again(start_cluster, tmp_path):
+    def tell(progress):
+        while changes:
+            done("settings", directory, changes.pop())
+
+    directory, changes = start_cluster(with_redis=False).wait_until_up().directory, ["clock_skew_ms=6000"]
+    with (tmp_path / "backup").open("w+b") as out:
+        asyncio.run(_back_up(directory, out, tell, 90, False))
+    done("verify", tmp_path / "backup", "--keys", directory)

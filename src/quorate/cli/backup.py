@@ -17,7 +17,7 @@ from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
 from quorate.backup.classes import sources_of
 from quorate.backup.file import BackupReader
-from quorate.backup.live import LiveBackup, Result, Tell
+from quorate.backup.live import PAUSE_SECONDS, LiveBackup, Result, Tell
 from quorate.backup.live import Progress as Step
 from quorate.backup.offline import back_up_folders, is_replicas_folder
 from quorate.backup.place import put_in_place, refuse_existing
@@ -136,7 +136,17 @@ async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable
     )
     beside = None if supplement == Supplement() else (supplement, key_pair)
     async with connect(directory) as client:
-        return await LiveBackup(client, tell, timeout, beside).run(out, stable)
+        while True:  # after a change of members or settings, other signatures vouch for checkpoints
+            known = client.configuration
+            making = asyncio.ensure_future(LiveBackup(client, tell, timeout, beside).run(out, stable))
+            while not making.done() and client.configuration is known:
+                await asyncio.wait([making], timeout=PAUSE_SECONDS)
+            if client.configuration is known:
+                return making.result()
+            making.cancel()
+            await asyncio.gather(making, return_exceptions=True)
+            out.seek(0)
+            out.truncate()
 
 
 @click.command("verify")
