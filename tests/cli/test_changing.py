@@ -9,17 +9,19 @@ from msgspec.structs import replace
 
 from core.group import configuration_of, key_pair
 from quorate.cli import changing
-from quorate.client.changes import Wish, named_replicas, next_step, preview
+from quorate.cli.newcomers import retire
+from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
 from quorate.config import Member
 from quorate.errors import ConfigurationError, RequestTimeout
+from quorate.member_folders import create_member
 
 
-def test_a_member_that_claims_to_be_joining_holds_the_command_up_only_if_it_is_new(monkeypatch, tmp_path, capsys):
+def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkeypatch, tmp_path, capsys):
     async def standing_of(client, seconds):
         rows = [{"status": status} for status in ("joining", "normal", "normal", "normal")]
-        return SimpleNamespace(configuration=configuration, report={"replicas": rows, "faults_left": 0})
+        return SimpleNamespace(configuration=configuration, report={"replicas": rows, "faults_left": faults_left})
 
-    configuration = configuration_of(4)
+    configuration, faults_left = configuration_of(4), 0
     keys = [member.public_key for member in configuration.replicas]
     monkeypatch.setattr(changing, "standing_of", standing_of)
     monkeypatch.setattr(changing, "load_requester", lambda folder: (None, configuration))
@@ -28,6 +30,9 @@ def test_a_member_that_claims_to_be_joining_holds_the_command_up_only_if_it_is_n
     assert "replica-0 is joining" in capsys.readouterr().out
     with pytest.raises(RequestTimeout, match="waiting for replica-0"):
         asyncio.run(watcher.until_all_vote(None, keys[:1], keys[1:]))
+    faults_left = -1
+    with pytest.raises(RequestTimeout, match="too few replicas work and reach each other"):
+        asyncio.run(watcher.until_all_vote(None, keys[3:]))
 
 
 FIRST = configuration_of(4)
@@ -69,3 +74,18 @@ def test_no_wish_is_resumed_after_another_change_has_shifted_the_ids(name):
     assert not kept.is_overtaken(FIRST)
     if wish.leaving or wish.joining:  # to make these twice would do harm
         assert not kept.is_overtaken(after(wish))
+
+
+def test_a_present_member_replaces_no_other_and_itself_with_no_step():
+    present = named_replicas(FIRST)[1]
+    assert next_step(FIRST, FIRST.settings, exchange(FIRST, (KEYS[1],), (present,)), KEYS) is None
+    with pytest.raises(ConfigurationError, match="replica-1 is a member already"):
+        exchange(FIRST, (KEYS[3],), (present,))
+
+
+def test_only_the_key_that_has_left_is_destroyed(tmp_path):
+    made = create_member(tmp_path / NEW.name, NEW, None)
+    retire(tmp_path, NEW)
+    assert (tmp_path / NEW.name / "private.key").exists()
+    retire(tmp_path, made)
+    assert not (tmp_path / NEW.name / "private.key").exists()

@@ -130,13 +130,14 @@ class Watcher:
             expected = ((one, row["status"]) for one, row in rows if one.public_key in (*newcomers, *others))
             late = {one: status for one, status in expected if status != NORMAL}
             is_fetching = any(status == "joining" and one.public_key in newcomers for one, status in late.items())
-            is_over = time.monotonic() >= patience and standing.report["faults_left"] >= 0
-            if not late or (is_over and not is_fetching):
+            is_over = time.monotonic() >= patience and not is_fetching
+            if standing.report["faults_left"] >= 0 and (is_over or not late):
                 for one, status in late.items():
                     self.tell(f"{one.name} is {status}: `{own_name()} status` says more")
                 return standing
             names = ", ".join(one.name for one in late)
-            await self._wait(f"configuration {standing.configuration.number} has begun; waiting for {names}")
+            why = f"waiting for {names}" if late else "too few replicas work and reach each other: `status` says more"
+            await self._wait(f"configuration {standing.configuration.number} has begun; {why}")
 
     async def _wait(self, progress: str | None, other_remedy: str = "") -> None:
         self._progress = progress or self._progress
@@ -223,8 +224,7 @@ class Change:
                 )
             for member in kept.leaving:  # one that lagged, and that nobody connects to, would never hear of it
                 await self._watcher.greet(client.configuration, member)
-                if all(one.name != member.name for one in named_replicas(client.configuration)):  # or it was reused
-                    self.when_left(member)
+                self.when_left(member)
             return client.configuration
 
     def _next_step(self, standing: Standing, wish: Wish) -> Membership | None:

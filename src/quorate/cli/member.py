@@ -21,7 +21,7 @@ from quorate.cli.output import own_name, print_json, print_table, printable, say
 from quorate.cli.passphrase import choose_passphrase, passphrase_option
 from quorate.cli.standing import Standing, in_time, look, standing_of
 from quorate.client.aio import connect
-from quorate.client.changes import Wish, named_replicas
+from quorate.client.changes import Wish, exchange, named_replicas
 from quorate.config import Member
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.folder import (
@@ -162,7 +162,7 @@ def _change_replicas(
     def make_wish(standing: Standing) -> Wish:
         keys = tuple(find_replica(standing, name).public_key for name in leaving)
         if joining or not count:
-            return Wish(keys, joining)
+            return exchange(standing.configuration, keys, joining)
         if standing.change is not None:
             raise RequestFailed(f"another change is under way: `{own_name()} member list` shows it")
         made = newcomers.make_newcomers(options.directory, standing.configuration, count)

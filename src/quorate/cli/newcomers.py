@@ -74,6 +74,8 @@ def retire(directory: Path, member: Member) -> None:
     """Destroy the key of a replica that has left and does not run. One that runs does that itself."""
     folder = directory / member.name
     if (folder / REPLICA_FILE).exists() and (folder / KEY_FILE).exists() and not is_running(folder):
-        with suppress(OSError):
+        with suppress(OSError, ConfigurationError):
+            if (folder / MEMBER_FILE).exists() and load_member(folder / MEMBER_FILE).public_key != member.public_key:
+                return  # another replica has got its name
             mark_left(folder, member)
             destroy_key(folder)

@@ -49,6 +49,17 @@ class Wish(Struct, frozen=True):
     settings: dict[str, bool | int | str] = {}
 
 
+def exchange(configuration: ClusterConfiguration, leaving: tuple[str, ...], joining: tuple[Member, ...]) -> Wish:
+    """The wish that some replicas leave and others join. One that is to take its own place has done so already.
+
+    Raises ConfigurationError if a member is to take another's place: the group would only shrink."""
+    leaving = tuple(key for key in leaving if all(key != member.public_key for member in joining))
+    for member in joining if leaving else ():
+        if any(member.public_key == one.public_key for one in configuration.replicas):
+            raise ConfigurationError(f"{member.name} is a member already: `quorate member prepare` makes a new one")
+    return Wish(leaving, joining)
+
+
 def named_replicas(configuration: ClusterConfiguration) -> list[Member]:
     """The replicas, each with the name that it keeps when its id changes."""
     replicas = enumerate(configuration.replicas)
