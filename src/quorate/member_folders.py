@@ -107,17 +107,6 @@ def save_configuration(folder: Path, configuration: ClusterConfiguration) -> Non
         os.close(descriptor)
 
 
-def may_save_configuration(folder: Path) -> bool:
-    """Whether `cluster.toml` can be replaced. It cannot if it is a mount point, as a container's configuration often
-    is. Nothing is written, since the disk may hang."""
-    path = os.fsencode(folder.resolve() / CLUSTER_FILE).replace(b" ", rb"\040")
-    try:
-        mounts = Path("/proc/self/mountinfo").read_bytes().splitlines()
-    except OSError:
-        mounts = []
-    return os.access(folder, os.W_OK) and all(line.split(b" ")[4] != path for line in mounts)
-
-
 def enter(folder: ReplicaFolder, configuration: ClusterConfiguration) -> ReplicaFolder:
     """Write down that a replica goes on in a later configuration. From then on it never runs an earlier one."""
     entered = folder._replace(configuration=configuration)

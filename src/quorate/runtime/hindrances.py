@@ -12,8 +12,7 @@ from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.errors import NotReady
 from quorate.folder import CLUSTER_FILE, ReplicaFolder
-from quorate.member_folders import may_save_configuration
-from quorate.runtime.moving import unwrapped
+from quorate.runtime.moving import may_save_configuration, unwrapped
 from quorate.runtime.open_links import Roster
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.loading import source_of

@@ -19,7 +19,6 @@ from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.folder import ReplicaFolder
-from quorate.member_folders import may_save_configuration
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.net.handshake import NO_HALF, Refusal, names_halves
 from quorate.net.links import Dialer
@@ -30,6 +29,7 @@ from quorate.runtime.durable_service import KeptService
 from quorate.runtime.hearing import Heard, is_silent
 from quorate.runtime.lookout import Lookout
 from quorate.runtime.monitors import Monitors, without_data
+from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
 from quorate.runtime.readiness import Report, batches_behind, why_not_ready

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 from collections.abc import Callable
+from pathlib import Path
 from typing import Final, TypeVar
 
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.ports import Service
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
+from quorate.folder import CLUSTER_FILE
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import Credentials
@@ -42,6 +45,17 @@ def tell_settings(service: Service, settings: Settings) -> None:
 def unwrapped(service: Service) -> Service:
     """The service without the wrapper that writes its checkpoints."""
     return service.inner if isinstance(service, KeptService) else service
+
+
+def may_save_configuration(folder: Path) -> bool:
+    """Whether `cluster.toml` can be replaced. It cannot if it is a mount point, as a container's configuration often
+    is. Nothing is written, since the disk may hang."""
+    path = os.fsencode(folder.resolve() / CLUSTER_FILE).replace(b" ", rb"\040")
+    try:
+        mounts = Path("/proc/self/mountinfo").read_bytes().splitlines()
+    except OSError:
+        mounts = []
+    return os.access(folder, os.W_OK) and all(line.split(b" ")[4] != path for line in mounts)
 
 
 async def keep_trying(write: Callable[[], _Result], telemetry: Telemetry, end: asyncio.Future[bool]) -> _Result:
