@@ -33,7 +33,7 @@ from quorate.lab.attack.paths import lost_paths
 from quorate.lab.attack.replica import LabFittings
 from quorate.lab.sim.register import ABSENT, DONE, REFUSED
 from quorate.net.handshake import Peer
-from quorate.runtime.bootstrap import Assembly
+from quorate.runtime.assembly import Assembly
 from quorate.services.loading import load_service
 
 # --------------------------------------------------------------------------------------------- the folder

@@ -18,7 +18,7 @@ from quorate.folder import ClusterFolder, create_cluster, load_replica
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.monitor.bundle import events_in
 from quorate.monitor.doctor import Evidence, Trial, examine
-from quorate.runtime.bootstrap import Assembly
+from quorate.runtime.assembly import Assembly
 from quorate.runtime.durability import storage_of
 from quorate.runtime.lifetime import hold_folder, mark_started
 from quorate.runtime.telemetry import JsonFormatter, TextFormatter

@@ -115,7 +115,7 @@ def test_every_rule_is_used(used):
 def test_a_rule_whose_caller_is_gone_is_noticed():
     for caller, rule in (
         (
-            "quorate.runtime.bootstrap.Assembly.__init__",
+            "quorate.runtime.assembly.Assembly.__init__",
             "quorate.auth.authenticator.ReplicaAuthenticator.greet_clients",
         ),
         ("quorate.core.session_keys.refresh", "quorate.core.session_keys.forget_unfinished"),

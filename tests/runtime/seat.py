@@ -22,7 +22,7 @@ from quorate.net.connection import FrameBytesMax, Link
 from quorate.net.framing import FrameBuffer, frame
 from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits
-from quorate.runtime.bootstrap import Assembly
+from quorate.runtime.assembly import Assembly
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.compiled_writer import CompiledKeeper
 

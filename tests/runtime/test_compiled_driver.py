@@ -15,7 +15,7 @@ from quorate.core.effects import Broadcast, Persist
 from quorate.folder import create_cluster, load_replica
 from quorate.messages.protocol import Prepare
 from quorate.messages.records import DecidedRecord
-from quorate.runtime.bootstrap import Assembly
+from quorate.runtime.assembly import Assembly
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.compiled_writer import CompiledKeeper
 from quorate.runtime.durability import owner_of, storage_of

@@ -20,7 +20,7 @@ from quorate.messages.records import (
     StableRecord,
     ViewRecord,
 )
-from quorate.runtime.bootstrap import Assembly
+from quorate.runtime.assembly import Assembly
 from quorate.runtime.durability import Found, find, forget_storage, let_recover, storage_of
 from quorate.runtime.lifetime import mark_started
 from quorate.storage.log_file import Owner

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from quorate.config import Settings
 from quorate.folder import create_cluster, load_replica
-from quorate.runtime.bootstrap import Assembly
+from quorate.runtime.assembly import Assembly
 from quorate.runtime.durability import find, storage_of
 from quorate.runtime.hand_over import hand_over
 from quorate.runtime.lifetime import mark_started

@@ -16,7 +16,7 @@ from quorate.core.execution import run
 from quorate.core.ports import Context, Service
 from quorate.folder import create_cluster, load_replica
 from quorate.messages.protocol import Request
-from quorate.runtime.bootstrap import Assembly
+from quorate.runtime.assembly import Assembly
 from quorate.runtime.logged_service import SlowCalls, WatchedService
 from quorate.runtime.service_exits import ServiceExit, WithoutExits
 from quorate.runtime.telemetry import Telemetry, TextFormatter

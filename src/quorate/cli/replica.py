@@ -23,7 +23,8 @@ from quorate.folder import LEFT, HasLeft, load_replica
 from quorate.messages.records import RecoveryRecord
 from quorate.monitor.pulse import Pulse
 from quorate.monitor.service_manager import keep_informed, notify
-from quorate.runtime.bootstrap import Assembly, Fittings, run_replica
+from quorate.runtime.assembly import Assembly, Fittings
+from quorate.runtime.bootstrap import run_replica
 from quorate.runtime.crashes import (
     first_failure,
     go_on_in_python,

@@ -6,53 +6,33 @@ import asyncio
 import logging
 import os
 import resource
-import secrets
 import signal
-from collections.abc import AsyncIterator, Coroutine, Iterator
-from contextlib import ExitStack, asynccontextmanager, contextmanager
+from collections.abc import Coroutine, Iterator
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Any, Final
 
-from quorate.auth.chain import follow
-from quorate.auth.newcomer import authenticator_of
-from quorate.compiled_replica import CompiledReplica, replica_for
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
-from quorate.core.replay import Replay, stored_by
-from quorate.core.replica import Replica
+from quorate.core.replay import Replay
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folder import HasLeft, ReplicaFolder
 from quorate.member_folders import enter
-from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
-from quorate.net.links import Dialer, Identity, LinkHandler, LinkLimits, Listener, Rate, listen
-from quorate.net.switchboard import switchboard_if_compiled
+from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen
 from quorate.net.tls import Credentials, credentials_of
-from quorate.runtime.attempts import Executing
-from quorate.runtime.compiled_driver import CompiledDriver
-from quorate.runtime.compiled_writer import CompiledKeeper
-from quorate.runtime.disk_probe import HANGS_SECONDS, DiskProbe
-from quorate.runtime.driver import Outlet
-from quorate.runtime.durability import Found, find, go_on_with, let_recover, storage_of
+from quorate.runtime.assembly import Assembly, Fittings
+from quorate.runtime.disk_probe import HANGS_SECONDS
+from quorate.runtime.durability import let_recover
 from quorate.runtime.first_start import warn_if_late
 from quorate.runtime.hand_over import hand_over
-from quorate.runtime.hearing import Heard
-from quorate.runtime.hindrances import is_hindered
-from quorate.runtime.inspection import Inspector, Parts
 from quorate.runtime.leaving import leave
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
-from quorate.runtime.logged_service import SlowCalls, WatchedService
-from quorate.runtime.lookout import Lookout, Sources
+from quorate.runtime.logged_service import SlowCalls
 from quorate.runtime.memory import drop_state, settle_memory
-from quorate.runtime.monitors import Monitors
 from quorate.runtime.moving import ask_when_alone, keep_trying, keeps_service, tell_settings
-from quorate.runtime.node import Core, Node
-from quorate.runtime.open_links import Roster
-from quorate.runtime.ports import Clock, SystemClock
-from quorate.runtime.reception import Reception, Refusals
-from quorate.runtime.results_file import ResultsFile
+from quorate.runtime.ports import SystemClock
 from quorate.runtime.schedule import Schedule, may_be_spared
 from quorate.runtime.stopping import Stopping
-from quorate.runtime.telemetry import Fields, Telemetry, is_watching
 
 NORMAL: Final = "normal"
 LOST_VOTES: Final = "lost-votes"
@@ -77,181 +57,6 @@ _FILES: Final = 65_536
 """So many open files a replica asks the system for. Each link is one."""
 _STOP_SECONDS: Final = 2.0
 """When the replica stops, queued messages have so much time to leave."""
-
-
-class Fittings:
-    """The parts for which the laboratory has its own. These are the ordinary ones."""
-
-    def __init__(self) -> None:
-        self.clock: Clock = SystemClock()
-        self.tracing = is_watching()
-        """Whether the rules report their ordinary steps."""
-
-    @property
-    def are_ordinary(self) -> bool:
-        """Whether no part is the laboratory's. Then compiled code may take turns without Python."""
-        return type(self) is Fittings
-
-    def may_recover(self) -> bool:
-        """Whether the replica may recover by itself when it is its turn."""
-        return True
-
-    def core_of(self, assembly: Assembly) -> Core:
-        """What the node drives."""
-        return assembly.replica
-
-    def reception_of(self, assembly: Assembly, refusals: Refusals) -> Reception:
-        """What opens the frames that the links bring."""
-        return Reception(assembly.authenticator, refusals)
-
-    def handler_of(self, assembly: Assembly) -> LinkHandler:
-        """What handles the replica's links."""
-        return assembly.node
-
-    @asynccontextmanager
-    async def around(self, assembly: Assembly) -> AsyncIterator[None]:
-        """What else runs while the replica runs."""
-        yield
-
-    def has_started(self, assembly: Assembly) -> None:
-        """The replica has read its storage, and listens."""
-
-
-class Assembly:
-    """The parts of one replica, put together. Nothing runs yet."""
-
-    def __init__(self, folder: ReplicaFolder, fittings: Fittings | None = None, ended: Assembly | None = None) -> None:
-        """*ended* is this replica in the configuration before, if it leaves its service and its open storage."""
-        fittings = fittings or Fittings()
-        clock = fittings.clock
-        configuration = folder.configuration
-        self.folder: Final = folder
-        found = find(folder) if ended is None else go_on_with(ended.found, folder, ended.has_lost_votes)
-        self.found: Found = found
-        self.has_read_its_state: Final = ended is None
-        self.authenticator: Final = authenticator_of(folder.key_pair, configuration)
-        greet = self.authenticator.greet_clients
-        self.half: Final = greet(secrets.token_bytes(HALF_BYTES)) if names_halves(configuration) else NO_HALF
-        """KEY-5: the keys of its MACs to clients follow from this, until it stops."""
-        self.telemetry: Final = Telemetry(folder.replica_id, clock.now, lambda: _standing(self.replica))
-        attempts = Executing(folder.path, configuration.incarnation)  # GUARD-4
-        self.service: Final = WatchedService(found.service, self.telemetry, attempts.words)
-        self.replica: Replica = self._replica(attempts, fittings.tracing, ended)
-        self.results: Final = self._note_results()
-        roster = self.roster = Roster()
-        refusals = Refusals(self.telemetry.refused)
-        self.switchboard: Final = switchboard_if_compiled()
-        driver = self.driver = self._driver(fittings)
-        self.credentials: Credentials | None = None
-        """Its TLS certificate, as soon as it listens."""
-        self.disk_probe: Final = DiskProbe(storage_of(folder))
-        self.lookout: Final = self._lookout(clock)
-        parts = Parts(folder, self.replica, self.authenticator, roster, refusals, driver, clock, found, self.lookout)
-        self._monitors: Final = Monitors(folder.path, clock.now, self.telemetry.say)
-        self.inspector: Final = Inspector(parts, self._heard, self._monitors)
-        self.node: Final = Node(
-            fittings.core_of(self),
-            driver,
-            roster,
-            fittings.reception_of(self, refusals),
-            self.inspector.answer,
-            self.telemetry,
-            clock,
-            self.switchboard,
-        )
-        self.handler: Final = fittings.handler_of(self)
-
-    @property
-    def has_lost_votes(self) -> bool:
-        """Whether the replica has yet to recover."""
-        return self.replica.core.succession.has_lost_votes
-
-    def retire(self) -> None:
-        """Its configuration has ended. Cut the references from the core back to here: they are cycles through the
-        native core, which the garbage collector cannot see."""
-        self.telemetry.standing = dict
-        self.replica.core.succession.learning.is_hindered = bool
-
-    def hear_of(self, chain: tuple[bytes, ...]) -> None:
-        """Somebody says that the configuration is over."""
-        present = self.folder.configuration
-        latest = follow(present, chain, self._epoch_of)
-        if latest.number > present.number:
-            self.node.in_next_turn(partial(self.replica.move, latest))
-
-    def _epoch_of(self, replica_id: int) -> int:
-        return self.replica.core.tables.recoveries.epoch_of(replica_id)
-
-    def _is_hindered(self) -> bool:
-        return is_hindered(self.folder, self.found.service, self.roster, self.telemetry)
-
-    def _lookout(self, clock: Clock) -> Lookout:
-        replica, configuration = self.replica, self.folder.configuration
-        sources = Sources(
-            replica.report,
-            lambda: self.driver.trouble,
-            self._certificate_expires,
-            replica.check_invariants,
-            lambda: self.disk_probe.disk,
-            lambda: None if self.credentials is None else self.credentials.refused,
-        )
-        return Lookout(sources, quorums_of(configuration.replica_count), clock, self.telemetry, configuration.service)
-
-    def _note_results(self) -> ResultsFile | None:
-        """Let a replica that keeps its log check the replay of it (DISK-7)."""
-        if self.found.conditions is None:
-            return None
-        window = self.folder.configuration.settings.window
-        stored = stored_by(self.found.service)
-        results = ResultsFile(storage_of(self.folder), window, self.found.conditions.periods, stored)
-        self.replica.core.replay = results.replay
-        return results
-
-    def _driver(self, fittings: Fittings) -> Outlet:
-        """What carries out the effects of the rules."""
-        if fittings.are_ordinary and self.switchboard is not None and isinstance(self.replica, CompiledReplica):
-            keeper = self.found.keeper if isinstance(self.found.keeper, CompiledKeeper) else None
-            return CompiledDriver(self.replica, self.switchboard, keeper, self.roster, self.telemetry.trace)
-        return self.found.driver(self.roster, self.telemetry.trace)
-
-    def _replica(self, attempts: Executing, tracing: bool, ended: Assembly | None) -> Replica:
-        """The rules, with what was found in the folder."""
-        configuration = self.folder.configuration
-        replica = replica_for(
-            configuration,
-            self.authenticator,
-            replica_id=self.folder.replica_id,
-            service=self.service,
-            records=self.found.records,
-            lost_votes=self.found.votes_lost is not None,
-            tracing=tracing,
-            entropy=secrets.token_bytes,
-            predecessor=None if ended is None else ended.replica,
-        )
-        replica.core.succession.learning.is_hindered = self._is_hindered
-        replica.core.guard.attempts = attempts
-        return replica
-
-    def _heard(self) -> dict[int, Heard]:
-        return self.node.heard()
-
-    def _certificate_expires(self) -> int | None:
-        return None if self.credentials is None else self.credentials.expires
-
-    def name_of_client(self, public_key: bytes) -> str | None:
-        """The name of a client by the tables as they are executed here, of a newcomer, or of a monitor; None: it is a
-        stranger. A newcomer itself lets nobody in."""
-        core = self.replica.core
-        if not self.folder.is_member:
-            return "newcomer" if public_key == self.authenticator.public_key else None
-        if public_key in core.succession.newcomers:
-            return f"newcomer {public_key.hex()[:8]}"
-        grant = core.tables.access.grant(public_key)
-        return self._monitors.name_of(public_key) if grant is None else grant.name
-
-
-def _standing(replica: Replica) -> Fields:
-    return {"view": replica.core.view, "status": replica.core.mode.value}
 
 
 async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -> bool:

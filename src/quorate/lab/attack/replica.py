@@ -24,7 +24,8 @@ from quorate.lab.attack.members import is_laboratory
 from quorate.lab.attack.turncoat import Turncoat
 from quorate.lab.attack.witness import WitnessedReception
 from quorate.net.links import LinkHandler
-from quorate.runtime.bootstrap import Assembly, Fittings, run_replica
+from quorate.runtime.assembly import Assembly, Fittings
+from quorate.runtime.bootstrap import run_replica
 from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
 from quorate.runtime.ports import SystemClock
 from quorate.runtime.reception import Reception, Refusals
