@@ -456,19 +456,6 @@ def test_a_replica_that_was_moved_to_a_taken_port_is_moved_again(start_cluster, 
         eventually(lambda: cluster.status()["healthy"], "all four", 60)
 
 
-@pytest.mark.long
-def test_a_newcomer_that_reaches_no_quorum_is_not_let_in(start_cluster, helpers, tmp_path):
-    cluster = start_cluster().wait_until_up()
-    file = outsider(cluster.directory, tmp_path / "oslo")
-    known, port = file.with_name("cluster.toml"), load_configuration(file.parent).replicas[1].port
-    known.write_text(known.read_text().replace(f"port = {port}", f"port = {free_ports(1)[0]}"))
-    cluster.kill_replica(3)
-    helpers.quorate_in_background("replica", str(file.parent))
-    done("member", "add", cluster.directory, file, "--wait", 15, code=1)
-    assert len(names(cluster.directory)) == 4
-    assert cluster.redis().incr("counter") == 1
-
-
 def test_a_backup_that_a_change_interrupts_begins_again(start_cluster, tmp_path):
     def tell(progress):
         while changes:

@@ -12,6 +12,7 @@ import pytest
 from quorate.errors import ConfigurationError
 from quorate.net.framing import client_frame_bytes_max_of, frame_bytes_max_of
 from quorate.net.links import CLOSED_HERE, CLOSED_THERE, LINKS_OPENED, REPLACED, Dialer, LinkLimits, Listener, listen
+from quorate.net.probe import probe
 
 CLIENT, STRANGER = 4, 5
 
@@ -162,6 +163,8 @@ def test_an_address_that_says_nothing_does_not_hide_the_next_one(
             return list(addresses)
 
         monkeypatch.setattr("quorate.net.addresses.addresses_of", resolve)
+        monkeypatch.setattr("quorate.net.probe.addresses_of", resolve)
+        monkeypatch.setattr("quorate.net.probe.PROBE_SECONDS", 2)
         with socket.socket() as silent, ExitStack() as stack:
             silent.bind(addresses[0])
             silent.listen(0)
@@ -171,6 +174,8 @@ def test_an_address_that_says_nothing_does_not_hide_the_next_one(
                 caller.connect_ex(addresses[0])
             dialer = dial(members, CLIENT, listener.port, here, limits=LinkLimits(handshake_seconds=0.5))
             await here.opened()
+            hello = await probe(members.identity(1), "127.0.0.1", listener.port, None)
+            assert hello.public_key == members.identity(0).public_key
 
         assert asked[0] == ("127.0.0.1", listener.port)
         await stop(dialer, listener)

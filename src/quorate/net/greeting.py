@@ -58,8 +58,9 @@ class Greeting(asyncio.Protocol):
         *,
         only_asks: bool = False,
     ) -> None:
-        """With *only_asks* it hears the other's HELLO first, and says its own only if one side lacks the chain. Who
-        asks may be no member, and would be logged as a stranger."""
+        """With *only_asks* it hears the other's HELLO first, and says its own only to the expected key, or if one
+        side lacks the chain. Who asks may be no member, and would be logged as a stranger."""
+        self._expected = expected_public_key
         self._number = identity.number
         self._owes_hello = only_asks
         self._only_asks = only_asks
@@ -124,7 +125,8 @@ class Greeting(asyncio.Protocol):
         try:
             return self._handshake.feed(data)
         finally:  # also before a refusal, which carries the chain
-            if self._owes_hello and self.hello is not None and self.hello.number != self._number:
+            hello = self.hello if self._owes_hello else None
+            if hello is not None and (hello.number != self._number or hello.public_key == self._expected):
                 self._owes_hello = False
                 transport.write(self._handshake.hello)
 

@@ -29,7 +29,7 @@ from quorate.net.connection import (
 )
 from quorate.net.framing import client_frame_bytes_max_of, frame_bytes_max_of
 from quorate.net.greeting import CLOSED, Greeting
-from quorate.net.handshake import Identity, Peer, Refusal, Role
+from quorate.net.handshake import Hello, Identity, Peer, Refusal, Role
 from quorate.net.limits import LinkLimits, Meter, Rate
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials
@@ -154,6 +154,8 @@ class Listener:
     def __init__(self, opener: _Opener, counters: dict[str, int]) -> None:
         self.counters: Final = counters
         """By reason how often it happened: links opened, handshakes refused, links closed."""
+        self.when_probed: Callable[[Hello], None] | None = None
+        """Gets each HELLO that no link follows. Without it these count as refusals."""
         self._opener = opener
         self._server: asyncio.Server | None = None
         self._greetings: dict[Greeting, None] = {}
@@ -218,8 +220,11 @@ class Listener:
 
     def _on_refused(self, greeting: Greeting, reason: str) -> None:
         del self._greetings[greeting]
-        _count(self.counters, reason)
-        self._opener.tell(greeting.address, reason)
+        if self.when_probed is not None and greeting.hello is not None:
+            self.when_probed(greeting.hello)
+        else:
+            _count(self.counters, reason)
+            self._opener.tell(greeting.address, reason)
         self._note_whether_empty()
 
     def _on_peer(self, greeting: Greeting, peer: Peer, transport: asyncio.Transport) -> Link:

@@ -6,9 +6,10 @@ If the two sides are in different configurations, the later one hands its chain 
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Final, NoReturn
 
+from quorate.net.addresses import addresses_of
 from quorate.net.greeting import Greeting
 from quorate.net.handshake import Hello, Identity, Role
 from quorate.net.tls import Credentials
@@ -16,19 +17,32 @@ from quorate.net.tls import Credentials
 PROBE_SECONDS: Final = 5.0
 
 
-async def probe(identity: Identity, host: str, port: int, credentials: Credentials | None) -> Hello | None:
-    """What the other side says of itself, which it has not proved. None: nobody of this cluster answers in time."""
-    over = asyncio.Event()
-    greeting = Greeting(identity, Role.DIALER, None, PROBE_SECONDS, _no_link, lambda *_: over.set(), only_asks=True)
-    protocol = greeting if credentials is None else credentials.secure(greeting, Role.DIALER)
-    try:
-        with suppress(OSError, UnicodeError):  # TimeoutError is an OSError
-            async with asyncio.timeout(PROBE_SECONDS):
-                await asyncio.get_running_loop().create_connection(lambda: protocol, host, port)
+async def probe(
+    identity: Identity, host: str, port: int, credentials: Credentials | None, *, greets: bytes | None = None
+) -> Hello | None:
+    """What the other side says of itself, which it has not proved. None: nobody of this cluster answers in time.
+
+    If it has the public key *greets*, it is told who asks."""
+
+    async def ask(address: tuple[str, int], seconds: float) -> Hello | None:
+        over = asyncio.Event()
+        greeting = Greeting(identity, Role.DIALER, greets, seconds, _no_link, lambda *_: over.set(), only_asks=True)
+        protocol = greeting if credentials is None else credentials.secure(greeting, Role.DIALER)
+        with closing(greeting), suppress(OSError):  # TimeoutError is an OSError
+            async with asyncio.timeout(seconds):
+                await asyncio.get_running_loop().create_connection(lambda: protocol, *address)
                 await over.wait()
-    finally:
-        greeting.close()
-    return greeting.hello
+        return greeting.hello
+
+    try:
+        async with asyncio.timeout(PROBE_SECONDS):
+            addresses = await addresses_of(host, port)
+    except (OSError, UnicodeError):
+        return None
+    for address in addresses:  # each gets a share of the time: a network may drop all packets to one of them
+        if (hello := await ask(address, PROBE_SECONDS / len(addresses))) is not None:
+            return hello
+    return None
 
 
 def _no_link(*_: object) -> NoReturn:

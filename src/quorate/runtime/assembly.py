@@ -11,6 +11,7 @@ from typing import Final
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
 from quorate.compiled_replica import CompiledReplica, replica_for
+from quorate.core.members import Change
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import stored_by
 from quorate.core.replica import Replica
@@ -26,7 +27,7 @@ from quorate.runtime.disk_probe import DiskProbe
 from quorate.runtime.driver import Outlet
 from quorate.runtime.durability import Found, find, go_on_with, storage_of
 from quorate.runtime.hearing import Heard
-from quorate.runtime.hindrances import is_hindered
+from quorate.runtime.hindrances import Hindrances
 from quorate.runtime.inspection import Inspector, Parts
 from quorate.runtime.logged_service import WatchedService
 from quorate.runtime.lookout import Lookout, Sources
@@ -34,6 +35,7 @@ from quorate.runtime.monitors import Monitors
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
+from quorate.runtime.reachability import Reachability
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.results_file import ResultsFile
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
@@ -99,6 +101,9 @@ class Assembly:
         self.replica: Replica = self._replica(attempts, fittings.tracing, ended)
         self.results: Final = self._note_results()
         roster = self.roster = Roster()
+        self.reachability: Final = Reachability(folder, self._change, roster, clock.now)
+        hindrances = Hindrances(folder, found.service, self.reachability, self.telemetry, clock.now)
+        self.replica.core.succession.learning.is_hindered = hindrances.check
         refusals = Refusals(self.telemetry.refused)
         self.switchboard: Final = switchboard_if_compiled()
         driver = self.driver = self._driver(fittings)
@@ -142,8 +147,8 @@ class Assembly:
     def _epoch_of(self, replica_id: int) -> int:
         return self.replica.core.tables.recoveries.epoch_of(replica_id)
 
-    def _is_hindered(self) -> bool:
-        return is_hindered(self.folder, self.found.service, self.roster, self.telemetry)
+    def _change(self) -> Change | None:
+        return self.replica.core.tables.members.change
 
     def _lookout(self, clock: Clock) -> Lookout:
         replica, configuration = self.replica, self.folder.configuration
@@ -188,7 +193,6 @@ class Assembly:
             entropy=secrets.token_bytes,
             predecessor=None if ended is None else ended.replica,
         )
-        replica.core.succession.learning.is_hindered = self._is_hindered
         replica.core.guard.attempts = attempts
         return replica
 

@@ -29,7 +29,7 @@ from quorate.runtime.leaving import leave
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
 from quorate.runtime.logged_service import SlowCalls
 from quorate.runtime.memory import drop_state, settle_memory
-from quorate.runtime.moving import ask_when_alone, keep_trying, keeps_service, tell_settings
+from quorate.runtime.moving import keep_trying, keeps_service, probe_unconnected, tell_settings
 from quorate.runtime.ports import SystemClock
 from quorate.runtime.schedule import Schedule, may_be_spared
 from quorate.runtime.stopping import Stopping
@@ -183,7 +183,8 @@ def _chores(
     """What runs beside the turns."""
     yield _recover_in_time(assembly, end, fittings)
     yield assembly.lookout.watch()
-    yield ask_when_alone(identity, assembly.folder.replica_id, assembly.roster, assembly.credentials)
+    yield probe_unconnected(identity, assembly.folder.replica_id, assembly.roster, assembly.credentials)
+    yield assembly.reachability.probe_newcomers(identity, assembly.credentials)
     if assembly.results is not None:
         yield assembly.results.keep_on_disk()
         yield _recover_if_alone(assembly, assembly.results.replay, end, fittings)
@@ -274,6 +275,8 @@ async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]
         tell=partial(refused, "listener"),
         switchboard=assembly.switchboard,
     )
+    if not folder.is_member:
+        listener.when_probed = assembly.reachability.on_probe
     dialers = [
         Dialer(
             identity,

@@ -6,34 +6,58 @@ The next configuration may need its votes, so it does not say that it is ready w
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import Final
 
 from quorate.core.ports import Service
-from quorate.core.quorum import quorums_of
 from quorate.errors import NotReady
 from quorate.folder import CLUSTER_FILE, ReplicaFolder
 from quorate.runtime.moving import may_save_configuration, unwrapped
-from quorate.runtime.open_links import Roster
+from quorate.runtime.reachability import Reachability
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
 from quorate.services.versions import folder_of
 
+QUIET_US: Final = 3_000_000
+"""Missing links are logged after so long. The first probes take a moment in a healthy network too."""
 
-def is_hindered(folder: ReplicaFolder, service: Service, roster: Roster, telemetry: Telemetry) -> bool:
-    """Whether anything does. The first reason is logged."""
-    name, quorum = folder.configuration.service, quorums_of(folder.configuration.replica_count).quorum
-    if (lacking := next(_lacking_versions(name, unwrapped(service)), None)) is not None:
-        remedy = f"bring {name}.versions and its libraries from a replica's machine; until then it does not join"
-        telemetry.say_now_and_then(logging.WARNING, "classes-missing", (), lacking | {"remedy": remedy})
-    elif not may_save_configuration(folder.path):
-        why = f"{folder.path / CLUSTER_FILE} cannot be replaced; until then this replica does not join"
-        telemetry.say_now_and_then(logging.WARNING, "configuration-waits", (), {"why": why})
-    elif (reached := len(tuple(roster.replicas()))) < quorum:
-        telemetry.say_now_and_then(logging.WARNING, "newcomer-cut-off", (), {"reached": reached, "needed": quorum})
-    else:
-        return False
-    return True
+
+class Hindrances:
+    """Those of one newcomer."""
+
+    def __init__(
+        self,
+        folder: ReplicaFolder,
+        service: Service,
+        reachability: Reachability,
+        telemetry: Telemetry,
+        now: Callable[[], int],
+    ) -> None:
+        self._folder = folder
+        self._service = service
+        self._reachability = reachability
+        self._telemetry = telemetry
+        self._now = now
+        self._cut_off_since: int | None = None
+
+    def check(self) -> bool:
+        """Whether there is any. The first one is logged."""
+        name, path, say = self._folder.configuration.service, self._folder.path, self._telemetry.say_now_and_then
+        if (lacking := next(_lacking_versions(name, unwrapped(self._service)), None)) is not None:
+            remedy = f"bring {name}.versions and its libraries from a replica's machine; until then it does not join"
+            say(logging.WARNING, "classes-missing", (), lacking | {"remedy": remedy})
+        elif not may_save_configuration(path):
+            why = f"{path / CLUSTER_FILE} cannot be replaced; until then this replica does not join"
+            say(logging.WARNING, "configuration-waits", (), {"why": why})
+        elif missing := self._reachability.missing_links():
+            self._cut_off_since = self._cut_off_since or self._now()
+            if self._now() >= self._cut_off_since + QUIET_US:
+                say(logging.WARNING, "newcomer-cut-off", (), {"no_connection": ", ".join(missing)})
+        else:
+            self._cut_off_since = None
+            return False
+        return True
 
 
 def _lacking_versions(name: str, service: Service) -> Iterator[dict[str, str]]:

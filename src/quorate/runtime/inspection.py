@@ -25,11 +25,10 @@ from quorate.net.links import Dialer
 from quorate.runtime.disk_probe import Disk
 from quorate.runtime.driver import Outlet
 from quorate.runtime.durability import Found
-from quorate.runtime.durable_service import KeptService
 from quorate.runtime.hearing import Heard, is_silent
 from quorate.runtime.lookout import Lookout
 from quorate.runtime.monitors import Monitors, without_data
-from quorate.runtime.moving import may_save_configuration
+from quorate.runtime.moving import may_save_configuration, unwrapped
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
 from quorate.runtime.readiness import Report, batches_behind, why_not_ready
@@ -212,7 +211,7 @@ def _versions_of(service: str) -> list[str]:
 def _version_in_force(service: Service, replica: Replica) -> str | None:
     """The version of the replicated classes that executes the next call. None: the service has no versions, or a
     tentative batch may have changed it."""
-    service = service.inner if isinstance(service, KeptService) else service
+    service = unwrapped(service)
     if not isinstance(service, ObjectsService) or replica.core.tentative is not None:
         return None
     return service.version_in_force or service.first_version

@@ -11,7 +11,6 @@ from typing import Final, TypeVar
 
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.ports import Service
-from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folder import CLUSTER_FILE
 from quorate.net.handshake import Identity
@@ -25,7 +24,7 @@ from quorate.services.loading import with_settings
 
 SETTINGS_OF_SERVICES: Final = ("request_bytes_max", "reply_bytes_max", "operation_work_ms")
 """A service with `for_settings` is made with these. If one changes, the replica reads its state into a new one."""
-ALONE_SECONDS: Final = 3.0
+PROBE_PAUSE_SECONDS: Final = 3.0
 
 _Result = TypeVar("_Result")
 
@@ -71,12 +70,11 @@ async def keep_trying(write: Callable[[], _Result], telemetry: Telemetry, end: a
         await asyncio.sleep(RETRY_SECONDS)
 
 
-async def ask_when_alone(identity: Identity, own_id: int, roster: Roster, credentials: Credentials | None) -> None:
-    """A replica waits for those with higher ids to connect. They never will if it was replaced while it was away. So
-    it asks them now and then, for as long as it hears no quorum."""
+async def probe_unconnected(identity: Identity, own_id: int, roster: Roster, credentials: Credentials | None) -> None:
+    """Probe the replicas with higher ids now and then, while they have not connected. If either side has missed a
+    change, they may not know this replica's address, and the probe carries the chain."""
     replicas = identity.configuration.replicas
     while True:
-        await asyncio.sleep(ALONE_SECONDS)
-        if 1 + len(tuple(roster.replicas())) < quorums_of(len(replicas)).quorum:
-            unheard = [one for at, one in enumerate(replicas) if at > own_id and roster.replica(at) is None]
-            await asyncio.gather(*(probe(identity, one.host, one.port, credentials) for one in unheard))
+        await asyncio.sleep(PROBE_PAUSE_SECONDS)
+        unconnected = [one for at, one in enumerate(replicas) if at > own_id and roster.replica(at) is None]
+        await asyncio.gather(*(probe(identity, one.host, one.port, credentials) for one in unconnected))

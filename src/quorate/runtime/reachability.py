@@ -1,0 +1,90 @@
+"""Checks the links that a newcomer will need as a member (MEMBER-2).
+
+While it catches up, it connects to all members. Afterwards the higher id connects to the lower, and it needs links to
+the other newcomers too. So all replicas probe the newcomers, and each newcomer notes whose probes arrive.
+
+A probe proves nothing about its sender. This guards against firewalls and wrong addresses, not against liars.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final
+
+from quorate.config import Member
+from quorate.core.members import Change
+from quorate.core.quorum import quorums_of
+from quorate.folder import ReplicaFolder
+from quorate.messages.members import Membership, decode_members
+from quorate.net.handshake import Hello, Identity
+from quorate.net.probe import PROBE_SECONDS, probe
+from quorate.net.tls import Credentials
+from quorate.runtime.open_links import Roster
+
+PAUSE_SECONDS: Final = 0.5
+VALID_US: Final = round(3 * PROBE_SECONDS * 1_000_000)
+"""A probe counts for so long. The next one waits for those that other newcomers do not answer."""
+
+
+class Reachability:
+    """One replica's probes, and those that it has got. *change* returns the change that is under way."""
+
+    def __init__(
+        self, folder: ReplicaFolder, change: Callable[[], Change | None], roster: Roster, now: Callable[[], int]
+    ) -> None:
+        self._own = folder.key_pair.public_key.hex()
+        self._present = {member.public_key: at for at, member in enumerate(folder.configuration.replicas)}
+        self._change = change
+        self._roster = roster
+        self._now = now
+        self._outgoing: dict[str, int] = {}
+        """By key, until when the answer to this replica's last probe counts."""
+        self._incoming: dict[str, int] = {}
+        """By key, until when that replica's last probe counts."""
+
+    async def probe_newcomers(self, identity: Identity, credentials: Credentials | None) -> None:
+        """Probe the newcomers of each change until its border is fixed. It never returns."""
+
+        async def probe_one(member: Member) -> None:
+            key = bytes.fromhex(member.public_key)
+            hello = await probe(identity, member.host, member.port, credentials, greets=key)
+            if hello is not None and hello.public_key == key:
+                self._note(self._outgoing, member.public_key)
+
+        while True:
+            await asyncio.sleep(PAUSE_SECONDS)
+            await asyncio.gather(*(probe_one(one) for one in self._next_peers() if one.public_key not in self._present))
+
+    def on_probe(self, hello: Hello) -> None:
+        """Note who has reached this replica's address."""
+        key = hello.public_key.hex()
+        if key in self._present or any(one.public_key == key for one in self._next_peers()):
+            self._note(self._incoming, key)
+
+    def missing_links(self) -> list[str]:
+        """The directions that are down, if this newcomer would hear no quorum of the next configuration. It must not
+        wait for all: a faulty replica could block every change."""
+        peers = self._next_peers()
+        missing = [why for member in peers if (why := self._why_down(member)) is not None]
+        count = 1 + len(peers)
+        return missing if count - len(missing) < quorums_of(count).quorum else []
+
+    def _why_down(self, member: Member) -> str | None:
+        key, now = member.public_key, self._now()
+        is_linked = key in self._present and self._roster.replica(self._present[key]) is not None
+        if not is_linked and self._outgoing.get(key, now) <= now:
+            return f"to {member.name}"
+        return f"from {member.name}" if self._incoming.get(key, now) <= now else None
+
+    def _next_peers(self) -> list[Member]:
+        """The other replicas of the next configuration, while that waits for its newcomers."""
+        if (change := self._change()) is None or change.border:
+            return []
+        return [one for one in decode_members(change.membership, Membership).replicas if one.public_key != self._own]
+
+    def _note(self, probes: dict[str, int], key: str) -> None:
+        now = self._now()
+        for expired in [one for one, until in probes.items() if until <= now]:
+            del probes[expired]
+        probes[key] = now + VALID_US
