@@ -465,3 +465,22 @@ def test_a_backup_that_a_change_interrupts_begins_again(start_cluster, tmp_path)
     with (tmp_path / "backup").open("w+b") as out:
         asyncio.run(_back_up(directory, out, tell, 90, False))
     done("verify", tmp_path / "backup", "--keys", directory)
+
+
+def test_a_withdrawn_proposal_is_not_resumed(start_cluster, tmp_path):
+    directory, second = start_cluster(with_redis=False).wait_until_up().directory, tmp_path / "second"
+    done("client", "add", directory, "second", "--out", second, "--admin")
+    done("proposal", "require", directory, 2)
+    done("member", "remove", directory, 2, 1, code=5)
+    done("proposal", "withdraw", directory, 1)
+    done("member", "remove", second, 1, code=5)
+    done("proposal", "approve", directory, 2)
+    assert "replica-3 leaves" in done("member", "remove", directory, 2, 1, code=5)
+
+
+def test_a_rolling_restart_begins_with_the_present_members(start_cluster, tmp_path):
+    directory = start_cluster(with_redis=False).wait_until_up().directory
+    shutil.copytree(directory / "client", tmp_path / "asleep")
+    done("member", "add", directory)
+    said = done("rolling", tmp_path / "asleep", "--replica", 4, "--", "false", "{name}", code=1)
+    assert "replica 4: false replica-4" in said

@@ -293,7 +293,7 @@ def _chosen_part(summary: Summary, choices: Choices, name: str) -> Summary:
 
 
 def _refuse_former_members(cluster: ClusterFolder, chain: tuple[bytes, ...]) -> None:
-    """A key may have been replaced because it was stolen."""
+    """Raise ConfigurationError if the folder has a replica that has left: its key may have been stolen."""
     latest = {member.public_key for member in follow(cluster.configuration, chain).replicas}
     for folder, member in zip(cluster.replicas(), cluster.configuration.replicas, strict=True):
         if member.public_key not in latest:

@@ -157,8 +157,8 @@ class Watcher:
 class _Kept(msgspec.Struct):
     command: list[str]
     wish: Wish
-    is_proposed: bool = False
-    """Whether the command ended with a proposal. Otherwise it was interrupted."""
+    proposal: int = 0
+    """The number of the proposal with which the command ended; 0: it was interrupted."""
     incarnation: str = ""
     """Newcomers that were made before a restore cannot join afterwards."""
     leaving: list[Member] = []
@@ -172,6 +172,19 @@ class _Kept(msgspec.Struct):
         joining = {member.public_key for member in self.wish.joining}
         has_begun = joining <= keys if joining else not keys.issuperset(self.wish.leaving)
         return configuration.incarnation != self.incarnation or (configuration.number != self.number and not has_begun)
+
+
+def _load_kept(directory: Path) -> _Kept | None:
+    try:
+        return msgspec.json.decode((client_folder_of(directory) / WISH_FILE).read_bytes(), type=_Kept)
+    except (OSError, msgspec.DecodeError):
+        return None
+
+
+def forget_proposal(directory: Path, number: int) -> None:
+    """Forget the wish behind a proposal that was withdrawn."""
+    if (kept := _load_kept(directory)) is not None and kept.proposal == number:
+        forget_wish(directory)
 
 
 def forget_wish(directory: Path) -> None:
@@ -206,7 +219,7 @@ class Change:
         async with connect(self._options.directory) as client:
             standing = await standing_of(client, self._options.timeout)
             _refuse_old_format(standing)
-            refuse_outdated_clients(standing)
+            _refuse_outdated_clients(standing)  # before any folder is made
             kept = self._resumed(standing) or self._begun(standing.configuration, make_wish(standing))
             wish = kept.wish
             if wish.joining:  # their folders are made, and serve the next run too if this one is refused
@@ -216,8 +229,8 @@ class Change:
             while (step := self._next_step(standing, wish)) is not None:
                 try:
                     await self._take(client, step, standing.change)
-                except AwaitsApproval:
-                    self._keep(kept, is_proposed=True)
+                except AwaitsApproval as waiting:
+                    self._keep(kept, waiting.proposal)
                     raise
                 standing = await self._watcher.until_all_vote(
                     client, [one.public_key for one in wish.joining], standing.working
@@ -241,12 +254,11 @@ class Change:
     async def _announce(self, standing: Standing, wish: Wish) -> None:
         """Check all steps and all newcomers, say what comes of it, and ask."""
         configuration = standing.configuration
-        refuse_lower_limits(standing, wish.settings)
         steps = all_steps(configuration, standing.settings, wish, standing.working)
         if not steps:
             return
         for step in steps if standing.change is None else ():
-            refuse_dead_links(standing, step)
+            refuse_harm(standing, step)
         for member in () if self.starts_newcomers else wish.joining:
             if member not in configuration.replicas:
                 await self._watcher.await_newcomer(configuration, member)
@@ -279,25 +291,22 @@ class Change:
 
     def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> _Kept:
         leaving = [one for one in named_replicas(configuration) if one.public_key in wish.leaving]
-        return _Kept(self._command, wish, False, configuration.incarnation, leaving, configuration.number)
+        return _Kept(self._command, wish, 0, configuration.incarnation, leaving, configuration.number)
 
     def _resumed(self, standing: Standing) -> _Kept | None:
         """The wish of an earlier run of this command. If that one made a proposal which has been carried out, this run
         means a new change. If it was interrupted, its change must not be made twice."""
-        try:
-            kept = msgspec.json.decode((self._folder / WISH_FILE).read_bytes(), type=_Kept)
-        except (OSError, msgspec.DecodeError):
-            return None
-        if kept.command != self._command or kept.is_overtaken(standing.configuration):
+        kept = _load_kept(self._options.directory)
+        if kept is None or kept.command != self._command or kept.is_overtaken(standing.configuration):
             return None
         if next_step(standing.configuration, standing.settings, kept.wish, standing.working) is None:
-            if kept.is_proposed:
+            if kept.proposal:
                 return None
             self._watcher.tell("an interrupted run of this command has made its change: for another, give it again")
         return kept
 
-    def _keep(self, kept: _Kept, *, is_proposed: bool = False) -> None:
-        text = msgspec.json.encode(msgspec.structs.replace(kept, is_proposed=is_proposed)).decode()
+    def _keep(self, kept: _Kept, proposal: int = 0) -> None:
+        text = msgspec.json.encode(msgspec.structs.replace(kept, proposal=proposal)).decode()
         with suppress(OSError):  # a folder that is read-only can still make the change
             replace_file(self._folder / WISH_FILE, text, 0o644)
 
@@ -322,7 +331,14 @@ def _refuse_old_format(standing: Standing) -> None:
         )
 
 
-def refuse_outdated_clients(standing: Standing) -> None:
+def refuse_harm(standing: Standing, step: Membership) -> None:
+    """Raise an error if a step would stop running clients, or needs links that are down."""
+    _refuse_outdated_clients(standing)
+    _refuse_lower_limits(standing, step.settings)
+    refuse_dead_links(standing, step)
+
+
+def _refuse_outdated_clients(standing: Standing) -> None:
     """Raise RequestFailed if a client is connected that would stop with the next change."""
     if names := standing.outdated_clients:
         raise RequestFailed(
@@ -345,7 +361,7 @@ def refuse_dead_links(standing: Standing, step: Membership) -> None:
         raise ConfigurationError(f"the cluster would stop: first mend the links that `{own_name()} status` names")
 
 
-def refuse_lower_limits(standing: Standing, wanted: Mapping[str, bool | int | str]) -> None:
+def _refuse_lower_limits(standing: Standing, wanted: Mapping[str, bool | int | str]) -> None:
     """Raise ConfigurationError for a limit with which the calls of running clients would fail."""
     for name in wanted.keys() & registry.describe(standing.configuration.service).fixed_at_start:
         least = min(getattr(standing.settings, name), getattr(Settings(), name))

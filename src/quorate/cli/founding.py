@@ -180,7 +180,8 @@ def join(folder: Path, file: Path, wanted: str | None, authority: Path | None, a
     """Give the folder of a replica or a client its cluster.toml, which is FILE, and with TLS a certificate.
 
     FOLDER was made by `quorate member prepare` or `quorate client prepare`. A client that has a cluster already takes
-    only a file that follows from its own: by signed changes, or by the endorsements of more than f replicas.
+    only a file that follows from its own: by signed changes, or by the endorsements of more than f replicas. A
+    member that is stopped takes one that follows by signed changes, such as a new address.
 
     \b
     Example:  quorate join oslo cluster.toml --fingerprint 3f9c…
@@ -219,7 +220,8 @@ def _join_replica(folder: Path, key_pair: KeyPair, configuration: ClusterConfigu
 
 
 def _follow_changes(folder: Path, configuration: ClusterConfiguration, file: Path) -> None:
-    """A member that cannot listen at its old address does not start, and so never hears of its new one."""
+    """Write a later configuration into a stopped member's folder. One that cannot listen at its old address does not
+    start, and so never hears of its new one."""
     if not (folder / CLUSTER_FILE).exists() or not (replica := load_replica(folder, ask_passphrase)).is_member:
         raise ConfigurationError(f"{file} is from after a change. Start the replica: it learns that from the others")
     latest = follow(replica.configuration, configuration.chain)

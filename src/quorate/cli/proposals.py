@@ -10,14 +10,7 @@ from pathlib import Path
 
 import click
 
-from quorate.cli.changing import (
-    Options,
-    Watcher,
-    change_options,
-    refuse_dead_links,
-    refuse_lower_limits,
-    refuse_outdated_clients,
-)
+from quorate.cli.changing import Options, Watcher, change_options, forget_proposal, refuse_harm
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
 from quorate.cli.monitors import load_requester
@@ -172,10 +165,8 @@ def approve(options: Options, number: int) -> None:
 async def _check_change(watcher: Watcher, standing: Standing, membership: Membership) -> None:
     """Check again all that the proposer's command has checked: that may have been days ago."""
     configuration = standing.configuration
-    refuse_outdated_clients(standing)
-    refuse_lower_limits(standing, membership.settings)
     check_proposed(configuration, standing.settings, membership, standing.working)
-    refuse_dead_links(standing, membership)
+    refuse_harm(standing, membership)
     present = {member.public_key for member in configuration.replicas}
     for member in membership.replicas:
         if member.public_key not in present and not is_made_beside(configuration, member):
@@ -223,6 +214,7 @@ def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> Non
     Exit codes: 0 done; 1 it does not have your approval, or no answer came in time; 2 DIRECTORY is wrong.
     """
     since = administer(directory, timeout, lambda access: access.withdraw(number))
+    forget_proposal(directory, number)
     if as_json:
         print_json({"number": number, "sequence_number": since})
     else:

@@ -23,7 +23,7 @@ from quorate.errors import ConfigurationError
 from quorate.folder import load_client
 from quorate.monitor.health import assess
 from quorate.monitor.rolling import doubt, doubt_after, next_of
-from quorate.monitor.survey import survey
+from quorate.monitor.survey import ask_all, survey
 
 STOPPED: Final = 1
 _FIRST_SECONDS: Final = 10.0
@@ -74,13 +74,14 @@ def rolling(
     Exit codes: 0 all have restarted; 1 it stopped, and says why and how to go on; 2 an option or DIRECTORY is wrong,
     or the cluster is too small to do without a replica.
     """
-    _, configuration = load_client(directory, ask_passphrase)
+    load_client(directory, ask_passphrase)
+    configuration = asyncio.run(_present_configuration(directory, timeout))
     _check(configuration, command, chosen)
     left = sorted(set(chosen)) or list(range(configuration.replica_count))
     restart = _Restart(command, left, patience, timeout, (lambda line: None) if as_json else say)
     reason = None
     try:
-        asyncio.run(restart.run(directory))
+        asyncio.run(restart.run(directory, configuration))
     except _Doubt as error:
         reason = str(error)
     except KeyboardInterrupt:
@@ -93,6 +94,13 @@ def rolling(
         say(f"stopped: {printable(reason)}")
         say(f"`quorate doctor` says more. To go on, add before `--`: {' '.join(f'--replica {n}' for n in left)}")
     sys.exit(0 if reason is None else STOPPED)
+
+
+async def _present_configuration(directory: Path, timeout: float) -> ClusterConfiguration:
+    """The replicas' configuration. The folder may have missed a change."""
+    async with connect(directory, wait_seconds=0) as client:
+        await ask_all(client, timeout)
+        return client.configuration
 
 
 def _check(configuration: ClusterConfiguration, command: Sequence[str], chosen: Sequence[int]) -> None:
@@ -128,10 +136,10 @@ class _Restart:
         self._tell = tell
         self._configuration = 0
 
-    async def run(self, directory: Path) -> None:
+    async def run(self, directory: Path, configuration: ClusterConfiguration) -> None:
         """Raises _Doubt."""
         async with connect(directory, wait_seconds=0) as client:
-            self._configuration = client.configuration.number
+            self._configuration = configuration.number
             report = await self._until_calm(client, lambda now, _: doubt(now), min(self._patience, _FIRST_SECONDS))
             while self._left:
                 report = await self._restart(client, next_of(report, self._left))

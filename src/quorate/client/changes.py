@@ -50,7 +50,7 @@ class Wish(Struct, frozen=True):
 
 
 def exchange(configuration: ClusterConfiguration, leaving: tuple[str, ...], joining: tuple[Member, ...]) -> Wish:
-    """The wish that some replicas leave and others join. One that is to take its own place has done so already.
+    """The wish that some replicas leave and others join. A key in both stays: the command is a repetition.
 
     Raises ConfigurationError if a member is to take another's place: the group would only shrink."""
     leaving = tuple(key for key in leaving if all(key != member.public_key for member in joining))
