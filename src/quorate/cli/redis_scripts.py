@@ -55,12 +55,13 @@ def scripts(**options: Any) -> None:
 
 
 @click.command()
-@_options("FLUSHALL or FLUSHDB")
+@_options("these commands")
 def erasing(**options: Any) -> None:
-    """Deny FLUSHALL and FLUSHDB to a client of the cluster, or allow them again, and list who may run them.
+    """Deny a client the commands that empty a database, or allow them again, and list who may run them.
 
-    The replicas refuse them, also in scripts and transactions. DIRECTORY is the folder of an administrator, or a whole
-    cluster's folder. A new client may run them.
+    These are FLUSHALL, FLUSHDB, SWAPDB, and CONFIG SET of maxmemory or its policy. The replicas refuse them, also in
+    scripts and transactions. DIRECTORY is the folder of an administrator, or a whole cluster's folder. A new client
+    may run them.
 
     \b
     Example:  quorate redis erasing shop --deny application

@@ -153,6 +153,7 @@ def test_scripts_call_no_command_whose_subcommands_have_rows_of_their_own():
 @pytest.mark.parametrize("name", ["FLUSHALL", "FLUSHDB"])
 def test_an_administrator_denies_erasing_to_a_client(subject, name):
     client = subject.context().client
+    others = ("SWAPDB 0 1", "CONFIG SET MAXMEMORY 1", "CONFIG SET maxmemory-samples 3 maxmemory-policy allkeys-lru")
 
     def change(target, is_denied, **rights):
         operation = msgspec.msgpack.encode(EraseAccess(client, is_denied))
@@ -163,8 +164,9 @@ def test_an_administrator_denies_erasing_to_a_client(subject, name):
     assert change(subject, True, is_administrator=True, state_format=2).startswith(b"-ERR not a Redis operation")
     assert decode_denied(change(subject, True, is_administrator=True)) == [client]
     restarted = subject.successor()
-    for words in ((name,), (name, "ASYNC"), ("EVAL", f"return redis.call('{name}')", 0)):
+    for words in ((name,), (name, "ASYNC"), ("EVAL", f"return redis.call('{name}')", 0), *map(str.split, others)):
         assert restarted.ask(*words).startswith(b"-NOPERM"), words
+    assert restarted.ask("CONFIG", "SET", "notify-keyspace-events", "Ex") == b"+OK\r\n"
     assert restarted.ask("EVAL", "return redis.call('DBSIZE')", 0) == b":1\r\n"
     assert decode_denied(change(restarted, False, is_administrator=True)) == []
     assert (restarted.ask(name), restarted.ask("DBSIZE")) == (b"+OK\r\n", b":0\r\n")

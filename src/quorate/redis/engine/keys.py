@@ -96,6 +96,7 @@ def database_argument(call: Call, text: bytes) -> Database:
 
 def swapdb(call: Call, arguments: list[bytes]) -> bytes:
     """SWAPDB index1 index2"""
+    call.keyspace.denied_scripts.check_erasing(call.client)
     numbers = []
     for text, name in zip(arguments[1:], ("first", "second"), strict=True):
         number = parse_integer(text)

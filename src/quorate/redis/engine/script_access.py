@@ -15,7 +15,7 @@ from quorate.redis.engine.operation import no_operation
 from quorate.state import Table
 
 DENIED: Final = "NOPERM this client may not run scripts or functions: an administrator has denied them"
-ERASING_DENIED: Final = "NOPERM this client may not run FLUSHALL or FLUSHDB: an administrator has denied them"
+ERASING_DENIED: Final = "NOPERM this client may not run commands that empty a database: an administrator denied them"
 _TAG: Final = "script access"
 _ERASE_TAG: Final = "erase access"
 _HEADS: Final = tuple(b"\x93" + msgspec.msgpack.encode(tag) for tag in (_TAG, _ERASE_TAG))
@@ -30,7 +30,7 @@ class ScriptAccess(msgspec.Struct, tag=_TAG, array_like=True, forbid_unknown_fie
 
 
 class EraseAccess(ScriptAccess, tag=_ERASE_TAG, frozen=True):
-    """The same for FLUSHALL and FLUSHDB."""
+    """The same for the commands that can empty a database."""
 
 
 _KEYS: Final = {ScriptAccess: b"no scripts ", EraseAccess: b"no erasing "}

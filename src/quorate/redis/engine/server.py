@@ -105,7 +105,10 @@ def config_set(call: Call, arguments: list[bytes]) -> bytes:
         raise wrong_arity("config|set")
     if len(arguments) % 2:
         raise CommandError(SYNTAX)
-    call.keyspace.change_settings(parse_settings(arguments[2:]))
+    settings = parse_settings(arguments[2:])
+    if b"maxmemory" in settings or b"maxmemory-policy" in settings:  # these can evict every key
+        call.keyspace.denied_scripts.check_erasing(call.client)
+    call.keyspace.change_settings(settings)
     return OK
 
 
