@@ -287,6 +287,9 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     beginning: Beginning | None = None
     endorsements: dict[HexKey, Annotated[str, Meta(pattern=r"^[0-9a-f]{128}\Z")]] = {}
     """By their keys the signatures with which replicas of the backup's cluster name this one its successor."""
+    founded_with: bytes = b""
+    """Without a dealer, after a change: the first replicas and settings, as JSON. Endorsements and the fingerprint that
+    the founders compared cover these."""
 
     def __post_init__(self) -> None:
         if not 1 <= self.format <= NEWEST_FORMAT:
@@ -354,7 +357,13 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     def anew(self, incarnation: str, restored: bool) -> ClusterConfiguration:
         """The same members and settings in another history."""
         return structs.replace(
-            self, incarnation=incarnation, restored=restored, chain=(), beginning=None, endorsements={}
+            self,
+            incarnation=incarnation,
+            restored=restored,
+            chain=(),
+            beginning=None,
+            endorsements={},
+            founded_with=b"",
         )
 
     @property
@@ -388,7 +397,10 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
             new if at in membership.moved else structs.replace(known.get(new.public_key, new), name=new.name)
             for at, new in enumerate(membership.replicas)
         )
-        return structs.replace(self, format=NEWEST_FORMAT, replicas=replicas, settings=settings, chain=tuple(chain))
+        first = self.founded_with if self.chain or self.has_dealer else json.encode((self.replicas, self.settings))
+        return structs.replace(
+            self, format=NEWEST_FORMAT, replicas=replicas, settings=settings, chain=tuple(chain), founded_with=first
+        )
 
     @property
     def replica_count(self) -> int:
@@ -405,8 +417,9 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
 
     def as_json(self) -> bytes:
         """What a backup holds of it. Fields that older versions lack are left out while they have their defaults."""
-        fields = structs.asdict(self) | {"settings": stated_settings(self.settings), "endorsements": {}}
-        newer = {"chain": (), "approvals": 1, "has_dealer": True, "beginning": None, "endorsements": {}}
+        fields = structs.asdict(self) | {"settings": stated_settings(self.settings)}
+        del fields["endorsements"], fields["founded_with"]
+        newer = {"chain": (), "approvals": 1, "has_dealer": True, "beginning": None}
         return json.encode({name: value for name, value in fields.items() if (name, value) not in newer.items()})
 
     def domain(self) -> bytes:

@@ -283,6 +283,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         *_render_state_format(configuration),
         *_render_chain(configuration),
         *_render_founding(configuration),
+        *_render_founded_with(configuration),
         '\n# What is replicated: "redis", "counter", "quorate.files", or "module:Class".',
         tomli_w.dumps({"service": configuration.service}),
         "\n# One value for the whole cluster. docs/reference/settings.md says how each can be changed.",
@@ -331,6 +332,15 @@ def _render_founding(configuration: ClusterConfiguration) -> list[str]:
     return [
         "\n# How many administrators have to approve a change at first, and whether one party made all keys.",
         tomli_w.dumps({"approvals": configuration.approvals, "has_dealer": configuration.has_dealer}),
+    ]
+
+
+def _render_founded_with(configuration: ClusterConfiguration) -> list[str]:
+    if not configuration.founded_with:
+        return []
+    return [
+        "\n# The replicas and settings before the first change, for those who join late.",
+        tomli_w.dumps({"founded_with": base64.b64encode(configuration.founded_with).decode()}),
     ]
 
 
@@ -492,11 +502,16 @@ def is_behind(own: ClusterConfiguration, other: ClusterConfiguration) -> bool:
     return own.domain() == other.domain() and own.number < other.number
 
 
+def replica_folders(directory: Path) -> list[Path]:
+    """The folders of replicas in a directory. Those that joined later may have any name."""
+    return sorted(path.parent for path in directory.glob(f"*/{REPLICA_FILE}"))
+
+
 def latest_configuration(directory: Path, known: ClusterConfiguration) -> ClusterConfiguration:
     """The latest configuration that a replica in a cluster's folder has written down, from a known one on."""
-    for path in sorted(directory.glob(f"*/{REPLICA_FILE}")):
+    for folder in replica_folders(directory):
         with suppress(ConfigurationError):  # whoever needs that folder will say so
-            if is_behind(known, found := load_configuration(path.parent)):
+            if is_behind(known, found := load_configuration(folder)):
                 known = msgspec.structs.replace(found, clients=known.clients)
     return known
 

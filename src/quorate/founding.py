@@ -8,10 +8,12 @@ has no choice that the fingerprint would hide.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
+import msgspec
 import tomli_w
 from msgspec.structs import replace
 
@@ -75,6 +77,29 @@ def with_its_ids(configuration: ClusterConfiguration) -> ClusterConfiguration:
     return replace(configuration, incarnation=incarnation)
 
 
+def as_founded(configuration: ClusterConfiguration) -> ClusterConfiguration | None:
+    """The configuration before its first change. None: the signed changes do not lead from that one to just this."""
+    if not configuration.chain:
+        return configuration
+    with suppress(msgspec.DecodeError, ConfigurationError):
+        replicas, settings = msgspec.json.decode(configuration.founded_with, type=tuple[tuple[Member, ...], Settings])
+        first = replace(configuration, replicas=replicas, settings=settings, chain=(), founded_with=b"")
+        first.__post_init__()
+        if fingerprint(follow(first, configuration.chain)) == fingerprint(configuration):
+            return first
+    return None
+
+
+def first_of(configuration: ClusterConfiguration, path: Path) -> ClusterConfiguration:
+    """The same, or ConfigurationError."""
+    if (first := as_founded(configuration)) is None:
+        raise ConfigurationError(
+            f"{path} is from after a change, and does not show how the cluster began: take that of a member who has "
+            "not edited it, or begin with the file that `quorate found` wrote"
+        )
+    return first
+
+
 def refuse_unless_assembled(configuration: ClusterConfiguration, path: Path) -> None:
     """Raise ConfigurationError unless the file is as `quorate found` wrote it."""
     is_restored = configuration.beginning is not None
@@ -128,7 +153,7 @@ def refuse_unless_successor(old: ClusterConfiguration, new: ClusterConfiguration
             f"{path} is of another cluster or incarnation than this folder. If you mean that, move the folder's "
             f"{CLUSTER_FILE} away first"
         )
-    elif len(signed := endorsers(old, new)) < endorsements_needed(old):
+    elif len(signed := endorsers(old, first_of(new, path))) < endorsements_needed(old):
         raise ConfigurationError(
             f"{path} is endorsed by {len(signed)} of the old replicas, and needs {endorsements_needed(old)}: their "
             "owners run `quorate endorse`. If the members have changed since this folder was used, first join the "

@@ -12,7 +12,7 @@ import fcntl
 import os
 import secrets
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import msgspec
@@ -123,6 +123,10 @@ def enter(folder: ReplicaFolder, configuration: ClusterConfiguration) -> Replica
         ) from error
     if load_configuration(folder.path).voting_domain() != configuration.voting_domain():
         raise ConfigurationError(f"{folder.path / CLUSTER_FILE} was changed while the replica ran: start it again")
+    if folder.is_member and entered.is_member and entered.member != folder.member:
+        with suppress(OSError):  # a member does not need the address in it
+            if (folder.path / MEMBER_FILE).exists():
+                replace_file(folder.path / MEMBER_FILE, _render_member(entered.member), 0o644)
     return entered
 
 

@@ -101,3 +101,10 @@ def test_a_number_that_was_mistyped_does_nothing(cluster: ClusterFolder, tmp_pat
     assert skipped(cluster) == [set()] * 4
     assert skip(tmp_path, 8).exit_code == 2
     assert skip(cluster.path, 0).exit_code == 2
+
+
+def test_members_of_any_name_skip_it_and_those_that_have_left_do_not(cluster):
+    execute(cluster, 0, 7, lives=False)
+    cluster.replica(0).rename(cluster.path / "oslo")
+    (cluster.replica(1) / "left").touch()
+    assert "is skipped at oslo, replica-2, replica-3\n" in skip(cluster.path, 7).output

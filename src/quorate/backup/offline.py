@@ -259,7 +259,9 @@ def _supplement(tail: Tail, owner: _Kept, kept: Sequence[_Kept], remarks: list[s
     first_version = _usual("first version of the classes", versions, [] if owner.stable else remarks)
     authorities = {one.replica.path: authorities_in(one.replica.path, configuration) for one in voters}
     sources = classes.sources_of(configuration.service)
-    return Supplement(tail, sources, first_version, _usual(AUTHORITY_FILE, authorities, remarks))
+    # Without a dealer each member signs its own copy of the authority.
+    authority = _usual(AUTHORITY_FILE, authorities, remarks if configuration.has_dealer else [])
+    return Supplement(tail, sources, first_version, authority)
 
 
 def _write(

@@ -20,7 +20,7 @@ from quorate.cli import refounding
 from quorate.cli.client import KEY_DIGITS, certifier
 from quorate.cli.init import describe_group
 from quorate.cli.options import json_option
-from quorate.cli.output import own_name, print_json, say
+from quorate.cli.output import own_name, print_json, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.settings import parse_setting
 from quorate.client.changes import named_replicas
@@ -30,6 +30,7 @@ from quorate.folder import (
     CLIENT_FILE,
     CLUSTER_FILE,
     KEY_FILE,
+    MEMBER_FILE,
     REPLICA_FILE,
     load_client,
     load_client_file,
@@ -125,8 +126,16 @@ def _old_cluster(origin: refounding.Origin, service: str | None) -> ClusterConfi
 
 
 def _member(named: str, old: ClusterConfiguration | None) -> Member:
-    staying = [] if old is None else [one for one in named_replicas(old) if one.name == named]
-    member = staying[0] if staying and not Path(named).exists() else load_member(Path(named))
+    """The replica with this public file, or the old one with this name. Its folder's file may be from before a move."""
+    path, replicas = Path(named), [] if old is None else named_replicas(old)
+    staying = next((one for one in replicas if one.name == named), None)
+    has_file = path.is_file() or (path / MEMBER_FILE).exists()
+    if staying is not None and (not has_file or load_member(path).public_key == staying.public_key):
+        return staying
+    member = load_member(path)
+    for one in replicas:
+        if one.public_key == member.public_key and (one.host, one.port) != (member.host, member.port):
+            click.echo(printable(f"WARNING: {one.name} was last at {one.host}:{one.port}, unlike in {named}"), err=True)
     if not member.name:
         raise ConfigurationError(f"{named}: a replica needs a name; `quorate member prepare` makes such a file")
     return member
@@ -201,28 +210,36 @@ def join(folder: Path, file: Path, wanted: str | None, authority: Path | None, a
 
 
 def _join_replica(folder: Path, key_pair: KeyPair, configuration: ClusterConfiguration, file: Path) -> None:
-    if configuration.beginning is not None:
-        raise ConfigurationError(f"{file} begins with a backup: run `quorate restore BACKUP {folder} --cluster {file}`")
-    if (replica_id := configuration.id_of(key_pair.public_key)) == configuration.replica_count:
+    known = load_configuration(folder) if (folder / CLUSTER_FILE).exists() else None
+    if key_pair.public_key not in configuration.member_keys():
         raise ConfigurationError(
             f"{file} does not name the key of {folder}. For a cluster that runs already, make the folder with "
             "`quorate member prepare --cluster`"
         )
-    if configuration.chain:
-        _follow_changes(folder, configuration, file)
-        return
-    founding.refuse_unless_assembled(configuration, file)
-    if not (folder / CLUSTER_FILE).exists():
-        founding.certify_self(folder, key_pair, configuration, configuration.name_of(replica_id))
-        founding.install(folder, configuration)
-    elif load_configuration(folder).domain() != configuration.domain():
+    if known is not None and known.domain() == configuration.domain():
+        if configuration.chain:
+            _follow_changes(folder, configuration, file)
+    elif configuration.beginning is not None:
+        raise ConfigurationError(f"{file} begins with a backup: run `quorate restore BACKUP {folder} --cluster {file}`")
+    elif known is not None:
         raise ConfigurationError(f"{folder} is a replica of another cluster: `quorate member prepare` makes a new one")
+    else:
+        _join_as_founder(folder, key_pair, founding.first_of(configuration, file), file)
+
+
+def _join_as_founder(folder: Path, key_pair: KeyPair, first: ClusterConfiguration, file: Path) -> None:
+    """Give a founder the first configuration. It learns of later ones from the others."""
+    founding.refuse_unless_assembled(first, file)
+    if key_pair.public_key not in first.member_keys():
+        raise ConfigurationError(f"{folder} has joined later, and has lost its {CLUSTER_FILE}: copy a member's into it")
+    founding.certify_self(folder, key_pair, first, first.name_of(first.id_of(key_pair.public_key)))
+    founding.install(folder, first)
 
 
 def _follow_changes(folder: Path, configuration: ClusterConfiguration, file: Path) -> None:
     """Write a later configuration into a stopped member's folder. One that cannot listen at its old address does not
     start, and so never hears of its new one."""
-    if not (folder / CLUSTER_FILE).exists() or not (replica := load_replica(folder, ask_passphrase)).is_member:
+    if not (replica := load_replica(folder, ask_passphrase)).is_member:
         raise ConfigurationError(f"{file} is from after a change. Start the replica: it learns that from the others")
     latest = follow(replica.configuration, configuration.chain)
     if latest.voting_domain() != configuration.voting_domain():

@@ -49,11 +49,12 @@ class Origin(NamedTuple):
 
 
 def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
-    """The configuration in a file that somebody has sent, if it has the wanted fingerprint."""
+    """The configuration in a file that somebody has sent, if it has the wanted fingerprint, or began with it."""
     if not path.exists():
         raise ConfigurationError(f"{path} does not exist: name the {CLUSTER_FILE} that was sent to you")
     configuration = load_configuration_file(path / CLUSTER_FILE if path.is_dir() else path)
-    if wanted is not None and wanted.strip().lower() != fingerprint(configuration):
+    first = founding.as_founded(configuration) or configuration
+    if wanted is not None and wanted.strip().lower() not in (fingerprint(configuration), fingerprint(first)):
         raise ConfigurationError(f"{path} has the fingerprint {fingerprint(configuration)}, not {wanted}: ask why")
     return configuration
 
@@ -107,7 +108,7 @@ def endorse(
 
 def restore(backup: Path, folder: Path, file: Path, wanted: str | None, shows: bool) -> tuple[ReplicaFolder, Summary]:
     """Restore one replica. Its `cluster.toml` is replaced last, so until then it is as it was."""
-    new = read_cluster_file(file, wanted)
+    new = founding.first_of(read_cluster_file(file, wanted), file)
     beginning, key_pair = _beginning_of(new, file), load_key(folder / KEY_FILE, ask_passphrase)
     replica = ReplicaFolder(folder, load_replica_settings(folder), key_pair, new)
     if not replica.is_member:

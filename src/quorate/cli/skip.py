@@ -9,9 +9,10 @@ import click
 
 from quorate.cli.main import Failure
 from quorate.cli.output import own_name, print_json, say
+from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
-from quorate.folder import CLUSTER_FILE, REPLICA_FILE, load_configuration
+from quorate.folder import CLUSTER_FILE, REPLICA_FILE, is_here, load_configuration, replica_folders
 from quorate.runtime.attempts import Notes, read_notes
 from quorate.runtime.lifetime import LOCK_FILE, is_running
 from quorate.runtime.skipped import Batch, read_skipped, write_skipped
@@ -23,8 +24,7 @@ class Place(NamedTuple):
     """The folder of a replica, and what it says about batches."""
 
     folder: Path
-    incarnation: str
-    faults: int
+    configuration: ClusterConfiguration
     notes: Notes
     skipped: frozenset[Batch]
 
@@ -81,7 +81,7 @@ def skip(directory: Path, number: int | None, as_json: bool) -> None:
         return
     batches = batches_to_skip(places, number)
     for place in places:
-        write_skipped(place.folder, place.incarnation, place.skipped | batches)
+        write_skipped(place.folder, place.configuration.incarnation, place.skipped | batches)
     waiting = [place for place in places if is_executing(place, number)]
     if as_json:
         stuck = [str(place.folder) for place in waiting]
@@ -91,14 +91,14 @@ def skip(directory: Path, number: int | None, as_json: bool) -> None:
     for place in waiting:
         pid = (place.folder / LOCK_FILE).read_text(encoding="ascii").strip()
         say(f"{place.folder.name} still executes it: kill -9 {pid}, then {own_name()} replica {place.folder}")
-    if len(places) == 1:
+    if len(places) < count_replicas(places):
         say("do the same at the machines of the other replicas")
 
 
 def find_places(directory: Path) -> list[Place]:
-    """The folders of the replicas in *directory*, or *directory* itself."""
-    folders = [directory] if (directory / REPLICA_FILE).exists() else sorted(directory.glob("replica-*"))
-    folders = [folder for folder in folders if (folder / CLUSTER_FILE).exists()]
+    """The folders of the replicas in *directory* that have not left, or *directory* itself."""
+    folders = [directory] if (directory / REPLICA_FILE).exists() else replica_folders(directory)
+    folders = [folder for folder in folders if is_here(folder) and (folder / CLUSTER_FILE).exists()]
     if not folders:
         raise ConfigurationError(f"{directory} holds no replica; name a replica's folder, or one with replica-0 in it")
     return [read_place(folder) for folder in folders]
@@ -107,8 +107,13 @@ def find_places(directory: Path) -> list[Place]:
 def read_place(folder: Path) -> Place:
     """What the folder of a replica says, whether the replica runs or not."""
     configuration = load_configuration(folder)
-    incarnation, faults = configuration.incarnation, quorums_of(configuration.replica_count).faults
-    return Place(folder, incarnation, faults, read_notes(folder, incarnation), read_skipped(folder, incarnation))
+    incarnation = configuration.incarnation
+    return Place(folder, configuration, read_notes(folder, incarnation), read_skipped(folder, incarnation))
+
+
+def count_replicas(places: list[Place]) -> int:
+    """n, in the latest configuration that one of them knows."""
+    return max((place.configuration for place in places), key=lambda one: one.number).replica_count
 
 
 def batches_to_skip(places: list[Place], number: int) -> set[Batch]:
@@ -119,7 +124,7 @@ def batches_to_skip(places: list[Place], number: int) -> set[Batch]:
         known = "; ".join(place.describe() for place in places)
         raise ConfigurationError(f"no replica here has trouble with batch {number}. {known}")
     executed = [place for place in places if place.has_executed(number)]
-    if len(executed) > (places[0].faults if len(places) > 1 else 0):
+    if len(executed) > (quorums_of(count_replicas(places)).faults if len(places) > 1 else 0):
         names = ", ".join(place.folder.name for place in executed)
         raise Failure(
             f"{names} executed batch {number}, and clients may know its results: it is not skipped. "
@@ -130,7 +135,7 @@ def batches_to_skip(places: list[Place], number: int) -> set[Batch]:
 
 def is_executing(place: Place, number: int) -> bool:
     """Whether the replica is executing the batch now."""
-    suspect = read_notes(place.folder, place.incarnation).suspect
+    suspect = read_notes(place.folder, place.configuration.incarnation).suspect
     is_in_it = suspect is not None and suspect.is_present and suspect.batch.sequence_number == number
     return is_in_it and is_running(place.folder)
 

@@ -1,0 +1,85 @@
+"""Whoever comes late to a founding or to the way out may get only a `cluster.toml` that changes have rewritten."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+
+from end_to_end.conftest import eventually, run_quorate
+from end_to_end.test_members import done
+from quorate.folder import load_configuration, load_configuration_file, load_member
+from quorate.local.addresses import free_ports
+
+pytestmark = pytest.mark.processes
+
+NAMES = ("bern", "lima", "oslo", "riga")
+
+
+def wait_until_healthy():
+    eventually(lambda: run_quorate("status", "admin").returncode == 0, "all four", 60)
+
+
+def increment(client):
+    return int(done("invoke", client, "--timeout", 60, "--", "INCR", "counter"))
+
+
+@pytest.fixture
+def founded(helpers, tmp_path, monkeypatch):
+    """The processes of a cluster that riga has joined after a change, and in which oslo has moved."""
+    monkeypatch.chdir(tmp_path)
+    for name, port in zip(NAMES, free_ports(4), strict=True):
+        done("member", "prepare", name, "--address", f"127.0.0.1:{port}")
+    shutil.copy("oslo/member.toml", "published.toml")
+    done("client", "prepare", "admin")
+    fingerprint = json.loads(done("found", *NAMES, "--admin", "admin", "--tls", "--json"))["fingerprint"]
+    for name in ("admin", *NAMES[:3]):
+        done("join", name, "cluster.toml")
+    replicas = [helpers.quorate_in_background("replica", name) for name in NAMES[:3]]
+    assert increment("admin") == 1
+    done("settings", "admin", "clock_skew_ms=6000")
+
+    Path("edited.toml").write_text(Path("oslo/cluster.toml").read_text().replace("ms = 6000 ", "ms = 7000 "))
+    assert "ask why" in done("join", "riga", "edited.toml", "--fingerprint", fingerprint, code=2)
+    done("join", "riga", "oslo/cluster.toml", "--fingerprint", fingerprint)
+    replicas.append(helpers.quorate_in_background("replica", "riga"))
+    wait_until_healthy()
+    done("member", "move", "admin", "oslo", f"127.0.0.1:{free_ports(1)[0]}")
+    return replicas
+
+
+def test_a_founder_joins_after_a_change_and_a_public_file_follows_a_move(founded):
+    assert increment("admin") == 2
+    assert load_member(Path("oslo")) in load_configuration(Path("admin")).replicas
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_replicas_and_clients_follow_the_way_out_after_a_change(founded, helpers):
+    for replica in founded:
+        replica.terminate()
+        replica.wait()
+    shutil.copytree("admin", "asleep")
+    assert "another authority" not in done("backup", *NAMES, "old.backup")
+    options = "--admin", "admin", "--backup", "old.backup", "--keys", "oslo"
+    warned = run_quorate("found", "published.toml", *options, "--out", "stale.toml")
+    assert "WARNING: oslo was last at" in warned.stderr
+    shutil.copy("published.toml", "oslo/member.toml")  # as in the folder where the founders have met
+    done("found", *NAMES, *options, "--out", "next.toml")
+    assert load_configuration_file(Path("next.toml")).replicas == load_configuration(Path("oslo")).replicas
+    for name in NAMES[:2]:
+        done("endorse", name, "next.toml", "--backup", "old.backup")
+    for name in NAMES[:3]:
+        done("restore", "old.backup", name, "--cluster", "next.toml")
+        helpers.quorate_in_background("replica", name)
+    done("join", "admin", "next.toml")
+    assert increment("admin") == 2
+    done("member", "move", "admin", "riga", f"127.0.0.1:{free_ports(1)[0]}")
+
+    done("join", "asleep", "oslo/cluster.toml")
+    assert increment("asleep") == 3
+    assert "quorate restore" in done("join", "riga", "oslo/cluster.toml", code=2)
+    done("restore", "old.backup", "riga", "--cluster", "oslo/cluster.toml")
+    done("join", "riga", "oslo/cluster.toml")
+    helpers.quorate_in_background("replica", "riga")
+    wait_until_healthy()
