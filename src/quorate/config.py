@@ -6,7 +6,7 @@ from __future__ import annotations
 from hashlib import sha256
 from typing import Annotated, Final, Literal
 
-from msgspec import Meta, Struct, ValidationError, convert, json, structs
+from msgspec import DecodeError, Meta, Struct, ValidationError, convert, json, structs
 
 from quorate.errors import ConfigurationError, MalformedMessage
 from quorate.messages.access import (
@@ -288,8 +288,8 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     endorsements: dict[HexKey, Annotated[str, Meta(pattern=r"^[0-9a-f]{128}\Z")]] = {}
     """By their keys the signatures with which replicas of the backup's cluster name this one its successor."""
     founded_with: bytes = b""
-    """Without a dealer, after a change: the first replicas and settings, as JSON. Endorsements and the fingerprint that
-    the founders compared cover these."""
+    """After a change: the first replicas and settings, as JSON. Endorsements and the fingerprint that the
+    founders compared cover these."""
 
     def __post_init__(self) -> None:
         if not 1 <= self.format <= NEWEST_FORMAT:
@@ -377,8 +377,23 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
 
     def has_admitted(self, public_key: bytes) -> bool:
         """Whether any change in the chain has named this key as a member's."""
-        memberships = (decode_members(decode_members(one, Transition).membership, Membership) for one in self.chain)
-        return any(public_key in membership.public_keys() for membership in memberships)
+        return any(public_key in membership.public_keys() for membership in self.memberships())
+
+    def memberships(self) -> list[Membership]:
+        """Those in the chain, the oldest first."""
+        return [decode_members(decode_members(one, Transition).membership, Membership) for one in self.chain]
+
+    def first(self) -> ClusterConfiguration | None:
+        """The configuration before the first change, which nothing here proves. None: the file does not have it."""
+        if not self.chain:
+            return self
+        try:
+            replicas, settings = json.decode(self.founded_with, type=tuple[tuple[Member, ...], Settings])
+            first = structs.replace(self, replicas=replicas, settings=settings, chain=(), founded_with=b"")
+            first.__post_init__()
+        except (DecodeError, ConfigurationError):
+            return None
+        return first
 
     def name_of(self, replica_id: int) -> str:
         """The name of a replica, which is that of its folder too."""
@@ -397,7 +412,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
             new if at in membership.moved else structs.replace(known.get(new.public_key, new), name=new.name)
             for at, new in enumerate(membership.replicas)
         )
-        first = self.founded_with if self.chain or self.has_dealer else json.encode((self.replicas, self.settings))
+        first = self.founded_with if self.chain else json.encode((self.replicas, self.settings))
         return structs.replace(
             self, format=NEWEST_FORMAT, replicas=replicas, settings=settings, chain=tuple(chain), founded_with=first
         )

@@ -8,12 +8,10 @@ has no choice that the fingerprint would hide.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-import msgspec
 import tomli_w
 from msgspec.structs import replace
 
@@ -79,15 +77,10 @@ def with_its_ids(configuration: ClusterConfiguration) -> ClusterConfiguration:
 
 def as_founded(configuration: ClusterConfiguration) -> ClusterConfiguration | None:
     """The configuration before its first change. None: the signed changes do not lead from that one to just this."""
-    if not configuration.chain:
-        return configuration
-    with suppress(msgspec.DecodeError, ConfigurationError):
-        replicas, settings = msgspec.json.decode(configuration.founded_with, type=tuple[tuple[Member, ...], Settings])
-        first = replace(configuration, replicas=replicas, settings=settings, chain=(), founded_with=b"")
-        first.__post_init__()
-        if fingerprint(follow(first, configuration.chain)) == fingerprint(configuration):
-            return first
-    return None
+    first = configuration.first()
+    if first is None or fingerprint(follow(first, configuration.chain)) != fingerprint(configuration):
+        return None
+    return first
 
 
 def first_of(configuration: ClusterConfiguration, path: Path) -> ClusterConfiguration:

@@ -484,3 +484,13 @@ def test_a_rolling_restart_begins_with_the_present_members(start_cluster, tmp_pa
     done("member", "add", directory)
     said = done("rolling", tmp_path / "asleep", "--replica", 4, "--", "false", "{name}", code=1)
     assert "replica 4: false replica-4" in said
+
+
+def test_up_starts_a_newcomer_after_the_folder_of_one_that_left_was_removed(start_cluster):
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    directory, port = cluster.directory, load_configuration(cluster.directory / "client").replicas[3].port
+    done("member", "remove", directory, 3)
+    eventually(lambda: "has left" in cluster.output, "its end")
+    shutil.rmtree(directory / "replica-3")
+    done("member", "add", directory, "--wait", 30)
+    assert load_configuration(directory / "client").replicas[3].port == port

@@ -332,9 +332,10 @@ def _refuse_old_format(standing: Standing) -> None:
 
 
 def refuse_harm(standing: Standing, step: Membership) -> None:
-    """Raise an error if a step would stop running clients, or needs links that are down."""
+    """Raise an error if a step would stop running clients, or needs replicas or links that are down."""
     _refuse_outdated_clients(standing)
     _refuse_lower_limits(standing, step.settings)
+    _refuse_end_of_recovery(standing, step)
     refuse_dead_links(standing, step)
 
 
@@ -345,6 +346,15 @@ def _refuse_outdated_clients(standing: Standing) -> None:
             f"nothing was changed: that would shut out {', '.join(names)}, whose version of Quorate cannot follow a "
             "change. Update what uses that key, or stop it, or revoke it"
         )
+
+
+def _refuse_end_of_recovery(standing: Standing, step: Membership) -> None:
+    """Raise ConfigurationError if a replica that may have lost its votes would stay in a group that has no recovery."""
+    if quorums_of(len(step.replicas)).faults or not quorums_of(standing.configuration.replica_count).faults:
+        return
+    down = {member.public_key for member in standing.configuration.replicas} - set(standing.working)
+    if names := [member.name for member in step.replicas if member.public_key in down]:
+        raise ConfigurationError(f"below four replicas none can recover: first mend or remove {', '.join(names)}")
 
 
 def refuse_dead_links(standing: Standing, step: Membership) -> None:

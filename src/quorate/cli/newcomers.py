@@ -12,7 +12,7 @@ from quorate.cli.client import NO_KEY, certifier
 from quorate.cli.passphrase import choose_passphrase
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
-from quorate.folder import CLIENT_FOLDER, KEY_FILE, LEFT_FILE, MEMBER_FILE, REPLICA_FILE, load_member
+from quorate.folder import CLIENT_FOLDER, KEY_FILE, MEMBER_FILE, REPLICA_FILE, load_member
 from quorate.local.addresses import free_ports, why_not_free
 from quorate.member_folders import create_member, destroy_key, mark_left
 from quorate.runtime.lifetime import is_running
@@ -21,10 +21,8 @@ from quorate.runtime.monitors import MONITORS_FILE
 
 def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted: int) -> tuple[Member, ...]:
     """Make the folders of so many replicas beside the others. Raises ConfigurationError if they run elsewhere."""
-    (host, *others), ports = (
-        {member.host for member in configuration.replicas},
-        _ports(directory, configuration, wanted),
-    )
+    host, *others = {member.host for member in configuration.replicas}
+    ports = _ports(configuration, wanted)
     beside = [directory / configuration.name_of(at) for at in range(configuration.replica_count)]
     if others or not any((folder / REPLICA_FILE).exists() for folder in beside) or why_not_free(host, ports[0]):
         raise ConfigurationError(
@@ -51,15 +49,13 @@ def is_made_beside(configuration: ClusterConfiguration, member: Member) -> bool:
     return is_beside and member.name.removeprefix("replica-").isdecimal()
 
 
-def _ports(directory: Path, configuration: ClusterConfiguration, wanted: int) -> list[int]:
-    """Those of replicas that have left come first. A client that has slept since then looks there."""
-    used, former = {member.port for member in configuration.replicas}, []
-    for path in sorted(directory.glob(f"*/{LEFT_FILE}")):
-        with suppress(ConfigurationError):
-            member = load_member(path)
-            if member.port not in used and why_not_free(member.host, member.port) is None:
-                former.append(member.port)
-                used.add(member.port)
+def _ports(configuration: ClusterConfiguration, wanted: int) -> list[int]:
+    """Free ports. Those of replicas that have left come first: a client that has slept since then looks there."""
+    used, host = {member.port for member in configuration.replicas}, configuration.replicas[0].host
+    groups = [(configuration.first() or configuration).replicas, *(one.replicas for one in configuration.memberships())]
+    known = dict.fromkeys(member.port for group in groups for member in group)
+    former = [port for port in known if port not in used and why_not_free(host, port) is None]
+    used.update(former)
     return [*former, *(port for port in free_ports(wanted + len(used)) if port not in used)][:wanted]
 
 
@@ -70,12 +66,20 @@ def need_free_port(directory: Path, member: Member, host: str, port: int) -> Non
         raise ConfigurationError(f"{member.name} cannot listen on {host}:{port}: {reason}; name another port")
 
 
+def is_folder_of(folder: Path, member: Member) -> bool:
+    """Whether a folder with a replica's name is that replica's. A newcomer may take the name of one that leaves."""
+    if not (folder / MEMBER_FILE).exists():  # `quorate init` has made it
+        return (folder / REPLICA_FILE).exists()
+    try:
+        return (folder / REPLICA_FILE).exists() and load_member(folder).public_key == member.public_key
+    except ConfigurationError:
+        return False
+
+
 def retire(directory: Path, member: Member) -> None:
     """Destroy the key of a replica that has left and does not run. One that runs does that itself."""
     folder = directory / member.name
-    if (folder / REPLICA_FILE).exists() and (folder / KEY_FILE).exists() and not is_running(folder):
+    if is_folder_of(folder, member) and (folder / KEY_FILE).exists() and not is_running(folder):
         with suppress(OSError, ConfigurationError):
-            if (folder / MEMBER_FILE).exists() and load_member(folder / MEMBER_FILE).public_key != member.public_key:
-                return  # another replica has got its name
             mark_left(folder, member)
             destroy_key(folder)

@@ -11,13 +11,16 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from quorate.cli.newcomers import is_folder_of
 from quorate.cli.output import own_name, printable, say
 from quorate.cli.standing import Standing, standing_of
 from quorate.cli.versions import switch
 from quorate.client.aio import AsyncClient, connect
+from quorate.client.changes import named_replicas
+from quorate.config import Member
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
-from quorate.folder import LEFT, REPLICA_FILE, ClusterFolder, is_here
+from quorate.folder import LEFT, MEMBER_FILE, ClusterFolder, is_here
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
@@ -71,9 +74,9 @@ class Supervisor:
         self._is_laboratory = is_laboratory
         self._children = Children()
         self._replicas: dict[str, Child] = {}
-        """By the name of its folder each replica that was started."""
-        self._newcomers: dict[str, int] = {}
-        """By name the sequence number at which its change was accepted."""
+        """By its public key each replica that was started. A name may be used again."""
+        self._newcomers: dict[Member, int] = {}
+        """By newcomer the sequence number at which its change was accepted."""
         self._gateway: Child | None = None
         self._end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._is_starting = True
@@ -122,11 +125,11 @@ class Supervisor:
     async def _start(self, client: AsyncClient) -> None:
         os.environ |= environment_for(self._service)  # else each replica would start twice
         here = self._cluster.replicas_here()
-        for replica_id, folder in enumerate(self._cluster.replicas()):
+        for replica_id, member in enumerate(named_replicas(self._cluster.configuration)):
             if replica_id in here:
-                await self._start_replica(folder, f"replica {replica_id}", self._metrics_option(replica_id))
+                await self._start_replica(member, f"replica {replica_id}", self._metrics_option(replica_id))
             else:
-                say(f"{folder.name} is not started: its folder is not in {self._cluster.path}")
+                say(f"{member.name} is not started: its folder is not in {self._cluster.path}")
         await self._await_replicas(client)
         await self._use_present_classes(client)
         if self._listener is not None:
@@ -137,45 +140,50 @@ class Supervisor:
             used = [self._metrics[place] for place in (*here, *([-1] if self._listener else []))]
             say(f"/metrics, /livez and /readyz are at {', '.join(f'http://{each}' for each in used)}")
 
-    async def _start_replica(self, folder: Path, title: str, metrics: list[str]) -> None:
+    async def _start_replica(self, member: Member, title: str, metrics: list[str]) -> Child:
         command = LAB_COMMAND if self._is_laboratory else REPLICA_COMMAND
-        arguments = [command, str(folder), "--log-level", self._log_level, *metrics]
-        self._replicas[folder.name] = await self._children.start(title, arguments, self._replica_ended)
+        arguments = [command, str(self._cluster.path / member.name), "--log-level", self._log_level, *metrics]
+        child = self._replicas[member.public_key] = await self._children.start(title, arguments, self._replica_ended)
+        return child
 
     async def _look(self, client: AsyncClient) -> Standing:
         """Ask the replicas, and follow a change of members: start its newcomers, and end those of a cancelled one."""
         standing = await standing_of(client, _ANSWER_SECONDS)
         self._cluster, change = self._cluster._replace(configuration=standing.configuration), standing.change
-        members = {folder.name for folder in self._cluster.replicas()}
-        named = members | ({member.name for member in change.membership.replicas} if change else set())
-        for name in sorted(named - self._replicas.keys()):
-            await self._start_newcomer(self._cluster.path / name)
+        members = {one.public_key: one for one in named_replicas(standing.configuration)}
+        coming = [one for one in change.membership.replicas if one.public_key not in members] if change else []
+        for member in (*members.values(), *coming):
+            if member.public_key not in self._replicas:
+                await self._start_newcomer(member)
         if change is not None:
-            for name in sorted(named - members - self._newcomers.keys() - self._replicas.keys()):
-                say(f"{name} is to join, and runs elsewhere")
-            self._newcomers |= dict.fromkeys(named - members, change.since)
-        for name, since in list(self._newcomers.items()):
-            if name in members:
-                del self._newcomers[name]
+            for member in coming:
+                if member not in self._newcomers and member.public_key not in self._replicas:
+                    say(f"{member.name} is to join, and runs elsewhere")
+                self._newcomers[member] = change.since
+        for member, since in list(self._newcomers.items()):
+            if member.public_key in members:
+                del self._newcomers[member]
             elif standing.has_given_up(since):
-                del self._newcomers[name]
-                say(f"{name} does not join: the change of members is cancelled")
-                if (child := self._replicas.pop(name, None)) is not None:
+                del self._newcomers[member]
+                say(f"{member.name} does not join: the change of members is cancelled")
+                if (child := self._replicas.pop(member.public_key, None)) is not None:
                     child.end()
         return standing
 
-    async def _start_newcomer(self, folder: Path) -> None:
+    async def _start_newcomer(self, member: Member) -> None:
         """Start a newcomer, if its folder is here and no other process runs it."""
-        if not (is_here(folder) and (folder / REPLICA_FILE).exists()) or is_running(folder):
+        folder = self._cluster.path / member.name
+        is_newcomers = is_here(folder) and (folder / MEMBER_FILE).exists() and is_folder_of(folder, member)
+        if not is_newcomers or is_running(folder):
             return
-        name, address = folder.name, [f"{LOOPBACK}:{free_ports(1)[0]}"] if self._metrics else []
-        await self._start_replica(folder, name, ["--metrics", *address] if address else [])
-        say(f"{name} is started: pid {self._replicas[name].pid}" + "".join(f", http://{one}" for one in address))
+        address = [f"{LOOPBACK}:{free_ports(1)[0]}"] if self._metrics else []
+        child = await self._start_replica(member, member.name, ["--metrics", *address] if address else [])
+        say(f"{member.name} is started: pid {child.pid}" + "".join(f", http://{one}" for one in address))
 
     def _own_members(self) -> dict[int, Child]:
         """By id the processes of the members that were started here."""
-        folders = enumerate(self._cluster.replicas())
-        return {at: self._replicas[folder.name] for at, folder in folders if folder.name in self._replicas}
+        keys = enumerate(member.public_key for member in self._cluster.configuration.replicas)
+        return {at: self._replicas[key] for at, key in keys if key in self._replicas}
 
     def _metrics_option(self, place: int) -> list[str]:
         return ["--metrics", self._metrics[place]] if self._metrics else []

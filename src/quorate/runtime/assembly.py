@@ -11,11 +11,11 @@ from typing import Final
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
 from quorate.compiled_replica import CompiledReplica, replica_for
-from quorate.core.members import Change
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import stored_by
 from quorate.core.replica import Replica
 from quorate.folder import ReplicaFolder
+from quorate.messages.members import Member, Membership, decode_members
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import LinkHandler
 from quorate.net.switchboard import switchboard_if_compiled
@@ -85,8 +85,7 @@ class Assembly:
     def __init__(self, folder: ReplicaFolder, fittings: Fittings | None = None, ended: Assembly | None = None) -> None:
         """*ended* is this replica in the configuration before, if it leaves its service and its open storage."""
         fittings = fittings or Fittings()
-        clock = fittings.clock
-        configuration = folder.configuration
+        clock, configuration = fittings.clock, folder.configuration
         self.folder: Final = folder
         found = find(folder) if ended is None else go_on_with(ended.found, folder, ended.has_lost_votes)
         self.found: Found = found
@@ -101,9 +100,7 @@ class Assembly:
         self.replica: Replica = self._replica(attempts, fittings.tracing, ended)
         self.results: Final = self._note_results()
         roster = self.roster = Roster()
-        self.reachability: Final = Reachability(folder, self._change, roster, clock.now)
-        hindrances = Hindrances(folder, found.service, self.reachability, self.telemetry, clock.now)
-        self.replica.core.succession.learning.is_hindered = hindrances.check
+        self.reachability: Final = self._check_newcomers(clock)
         refusals = Refusals(self.telemetry.refused)
         self.switchboard: Final = switchboard_if_compiled()
         driver = self.driver = self._driver(fittings)
@@ -147,8 +144,16 @@ class Assembly:
     def _epoch_of(self, replica_id: int) -> int:
         return self.replica.core.tables.recoveries.epoch_of(replica_id)
 
-    def _change(self) -> Change | None:
-        return self.replica.core.tables.members.change
+    def _check_newcomers(self, clock: Clock) -> Reachability:
+        """Let the rules ask whether this replica, if it is a newcomer, could work as a member."""
+        reachability = Reachability(self.folder, self._next_replicas, self.roster, clock.now)
+        hindrances = Hindrances(self.folder, self.found.service, reachability, self.telemetry, clock.now)
+        self.replica.core.succession.learning.is_hindered = hindrances.check
+        return reachability
+
+    def _next_replicas(self) -> tuple[Member, ...]:
+        change = self.replica.core.tables.members.change
+        return () if change is None or change.border else decode_members(change.membership, Membership).replicas
 
     def _lookout(self, clock: Clock) -> Lookout:
         replica, configuration = self.replica, self.folder.configuration

@@ -13,10 +13,8 @@ from collections.abc import Callable
 from typing import Final
 
 from quorate.config import Member
-from quorate.core.members import Change
 from quorate.core.quorum import quorums_of
 from quorate.folder import ReplicaFolder
-from quorate.messages.members import Membership, decode_members
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import PROBE_SECONDS, probe
 from quorate.net.tls import Credentials
@@ -28,14 +26,15 @@ VALID_US: Final = round(3 * PROBE_SECONDS * 1_000_000)
 
 
 class Reachability:
-    """One replica's probes, and those that it has got. *change* returns the change that is under way."""
+    """One replica's probes, and those that it has got. *coming* returns the replicas of the next configuration while
+    that waits for its newcomers, and else none."""
 
     def __init__(
-        self, folder: ReplicaFolder, change: Callable[[], Change | None], roster: Roster, now: Callable[[], int]
+        self, folder: ReplicaFolder, coming: Callable[[], tuple[Member, ...]], roster: Roster, now: Callable[[], int]
     ) -> None:
         self._own = folder.key_pair.public_key.hex()
         self._present = {member.public_key: at for at, member in enumerate(folder.configuration.replicas)}
-        self._change = change
+        self._coming = coming
         self._roster = roster
         self._now = now
         self._outgoing: dict[str, int] = {}
@@ -78,10 +77,7 @@ class Reachability:
         return f"from {member.name}" if self._incoming.get(key, now) <= now else None
 
     def _next_peers(self) -> list[Member]:
-        """The other replicas of the next configuration, while that waits for its newcomers."""
-        if (change := self._change()) is None or change.border:
-            return []
-        return [one for one in decode_members(change.membership, Membership).replicas if one.public_key != self._own]
+        return [one for one in self._coming() if one.public_key != self._own]
 
     def _note(self, probes: dict[str, int], key: str) -> None:
         now = self._now()
