@@ -125,3 +125,20 @@ def test_a_change_is_refused_if_too_many_replicas_could_not_write_it_down(start_
         assert "replica 1 cannot replace its cluster.toml" in done("status", directory)
         assert "the cluster would stop" in done("settings", directory, "clock_skew_ms=6000", code=2)
     done("settings", directory, "clock_skew_ms=6000")
+
+
+def test_folders_that_end_at_a_border_do_not_pass_for_a_whole_cluster(start_cluster, tmp_path):
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    folders = [cluster.directory / f"replica-{number}" for number in range(4)]
+    assert increment(cluster.directory, "redis") == 1
+    cluster.kill_replica(3)
+    kept = (file := folders[2] / "cluster.toml").rename(tmp_path / "kept")
+    file.mkdir()  # it signs the change, and does not enter it
+    done("member", "replace", cluster.directory, 3, "--wait", 0.01, code=1)
+    eventually(lambda: load_configuration(folders[0]).number, "the change", 60)
+    assert increment(cluster.directory, "redis") == 2
+    cluster.end()
+    file.rmdir()
+    kept.rename(file)
+    assert "may be missing: it ends with a change" in done("backup", *folders[2:], tmp_path / "early")
+    assert "WARNING" not in done("backup", *folders[1:3], tmp_path / "whole")

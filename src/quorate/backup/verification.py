@@ -18,12 +18,13 @@ from quorate.backup.tail import witnesses_needed
 from quorate.config import ClusterConfiguration
 from quorate.core.access import AccessTable
 from quorate.core.log import open_batch
+from quorate.core.members import Members
 from quorate.core.quorum import quorums_of
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
 from quorate.folder import CLUSTER_FILE, client_folder_of, load_configuration, load_configuration_file
 from quorate.messages.access import AccessRow, decode_rows
-from quorate.messages.members import Membership, Transition, decode_members
+from quorate.messages.members import Member, Membership, decode_members
 from quorate.messages.tree import Path
 from quorate.services.registry import describe
 from quorate.services.upgrades import versions_named_in
@@ -81,6 +82,8 @@ class Summary(NamedTuple):
     """The version of the replicated classes that is in force at the checkpoint."""
     versions: list[str]
     """Those whose source is in the backup."""
+    successors: tuple[Member, ...] = ()
+    """If the checkpoint is the last of its configuration: the replicas of the next one."""
 
     @property
     def is_certified(self) -> bool:
@@ -102,6 +105,12 @@ class Summary(NamedTuple):
     def may_be_missing(self) -> str | None:
         """What a backup from too few folders may lack, in words."""
         needed = witnesses_needed(self.configuration.replica_count)
+        if self._may_have_gone_on():
+            return (
+                "acknowledged operations may be missing: it ends with a change, and the cluster may have gone on. To "
+                f"be sure takes the whole folders of {witnesses_needed(len(self.successors))} of "
+                + ", ".join(member.name for member in self.successors)
+            )
         if self.tail is None or len(self.tail.witnesses) >= needed:
             return None
         if len(self.tail.witnesses) + len(self.tail.copies) >= needed:
@@ -111,6 +120,16 @@ class Summary(NamedTuple):
             f"acknowledged operations may be missing: to be sure of all takes the whole folders of {needed} replicas, "
             f"and this backup has {len(self.tail.witnesses)}. It ends at sequence number {self.last:,}{known}"
         )
+
+    def _may_have_gone_on(self) -> bool:
+        """Whether a quorum of the next configuration may have voted without the replicas whose folders were read.
+
+        If that one has begun, a quorum had its border stable (MEMBER-6), so enough folders always show the border."""
+        if self.tail is None or not self.successors:
+            return False
+        ids = {*self.tail.witnesses, *self.tail.copies}
+        read = {member.public_key for at, member in enumerate(self.configuration.replicas) if at in ids}
+        return sum(member.public_key in read for member in self.successors) < witnesses_needed(len(self.successors))
 
 
 def configuration_at(path: FilePath) -> ClusterConfiguration:
@@ -164,8 +183,7 @@ def vouches_for(known: ClusterConfiguration, other: ClusterConfiguration) -> boo
     """Whether a configuration has the same replicas, or a chain leads from one of the two to the other."""
     if [one.public_key for one in other.replicas] == [one.public_key for one in known.replicas]:
         return True
-    transitions = (decode_members(encoded, Transition) for encoded in known.chain)
-    earlier = {decode_members(transition.membership, Membership).previous for transition in transitions}
+    earlier = {membership.previous for membership in known.memberships()}
     return other.identity() in {*earlier, follow(known, other.chain).identity()}
 
 
@@ -221,7 +239,19 @@ def verify(
         tail=tail,
         version=version,
         versions=sorted(version_of(one) for one in reader.supplement.sources if not one.endswith(IMPORTS_END)),
+        successors=_successors_of(reader),
     )
+
+
+def _successors_of(reader: BackupReader) -> tuple[Member, ...]:
+    members = Members(reader.configuration)
+    try:
+        members.restore(reader.tables.members)
+        if (change := members.change) is None or not 0 < change.border <= reader.description.sequence_number:
+            return ()
+        return decode_members(change.membership, Membership).replicas
+    except (MalformedMessage, ConfigurationError) as error:
+        raise reader.refused(f"its table of members cannot be read: {error}") from None
 
 
 def administrators_of(tables: TablesSnapshot) -> set[bytes]:
