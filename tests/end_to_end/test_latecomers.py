@@ -83,3 +83,10 @@ def test_replicas_and_clients_follow_the_way_out_after_a_change(founded, helpers
     done("join", "riga", "oslo/cluster.toml")
     helpers.quorate_in_background("replica", "riga")
     wait_until_healthy()
+
+
+def test_a_client_that_was_made_for_its_owner_joins_again_without_its_file(tmp_path):
+    done("init", tmp_path / "shop")
+    (tmp_path / "shop/application/cluster.toml").unlink()
+    done("join", tmp_path / "shop/application", tmp_path / "shop/replica-0/cluster.toml")
+    assert [one.name for one in load_configuration(tmp_path / "shop/application").clients] == ["application"]

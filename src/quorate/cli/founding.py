@@ -28,6 +28,7 @@ from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
 from quorate.folder import (
     CLIENT_FILE,
+    CLIENT_FOLDER,
     CLUSTER_FILE,
     KEY_FILE,
     MEMBER_FILE,
@@ -255,8 +256,10 @@ def _join_client(
         _, old = load_client(folder, ask_passphrase)
         founding.refuse_unless_successor(old, configuration, file)
         known: tuple[ClientEntry, ...] = (*configuration.clients, *old.clients)
-    else:
-        known = (*configuration.clients, load_client_file(folder / CLIENT_FILE))
+    elif (folder / CLIENT_FILE).exists():
+        known = (*configuration.clients, load_client_file(folder))
+    else:  # `client add --out` has made it. Only the name in the access table counts
+        known = (*configuration.clients, ClientEntry(CLIENT_FOLDER, key_pair.public_key.hex()))
     own = next((one for one in known if one.public_key == key_pair.public_key.hex()), None)
     if own is None:
         raise ConfigurationError(f"{folder / KEY_FILE} is not the key that {folder / CLIENT_FILE} names: restore both")

@@ -133,8 +133,7 @@ class Crowd:
         done, _ = await asyncio.wait(self._sizes, return_when=when)
         for task in done:
             del self._sizes[task]
-        for task in done:
-            task.result()
+            task.result()  # `stop` collects the errors of the others
 
     async def stop(self) -> None:
         """Give up what is in progress."""

@@ -1,0 +1,26 @@
+"""Batches of an import that are in progress together."""
+
+import asyncio
+import gc
+
+import pytest
+
+from quorate.redis.migration.place import MovingFailed
+from quorate.redis.migration.writing import Crowd
+
+
+def test_batches_that_fail_together_give_one_error_and_no_traceback(caplog):
+    async def fail():
+        raise MovingFailed("no answer")
+
+    async def run():
+        crowd = Crowd()
+        for _ in range(2):
+            await crowd.add(1, fail())
+        with pytest.raises(MovingFailed):
+            await crowd.finish()
+        await crowd.stop()
+
+    asyncio.run(run())
+    gc.collect()
+    assert "MovingFailed" not in caplog.text
