@@ -383,6 +383,11 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         """Those in the chain, the oldest first."""
         return [decode_members(decode_members(one, Transition).membership, Membership) for one in self.chain]
 
+    def former_replicas(self) -> list[Member]:
+        """The replicas that have left, as far as the file knows, the oldest first."""
+        groups, keys = [(self.first() or self).replicas, *(one.replicas for one in self.memberships())], self._keys()
+        return list(dict.fromkeys(member for group in groups for member in group if member.public_key not in keys))
+
     def first(self) -> ClusterConfiguration | None:
         """The configuration before the first change, which nothing here proves. None: the file does not have it."""
         if not self.chain:
@@ -412,7 +417,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
             new if at in membership.moved else structs.replace(known.get(new.public_key, new), name=new.name)
             for at, new in enumerate(membership.replicas)
         )
-        first = self.founded_with if self.chain else json.encode((self.replicas, self.settings))
+        first = self.founded_with or (b"" if self.chain else json.encode((self.replicas, self.settings)))
         return structs.replace(
             self, format=NEWEST_FORMAT, replicas=replicas, settings=settings, chain=tuple(chain), founded_with=first
         )

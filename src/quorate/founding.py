@@ -93,6 +93,14 @@ def first_of(configuration: ClusterConfiguration, path: Path) -> ClusterConfigur
     return first
 
 
+def with_present_addresses(first: ClusterConfiguration, present: ClusterConfiguration) -> ClusterConfiguration:
+    """The configuration with which a late replica starts. In a later one it would count as having lost its votes, and
+    at an old address it might not hear of the changes."""
+    known = {member.public_key: member for member in present.replicas}
+    replicas = tuple(known.get(member.public_key, member) for member in first.replicas)
+    return replace(first, replicas=replicas, founded_with=present.founded_with)
+
+
 def refuse_unless_assembled(configuration: ClusterConfiguration, path: Path) -> None:
     """Raise ConfigurationError unless the file is as `quorate found` wrote it."""
     is_restored = configuration.beginning is not None

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from core.group import configuration_of, key_pair
-from quorate.cli import changing
+from quorate.cli import changing, founding
 from quorate.cli.newcomers import retire
 from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
 from quorate.config import Member
@@ -97,3 +97,19 @@ def test_no_group_that_cannot_recover_begins_with_a_replica_that_is_down(leaving
     standing = SimpleNamespace(configuration=FIRST, working=KEYS[:3], **fields)
     with nullcontext() if leaving == 3 else pytest.raises(ConfigurationError, match="first mend or remove replica-3"):
         changing.refuse_harm(standing, next_step(FIRST, FIRST.settings, Wish((KEYS[leaving],)), KEYS[:3]))
+
+
+def test_the_way_out_takes_no_namesake_and_no_key_that_has_left(tmp_path, monkeypatch):
+    def after(configuration, wish):
+        return preview(configuration, next_step(configuration, FIRST.settings, wish, KEYS))
+
+    monkeypatch.chdir(tmp_path)
+    leaver = create_member(tmp_path / "new", NEW, None)
+    old = after(after(FIRST, Wish((KEYS[3],), (leaver,))), Wish((leaver.public_key,), (NEW,)))
+    assert founding._member("new", old) == NEW
+    with pytest.raises(ConfigurationError, match="has left"):
+        founding._member("new/member.toml", old)
+    fresh = create_member(tmp_path / "replica-0", replace(NEW, name="replica-0"), None)
+    with pytest.raises(ConfigurationError, match="another key"):
+        founding._member("replica-0", old)
+    assert founding._member("./replica-0", old) == fresh

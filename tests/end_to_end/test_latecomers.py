@@ -38,10 +38,12 @@ def founded(helpers, tmp_path, monkeypatch):
     replicas = [helpers.quorate_in_background("replica", name) for name in NAMES[:3]]
     assert increment("admin") == 1
     done("settings", "admin", "clock_skew_ms=6000")
+    done("member", "move", "admin", "riga", f"127.0.0.1:{(port := free_ports(1)[0])}")
 
     Path("edited.toml").write_text(Path("oslo/cluster.toml").read_text().replace("ms = 6000 ", "ms = 7000 "))
     assert "ask why" in done("join", "riga", "edited.toml", "--fingerprint", fingerprint, code=2)
     done("join", "riga", "oslo/cluster.toml", "--fingerprint", fingerprint)
+    assert load_configuration(Path("riga")).replicas[3].port == port
     replicas.append(helpers.quorate_in_background("replica", "riga"))
     wait_until_healthy()
     done("member", "move", "admin", "oslo", f"127.0.0.1:{free_ports(1)[0]}")
@@ -51,6 +53,7 @@ def founded(helpers, tmp_path, monkeypatch):
 def test_a_founder_joins_after_a_change_and_a_public_file_follows_a_move(founded):
     assert increment("admin") == 2
     assert load_member(Path("oslo")) in load_configuration(Path("admin")).replicas
+    assert load_configuration(Path("riga")).first() == load_configuration_file(Path("cluster.toml"))
 
 
 @pytest.mark.long
@@ -80,6 +83,7 @@ def test_replicas_and_clients_follow_the_way_out_after_a_change(founded, helpers
     assert increment("asleep") == 3
     assert "quorate restore" in done("join", "riga", "oslo/cluster.toml", code=2)
     done("restore", "old.backup", "riga", "--cluster", "oslo/cluster.toml")
+    assert load_configuration(Path("riga")).replicas == load_configuration(Path("oslo")).replicas
     done("join", "riga", "oslo/cluster.toml")
     helpers.quorate_in_background("replica", "riga")
     wait_until_healthy()

@@ -494,3 +494,18 @@ def test_up_starts_a_newcomer_after_the_folder_of_one_that_left_was_removed(star
     shutil.rmtree(directory / "replica-3")
     done("member", "add", directory, "--wait", 30)
     assert load_configuration(directory / "client").replicas[3].port == port
+
+
+def test_added_clients_and_monitors_outlast_a_change_and_a_restore(start_cluster, tmp_path):
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    directory = cluster.directory
+    done("client", "add", directory, "shop", "--out", tmp_path / "shop")
+    done("client", "add", directory, "watch", "--out", tmp_path / "watch", "--monitor")
+    assert "watch" in outsider(directory, tmp_path / "oslo").with_name("monitors").read_text()
+    done("settings", directory, "clock_skew_ms=6000")
+    done("backup", directory, tmp_path / "backup")
+    cluster.end()
+    done("restore", tmp_path / "backup", directory, "--replace")
+    shutil.copy(directory / "client" / "cluster.toml", tmp_path / "shop")
+    start_cluster(directory=directory, with_redis=False).wait_until_up()
+    assert done("invoke", tmp_path / "shop", "--", "INCR", "counter").strip() == "1"

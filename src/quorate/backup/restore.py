@@ -452,8 +452,8 @@ def _change_over(cluster: ClusterFolder, configuration: ClusterConfiguration) ->
     try:
         replace_file(marker, "A restore was not ended. Do it again: quorate restore FILE DIR --replace\n", 0o644)
         sync_folder(cluster.path)
-        _write_clients(cluster._replace(configuration=configuration))
-        renew_incarnation(cluster, incarnation)
+        _write_clients(begun := cluster._replace(configuration=configuration))
+        renew_incarnation(begun, incarnation)
         for folder in cluster.replicas():
             forget_start(folder)
             sync_folder(folder)

@@ -30,7 +30,6 @@ from quorate.folder import (
     CLIENT_FILE,
     CLUSTER_FILE,
     KEY_FILE,
-    ClusterFolder,
     client_folder_of,
     create_client,
     load_client,
@@ -176,9 +175,7 @@ def _add_with_folder(
         entry = _present(out, wanted)
     place = _authority_of(directory, authority)
     if monitor:
-        done = _ChangedClient(
-            name, entry.public_key, None, monitors.admit(ClusterFolder(directory, configuration), entry, out)
-        )
+        done = _ChangedClient(name, entry.public_key, None, monitors.admit(directory, entry, out))
     else:
         try:
             done = _submit(directory, entry, out, timeout, is_new=is_new)

@@ -127,18 +127,24 @@ def _old_cluster(origin: refounding.Origin, service: str | None) -> ClusterConfi
 
 
 def _member(named: str, old: ClusterConfiguration | None) -> Member:
-    """The replica with this public file, or the old one with this name. Its folder's file may be from before a move."""
+    """The old replica with this name, or else the one with this public file."""
     path, replicas = Path(named), [] if old is None else named_replicas(old)
-    staying = next((one for one in replicas if one.name == named), None)
-    has_file = path.is_file() or (path / MEMBER_FILE).exists()
-    if staying is not None and (not has_file or load_member(path).public_key == staying.public_key):
+    former = set() if old is None else {one.public_key for one in old.former_replicas()}
+    if (staying := next((one for one in replicas if one.name == named), None)) is not None:
+        if (path / MEMBER_FILE).exists() and load_member(path).public_key not in (staying.public_key, *former):
+            raise ConfigurationError(
+                f"{named} is an old replica, and a folder here with another key: write ./{named} for the folder, "
+                "or run this elsewhere for the old replica"
+            )
         return staying
     member = load_member(path)
+    if not member.name:
+        raise ConfigurationError(f"{named}: a replica needs a name; `quorate member prepare` makes such a file")
+    if member.public_key in former:
+        raise ConfigurationError(f"the key in {named} has left the cluster: `quorate member prepare` makes a new one")
     for one in replicas:
         if one.public_key == member.public_key and (one.host, one.port) != (member.host, member.port):
             click.echo(printable(f"WARNING: {one.name} was last at {one.host}:{one.port}, unlike in {named}"), err=True)
-    if not member.name:
-        raise ConfigurationError(f"{named}: a replica needs a name; `quorate member prepare` makes such a file")
     return member
 
 
@@ -225,16 +231,17 @@ def _join_replica(folder: Path, key_pair: KeyPair, configuration: ClusterConfigu
     elif known is not None:
         raise ConfigurationError(f"{folder} is a replica of another cluster: `quorate member prepare` makes a new one")
     else:
-        _join_as_founder(folder, key_pair, founding.first_of(configuration, file), file)
+        _join_as_founder(folder, key_pair, configuration, file)
 
 
-def _join_as_founder(folder: Path, key_pair: KeyPair, first: ClusterConfiguration, file: Path) -> None:
+def _join_as_founder(folder: Path, key_pair: KeyPair, present: ClusterConfiguration, file: Path) -> None:
     """Give a founder the first configuration. It learns of later ones from the others."""
+    first = founding.first_of(present, file)
     founding.refuse_unless_assembled(first, file)
     if key_pair.public_key not in first.member_keys():
         raise ConfigurationError(f"{folder} has joined later, and has lost its {CLUSTER_FILE}: copy a member's into it")
     founding.certify_self(folder, key_pair, first, first.name_of(first.id_of(key_pair.public_key)))
-    founding.install(folder, first)
+    founding.install(folder, founding.with_present_addresses(first, present))
 
 
 def _follow_changes(folder: Path, configuration: ClusterConfiguration, file: Path) -> None:

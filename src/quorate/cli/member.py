@@ -16,6 +16,7 @@ from quorate.cli import newcomers
 from quorate.cli.changing import Change, Options, change_options, forget_wish
 from quorate.cli.client import KEY_DIGITS, NO_KEY, certifier
 from quorate.cli.init import address_of, describe_group
+from quorate.cli.monitors import copy_monitors
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, print_table, printable, say
 from quorate.cli.passphrase import choose_passphrase, passphrase_option
@@ -287,6 +288,8 @@ def prepare(
         certify = certifier(configuration, cluster.parent if cluster.is_file() else cluster, authority, name, host)
     passphrase = choose_passphrase() if encrypt_keys else None
     made = create_member(folder, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
+    if cluster is not None:
+        copy_monitors(cluster.parent if cluster.is_file() else cluster, folder)
     if as_json:
         print_json(msgspec.to_builtins(made))
         return

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shutil
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -9,7 +11,7 @@ from quorate.auth.keys import KeyPair
 from quorate.cli.passphrase import ask_passphrase
 from quorate.config import ClientEntry, ClusterConfiguration
 from quorate.errors import ConfigurationError
-from quorate.folder import ClusterFolder, client_folder_of, load_client
+from quorate.folder import CLIENT_FOLDER, client_folder_of, is_here, load_client, replica_folders
 from quorate.runtime.monitors import MONITORS_FILE, line_for
 
 LINE_FILE: Final = "monitor"
@@ -26,20 +28,29 @@ def load_requester(folder: Path) -> tuple[KeyPair, ClusterConfiguration]:
     return load_client(folder, ask_passphrase)
 
 
-def admit(cluster: ClusterFolder, entry: ClientEntry, own_folder: Path) -> list[str]:
+def admit(directory: Path, entry: ClientEntry, own_folder: Path) -> list[str]:
     """Add the monitor to the replicas' folders that are here. The lines returned say how to add it to the others."""
     line = line_for(entry.public_key, entry.name)
     _append(own_folder / LINE_FILE, line)
-    here = [folder for folder in cluster.replicas() if folder.is_dir()]
+    here = list(filter(is_here, replica_folders(directory)))
     for folder in here:
         _append(folder / MONITORS_FILE, line)
-    where = f"It is in the replicas' folders in {cluster.path} now. " if here else ""
+    where = f"It is in the replicas' folders in {directory} now. " if here else ""
     return [
         f"{entry.name} may ask for the status of each replica "
         f"whose folder has this line in its file `{MONITORS_FILE}`:",
         f"  {line}",
         f"{where}Add it on each replica's machine; no restart is needed. To shut the monitor out, remove it.",
     ]
+
+
+def copy_monitors(source: Path, newcomer: Path) -> None:
+    """Give a new replica the monitors of the replica in *source*, or of one in that cluster's folder."""
+    directory = source.parent if source.name == CLIENT_FOLDER else source
+    for folder in filter(is_here, (source, *replica_folders(directory))):
+        with suppress(OSError):  # most have none
+            shutil.copyfile(folder / MONITORS_FILE, newcomer / MONITORS_FILE)
+            return
 
 
 def _append(path: Path, line: str) -> None:

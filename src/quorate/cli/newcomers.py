@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import shutil
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
 
 from quorate.auth.keyfile import is_encrypted
 from quorate.cli.client import NO_KEY, certifier
+from quorate.cli.monitors import copy_monitors
 from quorate.cli.passphrase import choose_passphrase
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
@@ -16,7 +16,6 @@ from quorate.folder import CLIENT_FOLDER, KEY_FILE, MEMBER_FILE, REPLICA_FILE, l
 from quorate.local.addresses import free_ports, why_not_free
 from quorate.member_folders import create_member, destroy_key, mark_left
 from quorate.runtime.lifetime import is_running
-from quorate.runtime.monitors import MONITORS_FILE
 
 
 def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted: int) -> tuple[Member, ...]:
@@ -38,8 +37,7 @@ def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted:
         made.append(
             create_member(directory / name, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
         )
-        for monitors in [folder / MONITORS_FILE for folder in beside if (folder / MONITORS_FILE).exists()][:1]:
-            shutil.copy(monitors, directory / name)
+        copy_monitors(directory, directory / name)
     return tuple(made)
 
 
@@ -52,8 +50,7 @@ def is_made_beside(configuration: ClusterConfiguration, member: Member) -> bool:
 def _ports(configuration: ClusterConfiguration, wanted: int) -> list[int]:
     """Free ports. Those of replicas that have left come first: a client that has slept since then looks there."""
     used, host = {member.port for member in configuration.replicas}, configuration.replicas[0].host
-    groups = [(configuration.first() or configuration).replicas, *(one.replicas for one in configuration.memberships())]
-    known = dict.fromkeys(member.port for group in groups for member in group)
+    known = dict.fromkeys(member.port for member in configuration.former_replicas())
     former = [port for port in known if port not in used and why_not_free(host, port) is None]
     used.update(former)
     return [*former, *(port for port in free_ports(wanted + len(used)) if port not in used)][:wanted]

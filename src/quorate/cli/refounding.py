@@ -108,7 +108,8 @@ def endorse(
 
 def restore(backup: Path, folder: Path, file: Path, wanted: str | None, shows: bool) -> tuple[ReplicaFolder, Summary]:
     """Restore one replica. Its `cluster.toml` is replaced last, so until then it is as it was."""
-    new = founding.first_of(read_cluster_file(file, wanted), file)
+    present = read_cluster_file(file, wanted)
+    new = founding.first_of(present, file)
     beginning, key_pair = _beginning_of(new, file), load_key(folder / KEY_FILE, ask_passphrase)
     replica = ReplicaFolder(folder, load_replica_settings(folder), key_pair, new)
     if not replica.is_member:
@@ -129,7 +130,7 @@ def restore(backup: Path, folder: Path, file: Path, wanted: str | None, shows: b
                 refuse_other_state(first, beginning, reader.name)
                 restore_own(replica, first)
             founding.certify_self(folder, key_pair, new, replica.member.name)
-            founding.install(folder, new)
+            founding.install(folder, founding.with_present_addresses(new, present))
         except OSError as error:
             raise ConfigurationError(f"{folder} cannot be written: {error.strerror or error}; do it again") from error
     return replica, first.summary

@@ -31,6 +31,7 @@ _FIRST_SECONDS: Final = 10.0
 _STEADY_SECONDS: Final = 1.5
 """So long the cluster has to stay healthy. A replica that exits soon after its start must not pass."""
 _POLL_SECONDS: Final = 0.25
+_CHANGED: Final = "the members have changed, and so may their ids have: run this command anew"
 Report = Mapping[str, Any]
 
 
@@ -92,7 +93,8 @@ def rolling(
         say("done: the cluster is healthy")
     else:
         say(f"stopped: {printable(reason)}")
-        say(f"`quorate doctor` says more. To go on, add before `--`: {' '.join(f'--replica {n}' for n in left)}")
+        if reason != _CHANGED:
+            say(f"`quorate doctor` says more. To go on, add before `--`: {' '.join(f'--replica {n}' for n in left)}")
     sys.exit(0 if reason is None else STOPPED)
 
 
@@ -168,7 +170,7 @@ class _Restart:
             asked = time.monotonic()
             answers = await survey(client, self._timeout)
             if client.configuration.number != self._configuration:
-                raise _Doubt("the members have changed, and so may their ids have: run this command anew")
+                raise _Doubt(_CHANGED)
             report = assess(client.configuration, answers)
             if (reason := judge(report, asked)) is not None:
                 calm_since = None
