@@ -517,7 +517,9 @@ def latest_configuration(directory: Path, known: ClusterConfiguration) -> Cluste
 
 
 def _without_history(configuration: ClusterConfiguration) -> ClusterConfiguration:
-    return configuration.anew("0" * 32, restored=False)
+    """What all members have alike. A newcomer lists the clients of the file that it was prepared with."""
+    clients = () if configuration.format >= NEWEST_FORMAT else configuration.clients
+    return msgspec.structs.replace(configuration.anew("0" * 32, restored=False), clients=clients)
 
 
 def load_configuration(folder: Path) -> ClusterConfiguration:

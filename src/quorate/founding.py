@@ -104,9 +104,12 @@ def with_present_addresses(first: ClusterConfiguration, present: ClusterConfigur
 def refuse_unless_assembled(configuration: ClusterConfiguration, path: Path) -> None:
     """Raise ConfigurationError unless the file is as `quorate found` wrote it."""
     is_restored = configuration.beginning is not None
-    is_first = not (configuration.has_dealer or configuration.chain) and configuration.restored == is_restored
+    is_changed = configuration.chain or configuration.founded_with
+    is_first = not (configuration.has_dealer or is_changed) and configuration.restored == is_restored
     if not is_first or with_its_ids(configuration) != configuration:
-        raise ConfigurationError(f"{path} is not as `quorate found` wrote it: assemble it anew, and do not edit it")
+        raise ConfigurationError(
+            f"{path} is not as `quorate found` wrote it: take a founder's, or assemble it anew, and do not edit it"
+        )
 
 
 def _statement(old: ClusterConfiguration, new: ClusterConfiguration) -> bytes:

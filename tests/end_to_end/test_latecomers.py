@@ -8,7 +8,7 @@ import pytest
 
 from end_to_end.conftest import eventually, run_quorate
 from end_to_end.test_members import done
-from quorate.folder import load_configuration, load_configuration_file, load_member
+from quorate.folder import load_client, load_configuration, load_configuration_file, load_member
 from quorate.local.addresses import free_ports
 
 pytestmark = pytest.mark.processes
@@ -93,4 +93,4 @@ def test_a_client_that_was_made_for_its_owner_joins_again_without_its_file(tmp_p
     done("init", tmp_path / "shop")
     (tmp_path / "shop/application/cluster.toml").unlink()
     done("join", tmp_path / "shop/application", tmp_path / "shop/replica-0/cluster.toml")
-    assert [one.name for one in load_configuration(tmp_path / "shop/application").clients] == ["application"]
+    assert load_client(tmp_path / "shop/application")[1] == load_configuration(tmp_path / "shop/client")

@@ -1,6 +1,8 @@
 """No newcomer joins unless it has the links that the next configuration needs. Which end connects depends on the ids,
 so a link that works while it catches up may be down afterwards."""
 
+import resource
+
 import pytest
 
 from end_to_end.conftest import eventually
@@ -63,6 +65,24 @@ def test_a_change_waits_for_the_links_that_it_needs(firewall, start_cluster, hel
         rule.unlink()
     done(*command)
     assert set(newcomers) <= set(names(cluster.directory))
+    assert cluster.redis().incr("counter") == 2
+
+
+@pytest.mark.long
+def test_a_link_to_a_member_that_cannot_vote_does_not_count(firewall, start_cluster, helpers, tmp_path):
+    cluster = start_cluster().wait_until_up()
+    file = outsider(cluster.directory, tmp_path / "oslo")
+    (firewall / f"replica-1.{load_member(file).port}").touch()
+    (rule := firewall / f"replica-2.{load_member(file).port}").touch()
+    helpers.quorate_in_background("replica", str(file.parent))
+    command = "member", "replace", cluster.directory, 0, file, "--wait", 10
+    done(*command, code=1)
+    resource.prlimit(cluster.pids()[3], resource.RLIMIT_FSIZE, (1, 1))
+    assert cluster.redis().incr("counter") == 1
+    done(*command, code=1)
+    rule.unlink()
+    done(*command, code=1)
+    assert "oslo" not in names(cluster.directory)
     assert cluster.redis().incr("counter") == 2
 
 

@@ -509,3 +509,20 @@ def test_added_clients_and_monitors_outlast_a_change_and_a_restore(start_cluster
     shutil.copy(directory / "client" / "cluster.toml", tmp_path / "shop")
     start_cluster(directory=directory, with_redis=False).wait_until_up()
     assert done("invoke", tmp_path / "shop", "--", "INCR", "counter").strip() == "1"
+
+
+@pytest.mark.long
+def test_a_newcomer_may_be_prepared_with_any_clients_file(start_cluster, helpers, tmp_path):
+    cluster = start_cluster(with_redis=False).wait_until_up()
+    directory, address = cluster.directory, f"127.0.0.1:{free_ports(1)[0]}"
+    done("client", "add", directory, "shop", "--out", tmp_path / "shop")
+    done("member", "prepare", directory / "oslo", "--address", address, "--cluster", tmp_path / "shop")
+    oslo = helpers.quorate_in_background("replica", str(directory / "oslo"))
+    done("member", "replace", directory, 0, directory / "oslo")
+    assert "differs" not in done("status", directory)
+    oslo.terminate()
+    oslo.wait()
+    cluster.end()
+    start_cluster(directory=directory, with_redis=False).wait_until_up().end()
+    assert "other settings" not in done("backup", directory / "oslo", directory / "replica-1", tmp_path / "backup")
+    done("restore", tmp_path / "backup", directory, "--replace")

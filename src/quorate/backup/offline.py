@@ -240,7 +240,8 @@ def _usual_configuration(kept: Sequence[_Kept]) -> ClusterConfiguration:
 def _what_results_depend_on(configuration: ClusterConfiguration) -> tuple[object, ...]:
     fixed = (getattr(configuration.settings, name) for name, kind in SETTING_CLASSES.items() if kind == "fixed")
     keys = (member.public_key for member in configuration.replicas)
-    beginning = configuration.state_format, configuration.restored, frozenset(configuration.clients)
+    clients = () if configuration.chain else configuration.clients  # after a change a checkpoint has them
+    beginning = configuration.state_format, configuration.restored, frozenset(clients)
     return configuration.service, *fixed, *keys, *beginning
 
 

@@ -273,7 +273,7 @@ def _join_client(
     if not configuration.has_dealer or not (folder / CLUSTER_FILE).exists():
         beside = file if file.is_dir() else file.parent
         certifier(configuration, beside, authority, f"client {own.name}")(folder, key_pair)
-    founding.install(folder, replace(configuration, clients=(own,)))
+    founding.install(folder, configuration if own in configuration.clients else replace(configuration, clients=(own,)))
 
 
 @click.command()

@@ -32,10 +32,12 @@ from quorate.runtime.inspection import Inspector, Parts
 from quorate.runtime.logged_service import WatchedService
 from quorate.runtime.lookout import Lookout, Sources
 from quorate.runtime.monitors import Monitors
+from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
 from quorate.runtime.reachability import Reachability
+from quorate.runtime.readiness import why_not_voting
 from quorate.runtime.reception import Reception, Refusals
 from quorate.runtime.results_file import ResultsFile
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
@@ -150,6 +152,11 @@ class Assembly:
         hindrances = Hindrances(self.folder, self.found.service, reachability, self.telemetry, clock.now)
         self.replica.core.succession.learning.is_hindered = hindrances.check
         return reachability
+
+    def could_vote(self) -> bool:
+        """Whether newcomers may count on this replica. Another newcomer has to be ready anyway."""
+        why = why_not_voting(self.replica.report(), self.driver.trouble, self.disk_probe.disk)
+        return not self.folder.is_member or (why is None and may_save_configuration(self.folder.path))
 
     def _next_replicas(self) -> tuple[Member, ...]:
         change = self.replica.core.tables.members.change

@@ -184,7 +184,7 @@ def _chores(
     yield _recover_in_time(assembly, end, fittings)
     yield assembly.lookout.watch()
     yield probe_unconnected(identity, assembly.folder.replica_id, assembly.roster, assembly.credentials)
-    yield assembly.reachability.probe_newcomers(identity, assembly.credentials)
+    yield assembly.reachability.probe_newcomers(identity, assembly.credentials, assembly.could_vote)
     if assembly.results is not None:
         yield assembly.results.keep_on_disk()
         yield _recover_if_alone(assembly, assembly.results.replay, end, fittings)

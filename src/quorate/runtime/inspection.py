@@ -186,7 +186,7 @@ def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
         **msgspec.structs.asdict(configuration.settings),
         "service": configuration.service,
         "replicas": _digest_of(configuration.replicas),
-        "clients": _digest_of(configuration.clients),
+        "clients": _digest_of(() if configuration.chain else configuration.clients),  # a newcomer may list others
     }
 
 

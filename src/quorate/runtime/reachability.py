@@ -1,7 +1,7 @@
 """Checks the links that a newcomer will need as a member (MEMBER-2).
 
 While it catches up, it connects to all members. Afterwards the higher id connects to the lower, and it needs links to
-the other newcomers too. So all replicas probe the newcomers, and each newcomer notes whose probes arrive.
+the other newcomers too. So the replicas that vote probe the newcomers, and each notes whose probes arrive.
 
 A probe proves nothing about its sender. This guards against firewalls and wrong addresses, not against liars.
 """
@@ -21,7 +21,7 @@ from quorate.net.tls import Credentials
 from quorate.runtime.open_links import Roster
 
 PAUSE_SECONDS: Final = 0.5
-VALID_US: Final = round(3 * PROBE_SECONDS * 1_000_000)
+VALID_US: Final = round((PROBE_SECONDS + 2 * PAUSE_SECONDS) * 1_000_000)
 """A probe counts for so long. The next one waits for those that other newcomers do not answer."""
 
 
@@ -42,8 +42,10 @@ class Reachability:
         self._incoming: dict[str, int] = {}
         """By key, until when that replica's last probe counts."""
 
-    async def probe_newcomers(self, identity: Identity, credentials: Credentials | None) -> None:
-        """Probe the newcomers of each change until its border is fixed. It never returns."""
+    async def probe_newcomers(
+        self, identity: Identity, credentials: Credentials | None, could_vote: Callable[[], bool]
+    ) -> None:
+        """Probe the newcomers of each change until its border is fixed, while this replica could vote with them."""
 
         async def probe_one(member: Member) -> None:
             key = bytes.fromhex(member.public_key)
@@ -53,7 +55,9 @@ class Reachability:
 
         while True:
             await asyncio.sleep(PAUSE_SECONDS)
-            await asyncio.gather(*(probe_one(one) for one in self._next_peers() if one.public_key not in self._present))
+            newcomers = [one for one in self._next_peers() if one.public_key not in self._present]
+            if newcomers and could_vote():
+                await asyncio.gather(*map(probe_one, newcomers))
 
     def on_probe(self, hello: Hello) -> None:
         """Note who has reached this replica's address."""

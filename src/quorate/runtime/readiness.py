@@ -48,11 +48,8 @@ def _lacking(report: Report, executed: Collection[int | None], quorums: Quorums)
     return max(0, told[quorums.weak - 1] - report.last_executed) if len(told) >= quorums.weak else 0
 
 
-def why_not_ready(
-    report: Report, storage_trouble: str | None, disk: Disk, heard: Collection[Heard], quorums: Quorums
-) -> str | None:
-    """None: it is ready. *heard* is from the replicas whose links work. The reason names no path and no data, as
-    `/readyz` tells it to anybody."""
+def why_not_voting(report: Report, storage_trouble: str | None, disk: Disk) -> str | None:
+    """What keeps a replica from voting, whatever the others do; None: nothing."""
     if storage_trouble is not None:
         return "its disk cannot be written"
     if disk.waiting_seconds >= HANGS_SECONDS:
@@ -63,6 +60,16 @@ def why_not_ready(
         return f"its status is {report.status}"
     if report.needs_state:
         return "it fetches the state"
+    return None
+
+
+def why_not_ready(
+    report: Report, storage_trouble: str | None, disk: Disk, heard: Collection[Heard], quorums: Quorums
+) -> str | None:
+    """None: it is ready. *heard* is from the replicas whose links work. The reason names no path and no data, as
+    `/readyz` tells it to anybody."""
+    if (why := why_not_voting(report, storage_trouble, disk)) is not None:
+        return why
     together = 1 + sum(each.view == report.view for each in heard)
     if together < quorums.quorum:
         return f"it hears {together - 1} other replicas in its view, and needs {quorums.quorum - 1}"
