@@ -40,10 +40,10 @@ def stranger(number):
 class Scene(ChangingWorld):
     """Nothing goes wrong but what a test does."""
 
-    def __init__(self, *changes, requests=30, status_interval_ms=20):
+    def __init__(self, *changes, requests=30, status_interval_ms=20, **others):
         calm = draw_plan(1, "calm", reads=True, defaults=False)
         settings = Settings(checkpoint_interval=4, view_change_timeout_ms=200, status_interval_ms=status_interval_ms)
-        clients = (ClientPlan(requests=requests),)
+        settings, clients = replace(settings, **others), (ClientPlan(requests=requests),)
         calm = replace(calm, network=NetworkPlan(delay=1000, spread=500), faults=(), safety=60_000_000)
         super().__init__(replace(calm, settings=settings, clients=clients, changes=changes), events_max=300_000)
         self.reaches = lambda sender, receiver, message: True
@@ -380,6 +380,21 @@ def test_member_11_a_new_configuration_ends_no_recovery():
     scene.node(1).recover(is_clean=True)
     scene.until(lambda: scene.configurations[1].number and scene.core(1).mode is not Mode.JOINING)
     assert scene.core(1).mode is Mode.RECOVERING
+    scene.finish()
+
+
+@pytest.mark.parametrize(("address", "has_old_file"), list(product((1, NEWCOMER), (False, True))))
+def test_member_11_a_replica_that_has_lost_its_session_keys_can_fetch_the_state(address, has_old_file):
+    """The others use the keys of its first recovery, and the second disk took the record of them along."""
+    scene = Scene(REPLACE_3, requests=100, recovery_pause_ms=100)
+    before = scene.latest
+    scene.until(lambda: scene.votes_of(NEWCOMER, 1))
+    for _ in range(2):
+        scene.node(address).crash()
+        scene.node(address).lose_votes()
+        scene.configurations[address] = before if has_old_file else scene.latest
+        scene.node(address).start()
+        scene.until(lambda: scene.core(address).mode is Mode.NORMAL)
     scene.finish()
 
 

@@ -23,9 +23,11 @@ SECRET_BYTES: Final = 32
 
 
 def settle(core: Core) -> None:
-    """Refresh the session keys on schedule, and once at the start: the peers answer with their present keys."""
+    """Refresh the session keys on schedule, and once at the start: the peers answer with their present keys. They
+    may also hold keys of this replica whose record was lost with its votes."""
     keys = core.keys
-    is_first = keys.due is None and core.settings.key_refresh_ms > 0
+    may_be_lost = core.succession.has_lost_votes and keys.said is None
+    is_first = keys.due is None and (core.settings.key_refresh_ms > 0 or may_be_lost)
     is_due = keys.due is not None and core.now >= keys.due
     if core.entropy is not None and (is_first or is_due):
         refresh(core)
