@@ -116,10 +116,18 @@ def _statement(old: ClusterConfiguration, new: ClusterConfiguration) -> bytes:
     return b"quorate endorsement" + old.domain() + new.domain() + bytes.fromhex(fingerprint(new))
 
 
+def refuse_former_replicas(old: ClusterConfiguration, replicas: Sequence[Member]) -> None:
+    """Raise ConfigurationError if a key that has left would count again. It may have been stolen."""
+    former = {one.public_key for one in old.former_replicas()}
+    if names := ", ".join(one.name for one in replicas if one.public_key in former):
+        raise ConfigurationError(f"this key of {names} has left the cluster: `quorate member prepare` makes a new one")
+
+
 def endorse(folder: ReplicaFolder, successor: ClusterConfiguration) -> ClusterConfiguration:
     """Sign that a restored cluster takes the place of this replica's. The replica never runs the old one again, and
     signs for no other successor. Raises OSError and ConfigurationError."""
     path, old = folder.path / ENDORSED_FILE, folder.configuration
+    refuse_former_replicas(old, successor.replicas)
     text = tomli_w.dumps({"ended": old.incarnation, "successor": fingerprint(successor)})
     if folder.has_endorsed and path.read_text(encoding="utf-8", errors="replace") != text:
         raise ConfigurationError(

@@ -140,8 +140,8 @@ def _member(named: str, old: ClusterConfiguration | None) -> Member:
     member = load_member(path)
     if not member.name:
         raise ConfigurationError(f"{named}: a replica needs a name; `quorate member prepare` makes such a file")
-    if member.public_key in former:
-        raise ConfigurationError(f"the key in {named} has left the cluster: `quorate member prepare` makes a new one")
+    if old is not None:
+        founding.refuse_former_replicas(old, [member])
     for one in replicas:
         if one.public_key == member.public_key and (one.host, one.port) != (member.host, member.port):
             click.echo(printable(f"WARNING: {one.name} was last at {one.host}:{one.port}, unlike in {named}"), err=True)
@@ -242,6 +242,8 @@ def _join_as_founder(folder: Path, key_pair: KeyPair, present: ClusterConfigurat
         raise ConfigurationError(f"{folder} has joined later, and has lost its {CLUSTER_FILE}: copy a member's into it")
     founding.certify_self(folder, key_pair, first, first.name_of(first.id_of(key_pair.public_key)))
     founding.install(folder, founding.with_present_addresses(first, present))
+    if present.chain:
+        click.echo(f"If this key has run in the cluster before, first: {own_name()} recover {folder} --clean", err=True)
 
 
 def _follow_changes(folder: Path, configuration: ClusterConfiguration, file: Path) -> None:

@@ -15,7 +15,7 @@ from quorate.redis.engine.operation import no_operation
 from quorate.state import Table
 
 DENIED: Final = "NOPERM this client may not run scripts or functions: an administrator has denied them"
-ERASING_DENIED: Final = "NOPERM this client may not run commands that empty a database: an administrator denied them"
+ERASING_DENIED: Final = "NOPERM this client may not run {}: an administrator has denied them"
 _TAG: Final = "script access"
 _ERASE_TAG: Final = "erase access"
 _HEADS: Final = tuple(b"\x93" + msgspec.msgpack.encode(tag) for tag in (_TAG, _ERASE_TAG))
@@ -60,10 +60,10 @@ class DeniedClients:
         if self._table.get(_KEYS[ScriptAccess] + client):
             raise CommandError(DENIED)
 
-    def check_erasing(self, client: bytes) -> None:
+    def check_erasing(self, client: bytes, what: str = "commands that empty a database") -> None:
         """Raise CommandError if the client may not erase everything."""
         if self._table.get(_KEYS[EraseAccess] + client):
-            raise CommandError(ERASING_DENIED)
+            raise CommandError(ERASING_DENIED.format(what))
 
     def execute(self, operation: bytes, context: Context) -> bytes:
         """The result of a `ScriptAccess`. Raises MalformedMessage and CommandError."""

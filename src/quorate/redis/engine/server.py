@@ -74,7 +74,7 @@ def flushall(call: Call, arguments: list[bytes]) -> bytes:
 
 
 def _check_flush(call: Call, arguments: list[bytes]) -> None:
-    call.keyspace.denied_scripts.check_erasing(call.client)
+    call.keyspace.denied_scripts.check_erasing(call.client, "FLUSHALL or FLUSHDB")
     if len(arguments) > 2 or (len(arguments) == 2 and arguments[1].upper() not in (b"ASYNC", b"SYNC")):
         raise CommandError(SYNTAX)
 
