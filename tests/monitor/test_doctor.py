@@ -169,3 +169,10 @@ def test_what_is_refused_at_each_change_of_keys_accuses_nobody(cluster_folder, p
         answer["settings"] = {period: 5000} if period else {}
     is_accused = "faulty or compromised" in str(denied(cluster_folder, answers))
     assert is_accused == (period is None or reason == "malformed")
+
+
+@pytest.mark.parametrize("votes_lost", [None, "they were in memory"])
+def test_replicas_that_join_have_lost_their_votes_only_if_they_say_so(cluster_folder, votes_lost):
+    answers = [one | {"status": "joining", "needs_state": True, "votes_lost": votes_lost} for one in answers_of(4)]
+    said = str(denied(cluster_folder, answers))
+    assert ("has lost its votes" in said, "like too many others" in said) == (bool(votes_lost),) * 2

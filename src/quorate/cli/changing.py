@@ -33,7 +33,7 @@ from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied,
 from quorate.folder import client_folder_of
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
-from quorate.monitor.health import NORMAL
+from quorate.monitor.health import JOINING, NORMAL
 from quorate.monitor.links import can_form_quorums
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import probe
@@ -129,7 +129,7 @@ class Watcher:
             rows = zip(named_replicas(standing.configuration), standing.report["replicas"], strict=True)
             expected = ((one, row["status"]) for one, row in rows if one.public_key in (*newcomers, *others))
             late = {one: status for one, status in expected if status != NORMAL}
-            is_fetching = any(status == "joining" and one.public_key in newcomers for one, status in late.items())
+            is_fetching = any(status == JOINING and one.public_key in newcomers for one, status in late.items())
             is_over = time.monotonic() >= patience and not is_fetching
             if standing.report["faults_left"] >= 0 and (is_over or not late):
                 for one, status in late.items():

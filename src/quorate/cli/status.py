@@ -24,6 +24,7 @@ from quorate.lab.attack.members import is_laboratory
 from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW
 from quorate.monitor.disks import hangs
 from quorate.monitor.health import (
+    JOINING,
     LOST_VOTES,
     NORMAL,
     RECOVERING,
@@ -216,7 +217,7 @@ def _remarks(replica: Mapping[str, Any], report: Mapping[str, Any]) -> list[str]
         remarks.append(f"is unreachable: {replica['reason']}")
     if replica["status"] == LOST_VOTES:
         remarks.append(f"has lost its votes: {replica['votes_lost']}; it stays silent and counts as failed")
-    if replica["status"] == RECOVERING:
+    if replica["status"] == RECOVERING or (replica["status"] == JOINING and replica["votes_lost"]):
         point = replica["recovery_point"]
         way = f"it is at {replica['low_watermark']} of {point}" if point else "its request is not executed yet"
         remarks.append(f"recovers, for it has lost its votes: {replica['votes_lost']}; {way}, and it counts as failed")

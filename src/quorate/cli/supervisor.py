@@ -381,7 +381,7 @@ def _stored_bytes(folder: Path) -> int:
 def _role(answer: Answer) -> str:
     if answer.get("status") == LOST_VOTES:
         return f"silent, for it has lost its votes ({answer.get('votes_lost')})"
-    if answer.get("status") == RECOVERING:
+    if answer.get("status") == RECOVERING or answer.get("votes_lost"):
         return f"recovering, for it has lost its votes ({answer.get('votes_lost')})"
     if answer.get("status") == CHANGING_VIEW:
         return f"waiting for view {answer.get('view')}"

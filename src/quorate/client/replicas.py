@@ -39,6 +39,10 @@ _REMEDIES: Final = {
     ),
     Refusal.WITHOUT_TLS.text: _OTHER_TRANSPORT,
     Refusal.WITH_TLS.text: _OTHER_TRANSPORT,
+    Refusal.MOVED.text: (
+        "a replica that does not follow a change may have a disk that refuses writes, which its log says; a client "
+        "that does not needs `quorate join` with a member's cluster.toml"
+    ),
     Refusal.CERTIFICATE.text: "`quorate init DIR --renew-certificates` makes new ones; see docs/operations/cluster.md",
 }
 """What to do about refusals that do not end by themselves."""

@@ -19,7 +19,7 @@ _FIELD: Final = re.compile(r'(\w+)=("(?:[^"\\]|\\.)*"|\S*)')
 _KEPT: Final = {
     **dict.fromkeys(("replica", "view", "sequence_number", "total", "next"), r"\d{1,20}"),
     **dict.fromkeys(("for_seconds", "after_seconds", "by_seconds", "in_days", "in_the_last_minute"), r"\d{1,20}"),
-    "status": r"normal|view-change|recovering|lost-votes",
+    "status": r"normal|view-change|recovering|lost-votes|learning|joining",
     "peer": r"replica \d{1,3}",
 }
 """The fields that are kept, if they look like this. Others may quote an operation or an exception."""

@@ -14,6 +14,7 @@ from quorate.monitor.certificates import bad_certificates, refused_client
 from quorate.monitor.diagnosis import Replica, Terms
 from quorate.monitor.health import (
     CHANGING_VIEW,
+    JOINING,
     NORMAL,
     UNREACHABLE,
     Answer,
@@ -136,6 +137,8 @@ def _why_out(replica: Replica, report: Mapping[str, Any]) -> str | None:
         return f"is stopped by its service: {replica['service_trouble']}"
     if replica["status"] == CHANGING_VIEW:
         return f"waits for view {replica['view']}: if that lasts, check its links, and whether a quorum runs"
+    if replica["status"] == JOINING and not replica["votes_lost"]:
+        return "fetches the state with which its configuration began: if that lasts, check its links"
     if replica["status"] != NORMAL and report["has_lost_its_votes"]:
         return "has lost its votes, like too many others: delete nothing, and see docs/operations/trouble.md"
     if replica["status"] != NORMAL:

@@ -32,6 +32,7 @@ NORMAL: Final = "normal"
 CHANGING_VIEW: Final = "view-change"
 LOST_VOTES: Final = "lost-votes"
 RECOVERING: Final = "recovering"
+JOINING: Final = "joining"
 _FROM_ANSWER: Final = (
     "pid",
     "view",
@@ -101,7 +102,7 @@ def assess(configuration: ClusterConfiguration, answers: Sequence[Answer | NoAns
         found.problems.extend(describe(replicas))
     found.notes.extend(seen_by_others(replicas, quorums.weak, settings.status_interval_ms))
     found.notes.extend(nearly_full_disks(replicas))
-    silent = sum(1 for replica in replicas if replica["status"] in (LOST_VOTES, RECOVERING))
+    silent = sum(1 for replica in replicas if replica["status"] in (LOST_VOTES, RECOVERING) or replica["votes_lost"])
     return {
         "n": quorums.replica_count,
         "f": quorums.faults,

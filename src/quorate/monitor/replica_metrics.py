@@ -12,7 +12,7 @@ from prometheus_client.metrics_core import Metric
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.monitor.families import Families
-from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, NORMAL, RECOVERING
+from quorate.monitor.health import CHANGING_VIEW, JOINING, LOST_VOTES, NORMAL, RECOVERING
 from quorate.monitor.pulse import Pulse
 from quorate.runtime.disk_probe import HANGS_SECONDS, Disk
 from quorate.runtime.hearing import is_silent
@@ -110,7 +110,7 @@ def _add_disk(families: Families, disk: Disk) -> None:
 def _add_standing(families: Families, report: Report) -> None:
     text = "Its version of Quorate, and whether its core is compiled."
     families.gauge("build_info", text, 1, version=report["version"], core=report["core"])
-    for status in (NORMAL, CHANGING_VIEW, RECOVERING, LOST_VOTES):
+    for status in (NORMAL, CHANGING_VIEW, RECOVERING, LOST_VOTES, JOINING):
         families.gauge("status", "1 for its present status.", report["status"] == status, status=status)
     for name, (field, text) in _GAUGES.items():
         families.gauge(name, text, report[field])

@@ -37,7 +37,6 @@ from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
 from quorate.services.versions import kept_versions
 
-WITHOUT_VOTES: Final = frozenset({"lost-votes", "recovering"})
 CONNECTED: Final = "connected"
 STRANGERS: Final = "strangers"
 """Who opened a connection without proving an identity."""
@@ -116,7 +115,7 @@ class Inspector:
             "outdated_clients": self._outdated_clients(),
             "dropped_frames": driver.dropped_frames,
             "storage_trouble": driver.trouble,
-            "votes_lost": found.votes_lost if told.status in WITHOUT_VOTES else None,
+            "votes_lost": found.votes_lost if replica.core.succession.has_lost_votes else None,
             "refused": refusals.rows() + self._refused_handshakes(),
             "version": quorate.__version__,
             "python": platform.python_version(),
