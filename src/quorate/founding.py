@@ -96,8 +96,8 @@ def first_of(configuration: ClusterConfiguration, path: Path) -> ClusterConfigur
 def with_present_addresses(first: ClusterConfiguration, present: ClusterConfiguration) -> ClusterConfiguration:
     """The configuration with which a late replica starts. In a later one it would count as having lost its votes, and
     at an old address it might not hear of the changes."""
-    known = {member.public_key: member for member in present.replicas}
-    replicas = tuple(known.get(member.public_key, member) for member in first.replicas)
+    addresses = {one.public_key: {"host": one.host, "port": one.port} for one in present.replicas}
+    replicas = tuple(replace(one, **addresses.get(one.public_key, {})) for one in first.replicas)
     return replace(first, replicas=replicas, founded_with=present.founded_with)
 
 

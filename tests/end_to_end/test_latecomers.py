@@ -10,6 +10,7 @@ from end_to_end.conftest import eventually, run_quorate
 from end_to_end.test_members import done
 from quorate.folder import load_client, load_configuration, load_configuration_file, load_member
 from quorate.local.addresses import free_ports
+from samples import long_except
 
 pytestmark = pytest.mark.processes
 
@@ -17,7 +18,7 @@ NAMES = ("bern", "lima", "oslo", "riga")
 
 
 def wait_until_healthy():
-    eventually(lambda: run_quorate("status", "admin").returncode == 0, "all four", 60)
+    eventually(lambda: run_quorate("status", "admin").returncode == 0, "all replicas", 60)
 
 
 def increment(client):
@@ -94,3 +95,28 @@ def test_a_client_that_was_made_for_its_owner_joins_again_without_its_file(tmp_p
     (tmp_path / "shop/application/cluster.toml").unlink()
     done("join", tmp_path / "shop/application", tmp_path / "shop/replica-0/cluster.toml")
     assert load_client(tmp_path / "shop/application")[1] == load_configuration(tmp_path / "shop/client")
+
+
+CASES = [(change, durability) for change in ("settings", "move") for durability in ("sync", "memory")]
+
+
+@pytest.mark.parametrize("case", long_except(CASES, CASES[:1]), ids="-".join)
+def test_a_founder_that_has_never_run_has_lost_no_votes(helpers, tmp_path, monkeypatch, case):
+    """Among three it could not recover."""
+    monkeypatch.chdir(tmp_path)
+    for name, port in zip(NAMES[1:], free_ports(3), strict=True):
+        done("member", "prepare", name, "--address", f"127.0.0.1:{port}")
+    done("client", "prepare", "admin")
+    done("found", *NAMES[1:], "--admin", "admin", "--set", f"durability={case[1]}")
+    for name in ("admin", *NAMES[1:]):
+        done("join", name, "cluster.toml")
+    for name in ("lima", "oslo"):
+        helpers.quorate_in_background("replica", name)
+    assert increment("admin") == 1
+    if case[0] == "move":
+        done("member", "move", "admin", "riga", f"127.0.0.1:{free_ports(1)[0]}")
+        done("join", "riga", "oslo/cluster.toml")
+    else:
+        done("settings", "admin", "operation_work_ms=2000")  # it reads its folder again for this
+    helpers.quorate_in_background("replica", "riga")
+    wait_until_healthy()

@@ -43,7 +43,7 @@ from quorate.folder import (
 )
 from quorate.member_folders import enter
 from quorate.messages.approvals import APPROVALS_MAX
-from quorate.runtime.lifetime import hold_folder
+from quorate.runtime.lifetime import has_started, hold_folder
 from quorate.services.loading import service_named
 from quorate.services.registry import DEFAULT_SERVICE
 
@@ -241,6 +241,10 @@ def _join_as_founder(folder: Path, key_pair: KeyPair, present: ClusterConfigurat
     if key_pair.public_key not in first.member_keys():
         raise ConfigurationError(f"{folder} has joined later, and has lost its {CLUSTER_FILE}: copy a member's into it")
     founding.certify_self(folder, key_pair, first, first.name_of(first.id_of(key_pair.public_key)))
+    _install_for_first_start(folder, first, present)
+
+
+def _install_for_first_start(folder: Path, first: ClusterConfiguration, present: ClusterConfiguration) -> None:
     founding.install(folder, founding.with_present_addresses(first, present))
     if present.chain:
         click.echo(f"If this key has run in the cluster before, first: {own_name()} recover {folder} --clean", err=True)
@@ -255,7 +259,10 @@ def _follow_changes(folder: Path, configuration: ClusterConfiguration, file: Pat
     if latest.voting_domain() != configuration.voting_domain():
         raise ConfigurationError(f"{file} does not follow from {folder / CLUSTER_FILE}: take a present member's")
     with hold_folder(folder):
-        enter(replica, latest)
+        if has_started(folder, latest.incarnation) or replica.configuration.chain:
+            enter(replica, latest)
+        else:
+            _install_for_first_start(folder, replica.configuration, latest)
 
 
 def _join_client(

@@ -124,7 +124,9 @@ def _in_memory(folder: ReplicaFolder, service: Service, was_there: bool) -> Foun
 
 def _why_not_this_newcomer(folder: ReplicaFolder, records: Sequence[Record]) -> str | None:
     """MEMBER-11 at a start, for a newcomer that had written down its configuration and nothing else."""
-    was_newcomer = folder.settings.replica_id is None and folder.is_member and folder.configuration.chain
+    first = folder.configuration.first()
+    is_founder = folder.settings.replica_id is not None or (first and folder.key_pair.public_key in first.member_keys())
+    was_newcomer = folder.is_member and not is_founder
     has_records = any(not isinstance(record, KeyRecord) for record in records)
     return _NOT_THIS_NEWCOMER if was_newcomer and not has_records else None
 
