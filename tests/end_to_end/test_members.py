@@ -526,3 +526,12 @@ def test_a_newcomer_may_be_prepared_with_any_clients_file(start_cluster, helpers
     start_cluster(directory=directory, with_redis=False).wait_until_up().end()
     assert "other settings" not in done("backup", directory / "oslo", directory / "replica-1", tmp_path / "backup")
     done("restore", tmp_path / "backup", directory, "--replace")
+
+
+def test_a_newcomer_takes_the_clusters_classes_even_before_their_first_call(start_cluster, tmp_path, monkeypatch):
+    (tmp_path / "tally.py").write_text(TALLY)
+    monkeypatch.chdir(tmp_path)
+    cluster = start_cluster("--service", "tally", with_redis=False).wait_until_up()
+    (tmp_path / "tally.py").write_text(TALLY.replace("+= 1", "+= 2"))
+    done("member", "replace", cluster.directory, 3)
+    assert len({row["class_version"] for row in cluster.status()["replicas"]} - {None}) == 1

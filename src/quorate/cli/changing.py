@@ -25,6 +25,7 @@ from quorate.cli.options import Seconds, directory_argument, json_option, timeou
 from quorate.cli.output import own_name, print_json, printable, say
 from quorate.cli.passphrase import passphrase_option
 from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, describe, in_time, standing_of
+from quorate.cli.versions import pin_version
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import Wish, all_steps, named_replicas, next_step
 from quorate.config import ClusterConfiguration, Member, Settings
@@ -273,6 +274,7 @@ class Change:
 
     async def _take(self, client: AsyncClient, step: Membership, under_way: UnderWay | None) -> None:
         """Submit one step, and wait until the client is in its configuration."""
+        await in_time(pin_version(client), self._options.timeout)
         step = await in_time(_as_proposed(client, step), self._options.timeout)
         try:
             asked = client.access.change_members(step)

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple, cast
 
 import click
 
+from quorate.backup.classes import has_versions
 from quorate.cli.output import print_json, say
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
@@ -121,6 +122,15 @@ async def put_into_force(client: AsyncClient, version: str) -> None:
         raise PermissionDenied(str(error)) from None
     except ValueError as error:
         raise RequestFailed(f"nothing was changed: {error}") from None
+
+
+async def pin_version(client: AsyncClient) -> None:
+    """Have the state name the version in force, as the first ordered call does. Until then each replica uses the file
+    that it was first started with, and a newcomer's may be a later one."""
+    if has_versions(client.configuration.service):
+        operation, _ = written((call_of_service(client, VERSION, ()),))
+        with suppress(PermissionDenied):  # the change itself says why
+            await client.invoke(operation)
 
 
 async def _ask(client: AsyncClient, name: str, *arguments: Any) -> Any:
