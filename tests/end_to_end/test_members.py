@@ -359,6 +359,11 @@ def test_a_newcomer_that_lacks_the_version_of_a_migration_is_not_let_in(
     helpers.quorate_in_background("replica", "oslo")
     said = done("member", "replace", directory, 0, file, "--wait", 6, "--timeout", 60, code=1)
     assert "the same command again goes on waiting" in said
+    with monkeypatch.context() as meanwhile:  # it could not know of a version that comes after its checkpoint
+        meanwhile.chdir(tmp_path)
+        module.write_text(module.read_text() + "LATER = 1\n")
+        done("stage", "tally")
+        assert "new replicas are about to join" in done("upgrade", directory, "tally", code=1)
     (elsewhere / "library").touch()
     (elsewhere / "tally.versions").mkdir(exist_ok=True)
     for kept in (tmp_path / "tally.versions").glob("*.py"):

@@ -11,6 +11,7 @@ import click
 
 from quorate.backup.classes import has_versions
 from quorate.cli.output import print_json, say
+from quorate.cli.standing import Standing
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.monitor.health import NoAnswer
@@ -100,11 +101,18 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
 
 
 async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float) -> None:
-    """Raise RequestFailed unless all replicas have a version."""
-    module = client.configuration.service
+    """Raise RequestFailed unless all replicas have a version. Newcomers cannot be asked, and check only the versions
+    that their checkpoint names."""
+    module, answers = client.configuration.service, await ask_all(client, timeout)
+    change = Standing(client.configuration, answers).change
+    if change is not None and not client.configuration.member_keys().issuperset(change.membership.public_keys()):
+        raise RequestFailed(
+            "nothing was changed: new replicas are about to join, and may lack this version. Wait for the change that "
+            "`quorate member list` shows, or cancel it"
+        )
     lacking = [
         f"replica {number}"
-        for number, answer in enumerate(await ask_all(client, timeout))
+        for number, answer in enumerate(answers)
         if isinstance(answer, NoAnswer) or version not in cast(list[str], answer.get("class_versions") or [])
     ]
     if lacking:
