@@ -540,3 +540,11 @@ def test_a_newcomer_takes_the_clusters_classes_even_before_their_first_call(star
     (tmp_path / "tally.py").write_text(TALLY.replace("+= 1", "+= 2"))
     done("member", "replace", cluster.directory, 3)
     assert len({row["class_version"] for row in cluster.status()["replicas"]} - {None}) == 1
+
+
+def test_a_corrected_public_file_counts(start_cluster, tmp_path):
+    directory = start_cluster(with_redis=False).wait_until_up().directory
+    file = outsider(directory, tmp_path / "oslo")
+    for port in free_ports(2):
+        file.write_text(file.read_text().replace(f"port = {load_member(file).port}", f"port = {port}"))
+        assert f"does not answer at 127.0.0.1:{port}" in done("member", "add", directory, file, "--timeout", 2, code=1)

@@ -148,6 +148,14 @@ class Watcher:
             self.tell(progress)
         await asyncio.sleep(LOOK_SECONDS)
 
+    def confirm(self, question: str) -> bool:
+        """Ask, if there is a terminal and no `--yes`. Returns whether it has. Raises click.Abort for a no."""
+        if self._options.is_confirmed or not sys.stdin.isatty():
+            return False
+        click.confirm(question, err=True, abort=True)
+        self._until = time.monotonic() + self._options.wait
+        return True
+
     def tell(self, line: str) -> None:
         """Print a line, unless it was printed a moment ago."""
         if line != self._said[0] or time.monotonic() >= self._said[1] + REPEAT_SECONDS:
@@ -223,9 +231,9 @@ class Change:
             _refuse_outdated_clients(standing)  # before any folder is made
             kept = self._resumed(standing) or self._begun(standing.configuration, make_wish(standing))
             wish = kept.wish
-            if wish.joining:  # their folders are made, and serve the next run too if this one is refused
+            if wish.joining and self.starts_newcomers:  # their folders serve the next run too if this one is refused
                 self._keep(kept)
-            await self._announce(standing, wish)
+            standing = await self._announce(client, standing, wish)
             self._keep(kept)
             while (step := self._next_step(standing, wish)) is not None:
                 try:
@@ -252,25 +260,39 @@ class Change:
             )
         return change.membership
 
-    async def _announce(self, standing: Standing, wish: Wish) -> None:
-        """Check all steps and all newcomers, say what comes of it, and ask."""
-        configuration = standing.configuration
-        steps = all_steps(configuration, standing.settings, wish, standing.working)
-        if not steps:
-            return
-        for step in steps if standing.change is None else ():
-            refuse_harm(standing, step)
-        for member in () if self.starts_newcomers else wish.joining:
-            if member not in configuration.replicas:
-                await self._watcher.await_newcomer(configuration, member)
-        for line in describe(configuration, standing.settings, steps[-1]):
+    async def _announce(self, client: AsyncClient, standing: Standing, wish: Wish) -> Standing:
+        """Say what comes of a wish, and ask. Returns how the cluster is after the answer, which may come much later."""
+        if not (steps := await self._checked_steps(standing, wish)):
+            return standing
+        for line in describe(standing.configuration, standing.settings, steps[-1]):
             self._watcher.tell(line)
         in_steps = f", in {len(steps)} steps" if len(steps) > 1 else ""
         self._watcher.tell(f"afterwards{in_steps}: {describe_group(len(steps[-1].replicas))}")
-        is_asked = sys.stdin.isatty() and not self._options.is_confirmed and standing.change is None
-        if is_asked and not click.confirm("Go on?", err=True):
+        if standing.change is not None:
+            return standing
+        try:
+            was_asked = self._watcher.confirm("Go on?")
+        except click.Abort:
             forget_wish(self._options.directory)
-            raise click.Abort
+            raise
+        if not was_asked:
+            return standing
+        later = await standing_of(client, self._options.timeout)
+        if later.configuration.number != standing.configuration.number:
+            raise RequestFailed(f"nothing was changed: another change came first; `{own_name()} member list` shows it")
+        await self._checked_steps(later, wish)
+        return later
+
+    async def _checked_steps(self, standing: Standing, wish: Wish) -> list[Membership]:
+        """The steps of a wish. Raises an error if one would do harm, or a newcomer does not answer."""
+        configuration = standing.configuration
+        steps = all_steps(configuration, standing.settings, wish, standing.working)
+        for step in steps if standing.change is None else ():
+            refuse_harm(standing, step)
+        for member in wish.joining if steps and not self.starts_newcomers else ():
+            if member not in configuration.replicas:
+                await self._watcher.await_newcomer(configuration, member)
+        return steps
 
     async def _take(self, client: AsyncClient, step: Membership, under_way: UnderWay | None) -> None:
         """Submit one step, and wait until the client is in its configuration."""

@@ -156,7 +156,7 @@ def _change_replicas(
     options: Options, verb: list[str], leaving: tuple[str, ...], files: tuple[Path, ...], count: int
 ) -> None:
     joining = tuple(map(_named_member, files))
-    change = Change(options, [*verb, *leaving, *(one.public_key for one in joining)])
+    change = Change(options, [*verb, *leaving, *(msgspec.json.encode(one).decode() for one in joining)])
     change.starts_newcomers = not files
     change.when_left = partial(newcomers.retire, options.directory)
 

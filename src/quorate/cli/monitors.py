@@ -47,7 +47,7 @@ def admit(directory: Path, entry: ClientEntry, own_folder: Path) -> list[str]:
 def copy_monitors(source: Path, newcomer: Path) -> None:
     """Give a new replica the monitors of the replica in *source*, or of one in that cluster's folder."""
     directory = source.parent if source.name == CLIENT_FOLDER else source
-    for folder in filter(is_here, (source, *replica_folders(directory))):
+    for folder in filter(is_here, replica_folders(directory) if (directory / CLIENT_FOLDER).is_dir() else [source]):
         with suppress(OSError):  # most have none
             shutil.copyfile(folder / MONITORS_FILE, newcomer / MONITORS_FILE)
             return

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import math
-import sys
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -20,7 +19,7 @@ from quorate.cli.output import iso_time, print_json, print_table, printable, say
 from quorate.cli.passphrase import passphrase_option
 from quorate.cli.standing import Standing, describe, in_time, standing_of
 from quorate.cli.versions import put_into_force, refuse_unless_staged
-from quorate.client.aio import connect
+from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import check_proposed
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings, settings_in
 from quorate.errors import AwaitsApproval, ConfigurationError
@@ -173,28 +172,35 @@ async def _check_change(watcher: Watcher, standing: Standing, membership: Member
             await watcher.await_newcomer(configuration, member)
 
 
+async def _open_proposal(client: AsyncClient, number: int, timeout: float) -> AccessOperation:
+    listed = await in_time(client.access.proposals(), timeout)
+    found = [decode_operation(one.operation) for one in listed.rows if one.number == number]
+    if not found:
+        raise ConfigurationError(f"proposal {number} is done, has expired, or was withdrawn; or there was none")
+    return found[0]
+
+
 async def _approve(options: Options, number: int) -> None:
+    async def check(standing: Standing) -> None:
+        if isinstance(operation, ChangeMembers):
+            await _check_change(watcher, standing, decode_members(operation.membership, Membership))
+        if isinstance(operation, PermitVersion):
+            await refuse_unless_staged(client, operation.version, options.timeout / 2)
+
     watcher = Watcher(options)
     async with connect(options.directory) as client:
-        listed = await in_time(client.access.proposals(), options.timeout)
-        found = [decode_operation(one.operation) for one in listed.rows if one.number == number]
-        if not found:
-            raise ConfigurationError(f"proposal {number} is done, has expired, or was withdrawn; or there was none")
-        operation = found[0]
+        operation = await _open_proposal(client, number, options.timeout)
         clients = await in_time(client.access.rows(), options.timeout)
         standing = await standing_of(client, options.timeout)
         for line in _Describer(standing.configuration, standing.settings, clients).lines(operation):
             click.echo(printable(line), err=options.as_json)
-        if isinstance(operation, ChangeMembers):
-            membership = decode_members(operation.membership, Membership)
-            await _check_change(watcher, standing, membership)
-        if isinstance(operation, PermitVersion):
-            await refuse_unless_staged(client, operation.version, options.timeout / 2)
-        if sys.stdin.isatty() and not options.is_confirmed:
-            click.confirm("Approve?", err=True, abort=True)
+        await check(standing)
+        if watcher.confirm("Approve?"):  # the answer may come much later
+            await _open_proposal(client, number, options.timeout)
+            await check(await standing_of(client, options.timeout))
         since = await in_time(client.access.approve(operation), options.timeout)
         if isinstance(operation, ChangeMembers):
-            await watcher.watch(client, membership, since)
+            await watcher.watch(client, decode_members(operation.membership, Membership), since)
         if isinstance(operation, PermitVersion):
             await in_time(put_into_force(client, operation.version), options.timeout)
 
