@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from core.group import configuration_of, key_pair
+from monitor.answers import answers_of
 from quorate.cli import changing, founding
 from quorate.cli.newcomers import retire
 from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
@@ -116,3 +117,13 @@ def test_the_way_out_takes_no_namesake_and_no_key_that_has_left(tmp_path, monkey
     with pytest.raises(ConfigurationError, match="another key"):
         founding._member("replica-0", old)
     assert founding._member("./replica-0", old) == fresh
+
+
+def test_busy_replicas_get_the_whole_timeout():
+    async def inspect(replica_id, timeout):
+        if timeout < 5:
+            raise RequestTimeout("it executes a long operation")
+        return answers_of(4)[replica_id]
+
+    client = SimpleNamespace(configuration=FIRST, inspect=inspect, next_configuration=asyncio.Event().wait)
+    assert asyncio.run(changing.standing_of(client, 60)).working == KEYS

@@ -12,12 +12,14 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 
 import pytest
+from click.testing import CliRunner
 
 import quorate
 from end_to_end.conftest import eventually, is_alive, run_quorate
 from end_to_end.counting import Counting, by_appending, by_redis
 from files.fuse.rig import unmount, why_no_mount
 from quorate.cli.backup import _back_up
+from quorate.cli.main import cli
 from quorate.cli.standing import standing_of
 from quorate.cli.versions import put_into_force
 from quorate.client.changes import LIVE_RANGES, Wish, next_step
@@ -548,3 +550,14 @@ def test_a_corrected_public_file_counts(start_cluster, tmp_path):
     for port in free_ports(2):
         file.write_text(file.read_text().replace(f"port = {load_member(file).port}", f"port = {port}"))
         assert f"does not answer at 127.0.0.1:{port}" in done("member", "add", directory, file, "--timeout", 2, code=1)
+
+
+def test_silence_is_not_taken_for_an_answer(start_cluster, monkeypatch):
+    async def inspect(*_):
+        raise quorate.RequestTimeout("it executes a long operation")
+
+    directory = start_cluster(with_redis=False).wait_until_up().directory
+    monkeypatch.setattr("quorate.client.aio.AsyncClient.inspect", inspect)
+    for command in (("member", "cancel"), ("member", "list"), ("settings",)):
+        result = CliRunner().invoke(cli, [*command, str(directory)])
+        assert (result.exit_code, "too few replicas answer" in result.output) == (1, True), result.output

@@ -10,14 +10,17 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
+from core.group import configuration_of
 from monitor.answers import SILENT, answers_of, cut, disk
 from quorate.cli.doctor import _write_bundle, exit_code
 from quorate.cli.main import cli
 from quorate.config import Settings
+from quorate.core.quorum import quorums_of
 from quorate.folder import ClusterFolder, create_cluster, load_replica
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.monitor.bundle import events_in
 from quorate.monitor.doctor import Evidence, Trial, examine
+from quorate.monitor.health import assess
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.durability import storage_of
 from quorate.runtime.lifetime import hold_folder, mark_started
@@ -176,3 +179,11 @@ def test_replicas_that_join_have_lost_their_votes_only_if_they_say_so(cluster_fo
     answers = [one | {"status": "joining", "needs_state": True, "votes_lost": votes_lost} for one in answers_of(4)]
     said = str(denied(cluster_folder, answers))
     assert ("has lost its votes" in said, "like too many others" in said) == (bool(votes_lost),) * 2
+
+
+@pytest.mark.parametrize("count", [3, 4, 6, 7])
+def test_a_cluster_has_stalled_only_if_no_quorum_goes_on(count):
+    spare = count - quorums_of(count).quorum
+    for stalled in (spare, spare + 1):
+        answers = [one | {"stalled_seconds": 60 * (at < stalled)} for at, one in enumerate(answers_of(count))]
+        assert bool(assess(configuration_of(count), answers)["stalled_seconds"]) == (stalled > spare)

@@ -233,7 +233,9 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
 
     async def run() -> int | None:
         async with connect(directory) as client:
-            change = (await standing_of(client, timeout)).change
+            standing = await standing_of(client, timeout)
+            standing.require_quorum()
+            change = standing.change
             return None if change is None else await in_time(client.access.cancel_change(change.since), timeout)
 
     number = asyncio.run(run())

@@ -11,10 +11,12 @@ from typing import Any, Final, NamedTuple, TypeVar, cast
 
 import msgspec
 
+from quorate.cli.output import own_name
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import named_replicas
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings
-from quorate.errors import MalformedMessage, RequestTimeout
+from quorate.core.quorum import quorums_of
+from quorate.errors import MalformedMessage, RequestFailed, RequestTimeout
 from quorate.messages.members import Membership, decode_members
 from quorate.monitor.disks import is_full
 from quorate.monitor.health import Answer, NoAnswer, assess, may_vote
@@ -44,6 +46,16 @@ class Standing:
         self.report: Final[dict[str, Any]] = assess(configuration, answers)
         self.answers: Final = answers
         self._answers = [answer for answer in answers if not isinstance(answer, NoAnswer)]
+
+    @property
+    def has_quorum(self) -> bool:
+        """Whether a quorum has answered."""
+        return len(self._answers) >= quorums_of(self.configuration.replica_count).quorum
+
+    def require_quorum(self) -> None:
+        """Raise RequestFailed unless a quorum has answered. Fewer may not know of a change."""
+        if not self.has_quorum:
+            raise RequestFailed(f"too few replicas answer to tell what holds now; `{own_name()} status` says more")
 
     @property
     def working(self) -> list[str]:
@@ -104,15 +116,22 @@ class Standing:
 
 
 async def standing_of(client: AsyncClient, timeout: float) -> Standing:
-    """Ask all replicas. It waits no longer than `SURVEY_SECONDS`."""
-    answers = await ask_all(client, min(timeout, SURVEY_SECONDS))
-    return Standing(client.configuration, answers)
+    """Ask all replicas. They get more than `SURVEY_SECONDS` only while no quorum answers: all may be busy."""
+    seconds = SURVEY_SECONDS
+    while True:
+        answers = await ask_all(client, min(timeout, seconds))
+        standing = Standing(client.configuration, answers)
+        if standing.has_quorum or timeout <= seconds:
+            return standing
+        timeout, seconds = timeout - seconds, 2 * seconds
 
 
 async def look(directory: Path, timeout: float) -> Standing:
-    """How the cluster of a client's folder is."""
+    """How the cluster of a client's folder is, by the answers of a quorum."""
     async with connect(directory) as client:
-        return await standing_of(client, timeout)
+        standing = await standing_of(client, timeout)
+    standing.require_quorum()
+    return standing
 
 
 async def in_time(asked: Awaitable[_Answer], timeout: float) -> _Answer:

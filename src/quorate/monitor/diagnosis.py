@@ -62,10 +62,10 @@ def diagnose(replicas: Sequence[Replica], settings: Sequence[Mapping[str, Any] |
 
 
 def stalled_seconds(replicas: Sequence[Replica], terms: Terms) -> int | None:
-    """For how long nothing was executed although something waits. None: that is not too long. f + 1 replicas have to
-    say so, one of which is correct."""
+    """For how long nothing was executed although something waits. None: that is not too long. So many have to say so
+    that the others are no quorum. That is more than f, so one of them is correct."""
     told = sorted((replica["stalled_seconds"] or 0 for replica in replicas), reverse=True)
-    seconds = told[terms.quorums.weak - 1]
+    seconds = told[terms.quorums.replica_count - terms.quorums.quorum]
     is_long = seconds > 2 * terms.view_change_timeout_ms / 1000 + PATIENCE_SECONDS
     return int(seconds) if is_long else None
 
