@@ -7,6 +7,7 @@ if the ids that it names are other replicas' by then.
 from __future__ import annotations
 
 import asyncio
+import signal
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -117,7 +118,9 @@ class Watcher:
             standing = await standing_of(client, GLANCE_SECONDS)
             if standing.configuration.number < step.number and standing.has_given_up(since):
                 raise _Cancelled("the change was cancelled")
-            await self._wait(_progress(standing.change), f", and `{own_name()} member cancel` gives the change up")
+            is_fixed = standing.change is not None and standing.change.border
+            cancelling = "" if is_fixed else f", and `{own_name()} member cancel` gives the change up"
+            await self._wait(_progress(standing.change), cancelling)
         if client.configuration.membership not in (step, None) and client.configuration.number == step.number:
             raise RequestFailed("the change was cancelled, and another one was made")
 
@@ -152,7 +155,11 @@ class Watcher:
         """Ask, if there is a terminal and no `--yes`. Returns whether it has. Raises click.Abort for a no."""
         if self._options.is_confirmed or not sys.stdin.isatty():
             return False
-        click.confirm(question, err=True, abort=True)
+        handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # that of asyncio waits for the answer
+        try:
+            click.confirm(question, err=True, abort=True)
+        finally:
+            signal.signal(signal.SIGINT, handler)
         self._until = time.monotonic() + self._options.wait
         return True
 
@@ -233,21 +240,41 @@ class Change:
             wish = kept.wish
             if wish.joining and self.starts_newcomers:  # their folders serve the next run too if this one is refused
                 self._keep(kept)
-            standing = await self._announce(client, standing, wish)
+            standing = await self._announce(client, standing, kept)
             self._keep(kept)
-            while (step := self._next_step(standing, wish)) is not None:
-                try:
-                    await self._take(client, step, standing.change)
-                except AwaitsApproval as waiting:
-                    self._keep(kept, waiting.proposal)
-                    raise
-                standing = await self._watcher.until_all_vote(
-                    client, [one.public_key for one in wish.joining], standing.working
-                )
+            try:
+                await self._take_steps(client, standing, wish)
+            except AwaitsApproval as waiting:
+                self._keep(kept, waiting.proposal)
+                raise
             for member in kept.leaving:  # one that lagged, and that nobody connects to, would never hear of it
                 await self._watcher.greet(client.configuration, member)
                 self.when_left(member)
             return client.configuration
+
+    async def _take_steps(self, client: AsyncClient, standing: Standing, wish: Wish) -> None:
+        """Take the steps that are left, if any, and wait until the cluster works."""
+        newcomers = [one.public_key for one in wish.joining]
+        if self._next_step(standing, wish) is None:
+            await self._watcher.until_all_vote(client, newcomers)
+        while (step := self._next_step(standing, wish)) is not None:
+            await self._take(client, step, standing.change)
+            standing = await self._watcher.until_all_vote(client, newcomers, standing.working)
+            standing = await self._until_harmless(client, standing, wish)
+
+    async def _until_harmless(self, client: AsyncClient, standing: Standing, wish: Wish) -> Standing:
+        """Check the remaining steps again. The links of a new configuration get `--timeout` seconds to open."""
+        patience = time.monotonic() + self._options.timeout
+        while True:
+            try:
+                await self._checked_steps(standing, wish)
+            except ConfigurationError:
+                if time.monotonic() >= patience:
+                    raise
+            else:
+                return standing
+            await asyncio.sleep(LOOK_SECONDS)
+            standing = await standing_of(client, GLANCE_SECONDS)
 
     def _next_step(self, standing: Standing, wish: Wish) -> Membership | None:
         """The change that is under way is taken if it is the same, whichever primary it names."""
@@ -260,9 +287,9 @@ class Change:
             )
         return change.membership
 
-    async def _announce(self, client: AsyncClient, standing: Standing, wish: Wish) -> Standing:
+    async def _announce(self, client: AsyncClient, standing: Standing, kept: _Kept) -> Standing:
         """Say what comes of a wish, and ask. Returns how the cluster is after the answer, which may come much later."""
-        if not (steps := await self._checked_steps(standing, wish)):
+        if not (steps := await self._checked_steps(standing, kept.wish)):
             return standing
         for line in describe(standing.configuration, standing.settings, steps[-1]):
             self._watcher.tell(line)
@@ -273,14 +300,15 @@ class Change:
         try:
             was_asked = self._watcher.confirm("Go on?")
         except click.Abort:
-            forget_wish(self._options.directory)
+            if kept.number == standing.configuration.number:  # after a step, the same ids are other replicas
+                forget_wish(self._options.directory)
             raise
         if not was_asked:
             return standing
         later = await standing_of(client, self._options.timeout)
         if later.configuration.number != standing.configuration.number:
             raise RequestFailed(f"nothing was changed: another change came first; `{own_name()} member list` shows it")
-        await self._checked_steps(later, wish)
+        await self._checked_steps(later, kept.wish)
         return later
 
     async def _checked_steps(self, standing: Standing, wish: Wish) -> list[Membership]:

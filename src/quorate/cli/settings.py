@@ -10,7 +10,7 @@ import msgspec
 
 from quorate.cli.changing import Change, Options, change_options
 from quorate.cli.output import print_json, print_table
-from quorate.cli.standing import look
+from quorate.cli.standing import Standing, look
 from quorate.client.changes import Wish
 from quorate.config import NEVER_LIVE, Settings
 from quorate.errors import ConfigurationError
@@ -32,12 +32,12 @@ def settings(options: Options, changes: tuple[str, ...]) -> None:
     Exit codes: 0 done; 1 it was refused, or is not done in time; 2 a name or a value is wrong; 5 it is proposed.
     """
     if changes:
-        wish = Wish(settings=dict(map(parse_setting, changes)))
-        for name in wish.settings.keys() & NEVER_LIVE:
+        wanted = dict(map(parse_setting, changes))
+        for name in wanted.keys() & NEVER_LIVE:
             raise ConfigurationError(
                 f"{name} does not change while the cluster runs: docs/reference/settings.md says how"
             )
-        Change(options, ["settings", *changes]).run(lambda standing: wish)
+        Change(options, ["settings", *changes]).run(lambda standing: wish_for(wanted, standing))
         return
     values = msgspec.structs.asdict(asyncio.run(look(options.directory, options.timeout)).settings)
     if options.as_json:
@@ -46,6 +46,12 @@ def settings(options: Options, changes: tuple[str, ...]) -> None:
         print_table(
             ["setting", "value"], [[name, msgspec.json.encode(value).decode()] for name, value in values.items()]
         )
+
+
+def wish_for(wanted: dict[str, bool | int | str], standing: Standing) -> Wish:
+    """The wish for these values. It takes a change also if only a few replicas have others, which were edited there."""
+    differs = any(told.get(name, value) != value for told in standing.told_settings for name, value in wanted.items())
+    return Wish(settings=wanted, number_min=standing.configuration.number + differs)
 
 
 def parse_setting(change: str) -> tuple[str, bool | int | str]:

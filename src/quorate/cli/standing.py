@@ -73,11 +73,16 @@ class Standing:
         return [at for at, one in answers if not isinstance(one, NoAnswer) and one.get("configuration_read_only")]
 
     @property
+    def told_settings(self) -> list[Mapping[str, Any]]:
+        """The settings of each replica that has answered."""
+        return [cast(Mapping[str, Any], answer.get("settings") or {}) for answer in self._answers]
+
+    @property
     def settings(self) -> Settings:
         """For each setting the value of most replicas. This client's own counts unless f + 1 agree: one may lie."""
         values = msgspec.structs.asdict(self.configuration.settings)
         for name, own in values.items():
-            told = (cast(Mapping[str, Any], answer.get("settings") or {}).get(name, own) for answer in self._answers)
+            told = (settings.get(name, own) for settings in self.told_settings)
             [(value, count)] = Counter(told).most_common(1) or [(own, 0)]
             values[name] = value if count > self.report["f"] else own
         return msgspec.convert(values, Settings)

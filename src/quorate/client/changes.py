@@ -47,6 +47,8 @@ class Wish(Struct, frozen=True):
     moving: tuple[Member, ...] = ()
     """Members with their new addresses."""
     settings: dict[str, bool | int | str] = {}
+    number_min: int = 0
+    """It is not fulfilled before this configuration, even if that has to be like the present one."""
 
 
 def exchange(configuration: ClusterConfiguration, leaving: tuple[str, ...], joining: tuple[Member, ...]) -> Wish:
@@ -77,7 +79,7 @@ def next_step(
     replicas, moved = _replicas_after(before, wish, working)
     wanted = structs.asdict(settings) | wish.settings
     _refuse_extremes(settings, wanted)
-    if replicas == before and wanted == structs.asdict(settings):
+    if replicas == before and wanted == structs.asdict(settings) and configuration.number >= wish.number_min:
         return None
     number, view = configuration.number + 1, _first_primary(configuration, replicas, moved, working)
     membership = Membership(number, configuration.identity(), tuple(replicas), wanted, view, moved)

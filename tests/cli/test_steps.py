@@ -1,0 +1,102 @@
+"""A change of several steps, against replicas whose answers a test chooses."""
+
+import asyncio
+import signal
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import click
+import pytest
+
+from core.group import configuration_of
+from monitor.answers import SILENT, answers_of, cut
+from quorate.cli import changing
+from quorate.cli.settings import wish_for
+from quorate.cli.standing import Standing
+from quorate.client.changes import Wish, preview
+from quorate.errors import ConfigurationError, RequestTimeout
+
+
+@pytest.fixture
+def cluster(tmp_path, monkeypatch):
+    """Seven replicas. `fault` edits their answers, and `run` makes a change."""
+
+    async def standing_of(client, seconds):
+        answers = [one | {"state_format": 3} for one in answers_of(cluster.configuration.replica_count)]
+        cluster.fault(answers)
+        return Standing(cluster.configuration, answers)
+
+    async def take(change, client, step, under_way):
+        await asyncio.sleep(0)
+        cluster.configuration = preview(cluster.configuration, step)
+
+    def run(make_wish):
+        changing.Change(changing.Options(tmp_path, 0, 0, is_confirmed=False, as_json=False), ["words"]).run(make_wish)
+
+    cluster = SimpleNamespace(configuration=configuration_of(7), fault=lambda answers: None, run=run)
+    monkeypatch.setattr(changing, "connect", lambda folder: nullcontext(cluster))
+    monkeypatch.setattr(changing, "standing_of", standing_of)
+    monkeypatch.setattr(changing, "load_requester", lambda folder: (None, None))
+    monkeypatch.setattr(changing.Change, "_take", take)
+    monkeypatch.setattr(changing.Watcher, "greet", lambda *_: asyncio.sleep(0))
+    return cluster
+
+
+def removing(count):
+    return lambda standing: Wish(tuple(one.public_key for one in standing.configuration.replicas[-count:]))
+
+
+def crash(answers):
+    if len(answers) < 7:
+        answers[1] = SILENT
+
+
+def dead_link(answers):
+    if len(answers) < 7:
+        cut(answers, (0, 1))
+
+
+@pytest.mark.parametrize(("fault", "count"), [(crash, 4), (dead_link, 5)])
+def test_a_fault_between_two_steps_counts(cluster, fault, count):
+    cluster.fault = fault
+    with pytest.raises(ConfigurationError, match="first mend"):
+        cluster.run(removing(count))
+    assert cluster.configuration.replica_count == 5
+
+
+def test_one_ctrl_c_ends_the_question_and_keeps_a_wish_that_is_half_done(cluster, monkeypatch):
+    def press_ctrl_c(prompt):
+        signal.raise_signal(signal.SIGINT)
+        pytest.fail("it still asks")
+
+    cluster.fault = crash
+    with pytest.raises(ConfigurationError):
+        cluster.run(removing(4))
+    cluster.fault = lambda answers: None
+    with monkeypatch.context() as terminal:
+        terminal.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True))
+        terminal.setattr("click.termui.visible_prompt_func", press_ctrl_c)
+        with pytest.raises(click.Abort):
+            cluster.run(removing(4))
+    cluster.run(removing(4))
+    assert cluster.configuration.replica_count == 3
+
+
+def test_a_repeated_command_is_not_done_while_the_cluster_stands(cluster):
+    def stop(answers):
+        if len(answers) < 7:
+            answers[:2] = SILENT, SILENT
+
+    cluster.fault = stop
+    for _ in range(2):
+        with pytest.raises(RequestTimeout, match="goes on waiting"):
+            cluster.run(removing(2))
+
+
+def test_a_setting_is_changed_once_if_a_single_replica_has_another_value(cluster):
+    wanted = {"clock_skew_ms": cluster.configuration.settings.clock_skew_ms}
+    cluster.run(lambda standing: wish_for(wanted, standing))
+    assert cluster.configuration.number == 0
+    cluster.fault = lambda answers: answers[3].update(settings={"clock_skew_ms": 1234})
+    cluster.run(lambda standing: wish_for(wanted, standing))
+    assert cluster.configuration.number == 1
