@@ -13,8 +13,9 @@ from monitor.answers import SILENT, answers_of, cut
 from quorate.cli import changing
 from quorate.cli.settings import wish_for
 from quorate.cli.standing import Standing
-from quorate.client.changes import Wish, preview
-from quorate.errors import ConfigurationError, RequestTimeout
+from quorate.client.changes import Wish, next_step, preview
+from quorate.errors import ConfigurationError, RequestFailed, RequestTimeout
+from quorate.messages.members import encode_members
 
 
 @pytest.fixture
@@ -100,3 +101,15 @@ def test_a_setting_is_changed_once_if_a_single_replica_has_another_value(cluster
     cluster.fault = lambda answers: answers[3].update(settings={"clock_skew_ms": 1234})
     cluster.run(lambda standing: wish_for(wanted, standing))
     assert cluster.configuration.number == 1
+
+
+def test_nothing_is_called_done_that_a_change_under_way_may_undo(cluster):
+    def change(answers):
+        for one in answers:
+            one["change"] = {"since": 1, "membership": encode_members(step).hex(), "unready": [], "border": 256}
+
+    present = cluster.configuration
+    keys = [one.public_key for one in present.replicas]
+    step, cluster.fault = next_step(present, present.settings, Wish(settings={"clock_skew_ms": 9000}), keys), change
+    with pytest.raises(RequestFailed, match="another change is under way"):
+        cluster.run(lambda standing: wish_for({"clock_skew_ms": present.settings.clock_skew_ms}, standing))

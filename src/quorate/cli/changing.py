@@ -256,6 +256,8 @@ class Change:
         """Take the steps that are left, if any, and wait until the cluster works."""
         newcomers = [one.public_key for one in wish.joining]
         if self._next_step(standing, wish) is None:
+            if standing.change is not None:  # it may undo what holds now
+                raise another_change()
             await self._watcher.until_all_vote(client, newcomers)
         while (step := self._next_step(standing, wish)) is not None:
             await self._take(client, step, standing.change)
@@ -282,9 +284,7 @@ class Change:
         if step is None or (change := standing.change) is None:
             return step
         if (change.membership.replicas, change.membership.settings) != (step.replicas, step.settings):
-            raise RequestFailed(
-                f"another change is under way: `{own_name()} member list` shows it, `member cancel` gives it up"
-            )
+            raise another_change()
         return change.membership
 
     async def _announce(self, client: AsyncClient, standing: Standing, kept: _Kept) -> Standing:
@@ -371,6 +371,11 @@ async def _as_proposed(client: AsyncClient, step: Membership) -> Membership:
             if msgspec.structs.replace(proposed, view=step.view) == step:
                 return proposed
     return step
+
+
+def another_change() -> RequestFailed:
+    """The error for a command that has to wait: there is one change at a time."""
+    return RequestFailed(f"another change is under way, which `{own_name()} member list` shows: wait, or cancel it")
 
 
 def _refuse_old_format(standing: Standing) -> None:

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.backup.verification import configuration_at
 from quorate.cli import newcomers
-from quorate.cli.changing import Change, Options, change_options, forget_wish
+from quorate.cli.changing import Change, Options, another_change, change_options, forget_wish
 from quorate.cli.client import KEY_DIGITS, NO_KEY, certifier
 from quorate.cli.init import address_of, describe_group
 from quorate.cli.monitors import copy_monitors
@@ -24,7 +24,7 @@ from quorate.cli.standing import Standing, in_time, look, standing_of
 from quorate.client.aio import connect
 from quorate.client.changes import Wish, exchange, named_replicas
 from quorate.config import Member
-from quorate.errors import ConfigurationError, RequestFailed
+from quorate.errors import ConfigurationError
 from quorate.folder import (
     APPLICATION_FOLDER,
     AUTHORITY_FOLDER,
@@ -165,7 +165,7 @@ def _change_replicas(
         if joining or not count:
             return exchange(standing.configuration, keys, joining)
         if standing.change is not None:
-            raise RequestFailed(f"another change is under way: `{own_name()} member list` shows it")
+            raise another_change()
         made = newcomers.make_newcomers(options.directory, standing.configuration, count)
         for one in () if is_running(options.directory) else made:
             click.echo(f"start it: {own_name()} replica {options.directory / one.name}", err=options.as_json)
