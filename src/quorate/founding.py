@@ -168,8 +168,9 @@ def refuse_unless_successor(old: ClusterConfiguration, new: ClusterConfiguration
     elif len(signed := endorsers(old, first_of(new, path))) < endorsements_needed(old):
         raise ConfigurationError(
             f"{path} is endorsed by {len(signed)} of the old replicas, and needs {endorsements_needed(old)}: their "
-            "owners run `quorate endorse`. If the members have changed since this folder was used, first join the "
-            f"old cluster's last {CLUSTER_FILE}"
+            "owners run `quorate endorse`. If the members have changed since this folder was used or the backup was "
+            f"made, the folder first needs the old cluster's last {CLUSTER_FILE}: copy it in if it has none, and "
+            "otherwise join it"
         )
 
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from core.group import configuration_of, key_pair
 from monitor.answers import answers_of
 from quorate.cli import changing, founding
+from quorate.cli.kept_wishes import Kept
 from quorate.cli.newcomers import retire
 from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
 from quorate.config import Member
@@ -71,7 +72,7 @@ def test_no_wish_is_resumed_after_another_change_has_shifted_the_ids(name):
         return preview(FIRST, next_step(FIRST, FIRST.settings, wish, KEYS))
 
     wish, _ = WISHES[name]
-    kept = changing._Kept([name], wish, incarnation=FIRST.incarnation)
+    kept = Kept([name], wish, incarnation=FIRST.incarnation)
     assert kept.is_overtaken(after(Wish((KEYS[0],))))
     assert not kept.is_overtaken(FIRST)
     if wish.leaving or wish.joining:  # to make these twice would do harm

@@ -31,8 +31,8 @@ def cluster(tmp_path, monkeypatch):
         await asyncio.sleep(0)
         cluster.configuration = preview(cluster.configuration, step)
 
-    def run(make_wish):
-        changing.Change(changing.Options(tmp_path, 0, 0, is_confirmed=False, as_json=False), ["words"]).run(make_wish)
+    def run(make_wish, words="words"):
+        changing.Change(changing.Options(tmp_path, 0, 0, is_confirmed=False, as_json=False), [words]).run(make_wish)
 
     cluster = SimpleNamespace(configuration=configuration_of(7), fault=lambda answers: None, run=run)
     monkeypatch.setattr(changing, "connect", lambda folder: nullcontext(cluster))
@@ -109,7 +109,40 @@ def test_nothing_is_called_done_that_a_change_under_way_may_undo(cluster):
             one["change"] = {"since": 1, "membership": encode_members(step).hex(), "unready": [], "border": 256}
 
     present = cluster.configuration
-    keys = [one.public_key for one in present.replicas]
-    step, cluster.fault = next_step(present, present.settings, Wish(settings={"clock_skew_ms": 9000}), keys), change
+    step, cluster.fault = set_skew(cluster, 9000), change
     with pytest.raises(RequestFailed, match="another change is under way"):
         cluster.run(lambda standing: wish_for({"clock_skew_ms": present.settings.clock_skew_ms}, standing))
+
+
+def test_another_command_leaves_a_wish_that_is_half_done_alone(cluster):
+    cluster.fault = crash
+    with pytest.raises(ConfigurationError):
+        cluster.run(removing(4))
+    cluster.fault = lambda answers: None
+    cluster.run(lambda standing: wish_for({"clock_skew_ms": 6000}, standing), "other words")
+    cluster.run(removing(4))
+    assert cluster.configuration.replica_count == 3
+
+
+def set_skew(cluster, value):
+    present = cluster.configuration
+    keys = [one.public_key for one in present.replicas]
+    return next_step(present, present.settings, Wish(settings={"clock_skew_ms": value}), keys)
+
+
+def test_a_command_that_still_waits_undoes_no_later_change(cluster):
+    def overtake(answers):
+        if cluster.configuration.number == 1:
+            cluster.configuration = preview(cluster.configuration, set_skew(cluster, 7000))
+
+    cluster.fault = overtake
+    cluster.run(lambda standing: wish_for({"clock_skew_ms": 9000}, standing))
+    assert cluster.configuration.settings.clock_skew_ms == 7000
+
+
+def test_a_cancelled_change_is_not_done_after_any_number_of_others(cluster, tmp_path):
+    cancelled, watcher = set_skew(cluster, 9000), changing.Watcher(changing.Options(tmp_path, 0, 0, True, False))
+    for value in (6000, 7000):
+        cluster.configuration = preview(cluster.configuration, set_skew(cluster, value))
+        with pytest.raises(RequestFailed, match="cancelled"):
+            asyncio.run(watcher.until_begun(cluster, cancelled, 1))

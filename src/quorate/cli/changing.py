@@ -1,8 +1,4 @@
-"""Carries out a change of members or settings, for `quorate member` and `quorate settings`.
-
-The wish is kept in the client's folder until it is fulfilled. So the same command goes on after an interruption, even
-if the ids that it names are other replicas' by then.
-"""
+"""Carries out a change of members or settings, for `quorate member` and `quorate settings`."""
 
 from __future__ import annotations
 
@@ -11,7 +7,6 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from functools import wraps
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -19,8 +14,8 @@ from typing import Any, Final, NamedTuple
 import click
 import msgspec
 
-from quorate.auth.files import replace_file
 from quorate.cli.init import describe_group
+from quorate.cli.kept_wishes import Kept, KeptWishes
 from quorate.cli.monitors import load_requester
 from quorate.cli.options import Seconds, directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, printable, say
@@ -42,7 +37,6 @@ from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
 from quorate.services import registry
 
-WISH_FILE: Final = "change.json"
 LOOK_SECONDS: Final = 0.2
 REPEAT_SECONDS: Final = 5.0
 """So often a line of progress is repeated."""
@@ -79,8 +73,9 @@ class _Cancelled(RequestFailed):
 class Watcher:
     """Waits for a change and its newcomers, and shows its progress."""
 
-    def __init__(self, options: Options) -> None:
+    def __init__(self, options: Options, after_timeout: str = "the same command again goes on waiting") -> None:
         self._options = options
+        self._after_timeout = after_timeout
         self._key_pair, _ = load_requester(options.directory)
         self._said = ("", 0.0)
         self._progress = "the change is under way"
@@ -121,7 +116,7 @@ class Watcher:
             is_fixed = standing.change is not None and standing.change.border
             cancelling = "" if is_fixed else f", and `{own_name()} member cancel` gives the change up"
             await self._wait(_progress(standing.change), cancelling)
-        if client.configuration.membership not in (step, None) and client.configuration.number == step.number:
+        if any(one.number == step.number and one != step for one in client.configuration.memberships()):
             raise RequestFailed("the change was cancelled, and another one was made")
 
     async def until_all_vote(self, client: AsyncClient, newcomers: list[str], others: Sequence[str] = ()) -> Standing:
@@ -146,7 +141,7 @@ class Watcher:
     async def _wait(self, progress: str | None, other_remedy: str = "") -> None:
         self._progress = progress or self._progress
         if time.monotonic() >= self._until:
-            raise RequestTimeout(f"{self._progress}; the same command again goes on waiting{other_remedy}")
+            raise RequestTimeout(f"{self._progress}; {self._after_timeout}{other_remedy}")
         if progress is not None:
             self.tell(progress)
         await asyncio.sleep(LOOK_SECONDS)
@@ -170,52 +165,13 @@ class Watcher:
             click.echo(printable(line), err=self._options.as_json)
 
 
-class _Kept(msgspec.Struct):
-    command: list[str]
-    wish: Wish
-    proposal: int = 0
-    """The number of the proposal with which the command ended; 0: it was interrupted."""
-    incarnation: str = ""
-    """Newcomers that were made before a restore cannot join afterwards."""
-    leaving: list[Member] = []
-    """Their keys have to be destroyed, also if the change has ended between two runs."""
-    number: int = 0
-    """Of the configuration in which it was wished."""
-
-    def is_overtaken(self, configuration: ClusterConfiguration) -> bool:
-        """Whether a restore or another change has come first. The command's words may name other replicas now."""
-        keys = {member.public_key for member in configuration.replicas}
-        joining = {member.public_key for member in self.wish.joining}
-        has_begun = joining <= keys if joining else not keys.issuperset(self.wish.leaving)
-        return configuration.incarnation != self.incarnation or (configuration.number != self.number and not has_begun)
-
-
-def _load_kept(directory: Path) -> _Kept | None:
-    try:
-        return msgspec.json.decode((client_folder_of(directory) / WISH_FILE).read_bytes(), type=_Kept)
-    except (OSError, msgspec.DecodeError):
-        return None
-
-
-def forget_proposal(directory: Path, number: int) -> None:
-    """Forget the wish behind a proposal that was withdrawn."""
-    if (kept := _load_kept(directory)) is not None and kept.proposal == number:
-        forget_wish(directory)
-
-
-def forget_wish(directory: Path) -> None:
-    """Let the next command begin anew."""
-    with suppress(OSError):
-        (client_folder_of(directory) / WISH_FILE).unlink()
-
-
 class Change:
     """One run of a command. *command* are its words, by which a later run finds the wish that was kept."""
 
     def __init__(self, options: Options, command: list[str]) -> None:
         self._options = options
         self._command = command
-        self._folder = client_folder_of(options.directory)
+        self._wishes = KeptWishes(options.directory)
         self._watcher = Watcher(options)
         self.starts_newcomers = False
         """Whether the newcomers are started once their change is accepted. Otherwise they have to run before."""
@@ -224,7 +180,7 @@ class Change:
     def run(self, make_wish: Callable[[Standing], Wish]) -> None:
         """Fulfil the wish that was kept for this command, or else a new one."""
         configuration = asyncio.run(self._run(make_wish))
-        forget_wish(self._options.directory)
+        self._forget()
         if self._options.as_json:
             replicas = [{"id": at, **msgspec.to_builtins(one)} for at, one in enumerate(named_replicas(configuration))]
             print_json({"configuration": configuration.number, "replicas": replicas})
@@ -239,13 +195,13 @@ class Change:
             kept = self._resumed(standing) or self._begun(standing.configuration, make_wish(standing))
             wish = kept.wish
             if wish.joining and self.starts_newcomers:  # their folders serve the next run too if this one is refused
-                self._keep(kept)
+                self._wishes.keep(kept)
             standing = await self._announce(client, standing, kept)
-            self._keep(kept)
+            self._wishes.keep(kept)
             try:
                 await self._take_steps(client, standing, wish)
             except AwaitsApproval as waiting:
-                self._keep(kept, waiting.proposal)
+                self._wishes.keep(kept, waiting.proposal)
                 raise
             for member in kept.leaving:  # one that lagged, and that nobody connects to, would never hear of it
                 await self._watcher.greet(client.configuration, member)
@@ -260,8 +216,11 @@ class Change:
                 raise another_change()
             await self._watcher.until_all_vote(client, newcomers)
         while (step := self._next_step(standing, wish)) is not None:
+            is_last = len(all_steps(standing.configuration, standing.settings, wish, standing.working)) == 1
             await self._take(client, step, standing.change)
             standing = await self._watcher.until_all_vote(client, newcomers, standing.working)
+            if is_last:  # if the wish holds no more, a later change has meant that
+                return
             standing = await self._until_harmless(client, standing, wish)
 
     async def _until_harmless(self, client: AsyncClient, standing: Standing, wish: Wish) -> Standing:
@@ -287,7 +246,7 @@ class Change:
             raise another_change()
         return change.membership
 
-    async def _announce(self, client: AsyncClient, standing: Standing, kept: _Kept) -> Standing:
+    async def _announce(self, client: AsyncClient, standing: Standing, kept: Kept) -> Standing:
         """Say what comes of a wish, and ask. Returns how the cluster is after the answer, which may come much later."""
         if not (steps := await self._checked_steps(standing, kept.wish)):
             return standing
@@ -301,7 +260,7 @@ class Change:
             was_asked = self._watcher.confirm("Go on?")
         except click.Abort:
             if kept.number == standing.configuration.number:  # after a step, the same ids are other replicas
-                forget_wish(self._options.directory)
+                self._forget()
             raise
         if not was_asked:
             return standing
@@ -338,18 +297,18 @@ class Change:
         try:
             await self._watcher.until_begun(client, step, since)
         except _Cancelled:
-            forget_wish(self._options.directory)
+            self._forget()
             raise
 
-    def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> _Kept:
+    def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> Kept:
         leaving = [one for one in named_replicas(configuration) if one.public_key in wish.leaving]
-        return _Kept(self._command, wish, 0, configuration.incarnation, leaving, configuration.number)
+        return Kept(self._command, wish, 0, configuration.incarnation, leaving, configuration.number)
 
-    def _resumed(self, standing: Standing) -> _Kept | None:
+    def _resumed(self, standing: Standing) -> Kept | None:
         """The wish of an earlier run of this command. If that one made a proposal which has been carried out, this run
         means a new change. If it was interrupted, its change must not be made twice."""
-        kept = _load_kept(self._options.directory)
-        if kept is None or kept.command != self._command or kept.is_overtaken(standing.configuration):
+        kept = self._wishes.find(self._command)
+        if kept is None or kept.is_overtaken(standing.configuration):
             return None
         if next_step(standing.configuration, standing.settings, kept.wish, standing.working) is None:
             if kept.proposal:
@@ -357,10 +316,8 @@ class Change:
             self._watcher.tell("an interrupted run of this command has made its change: for another, give it again")
         return kept
 
-    def _keep(self, kept: _Kept, proposal: int = 0) -> None:
-        text = msgspec.json.encode(msgspec.structs.replace(kept, proposal=proposal)).decode()
-        with suppress(OSError):  # a folder that is read-only can still make the change
-            replace_file(self._folder / WISH_FILE, text, 0o644)
+    def _forget(self) -> None:
+        self._wishes.forget(lambda kept: kept.command == self._command)
 
 
 async def _as_proposed(client: AsyncClient, step: Membership) -> Membership:

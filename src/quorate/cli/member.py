@@ -13,9 +13,10 @@ import msgspec
 
 from quorate.backup.verification import configuration_at
 from quorate.cli import newcomers
-from quorate.cli.changing import Change, Options, another_change, change_options, forget_wish
+from quorate.cli.changing import Change, Options, another_change, change_options
 from quorate.cli.client import KEY_DIGITS, NO_KEY, certifier
 from quorate.cli.init import address_of, describe_group
+from quorate.cli.kept_wishes import KeptWishes
 from quorate.cli.monitors import copy_monitors
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, print_table, printable, say
@@ -240,7 +241,7 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
 
     number = asyncio.run(run())
     if number is not None:
-        forget_wish(directory)
+        KeptWishes(directory).forget(lambda kept: bool(kept.wish.joining))  # no other change can be cancelled
     if as_json:
         print_json({"cancelled_at": number})
     else:

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import click
 
-from quorate.cli.changing import Options, Watcher, change_options, forget_proposal, refuse_harm
+from quorate.cli.changing import Options, Watcher, change_options, refuse_harm
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
+from quorate.cli.kept_wishes import KeptWishes
 from quorate.cli.monitors import load_requester
 from quorate.cli.newcomers import is_made_beside
 from quorate.cli.options import directory_argument, json_option, timeout_option
@@ -187,7 +188,7 @@ async def _approve(options: Options, number: int) -> None:
         if isinstance(operation, PermitVersion):
             await refuse_unless_staged(client, operation.version, options.timeout / 2)
 
-    watcher = Watcher(options)
+    watcher = Watcher(options, "it is approved: `quorate member list` shows how far it is")
     async with connect(options.directory) as client:
         operation = await _open_proposal(client, number, options.timeout)
         clients = await in_time(client.access.rows(), options.timeout)
@@ -220,7 +221,7 @@ def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> Non
     Exit codes: 0 done; 1 it does not have your approval, or no answer came in time; 2 DIRECTORY is wrong.
     """
     since = administer(directory, timeout, lambda access: access.withdraw(number))
-    forget_proposal(directory, number)
+    KeptWishes(directory).forget(lambda kept: kept.proposal == number)
     if as_json:
         print_json({"number": number, "sequence_number": since})
     else:
