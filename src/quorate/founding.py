@@ -150,8 +150,9 @@ def endorsers(old: ClusterConfiguration, new: ClusterConfiguration) -> list[str]
 
 
 def endorsements_needed(old: ClusterConfiguration) -> int:
-    """More than f, so that a correct replica is among them."""
-    return quorums_of(old.replica_count).faults + 1
+    """More than f, so that a correct replica is among them, and so many that the others are no quorum: they would
+    serve the old cluster again when their machines come back."""
+    return old.replica_count - quorums_of(old.replica_count).quorum + 1
 
 
 def refuse_unless_successor(old: ClusterConfiguration, new: ClusterConfiguration, path: Path) -> None:

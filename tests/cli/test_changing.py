@@ -14,8 +14,9 @@ from quorate.cli.kept_wishes import Kept
 from quorate.cli.newcomers import retire
 from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
 from quorate.config import Member
+from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestTimeout
-from quorate.founding import endorse
+from quorate.founding import endorse, endorsements_needed
 from quorate.member_folders import create_member
 
 
@@ -128,3 +129,10 @@ def test_busy_replicas_get_the_whole_timeout():
 
     client = SimpleNamespace(configuration=FIRST, inspect=inspect, next_configuration=asyncio.Event().wait)
     assert asyncio.run(changing.standing_of(client, 60)).working == KEYS
+
+
+@pytest.mark.parametrize("count", range(1, 14))
+def test_those_who_have_not_endorsed_are_no_quorum(count):
+    needed, quorums = endorsements_needed(configuration_of(count)), quorums_of(count)
+    assert needed > quorums.faults
+    assert count - needed < quorums.quorum

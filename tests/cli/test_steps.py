@@ -103,7 +103,7 @@ def test_a_setting_is_changed_once_if_a_single_replica_has_another_value(cluster
     assert cluster.configuration.number == 1
 
 
-def test_nothing_is_called_done_that_a_change_under_way_may_undo(cluster):
+def test_nothing_is_called_done_that_a_change_under_way_may_undo(cluster, tmp_path):
     def change(answers):
         for one in answers:
             one["change"] = {"since": 1, "membership": encode_members(step).hex(), "unready": [], "border": 256}
@@ -112,6 +112,9 @@ def test_nothing_is_called_done_that_a_change_under_way_may_undo(cluster):
     step, cluster.fault = set_skew(cluster, 9000), change
     with pytest.raises(RequestFailed, match="another change is under way"):
         cluster.run(lambda standing: wish_for({"clock_skew_ms": present.settings.clock_skew_ms}, standing))
+    with pytest.raises(RequestFailed, match="another change is under way"):
+        cluster.run(removing(1), "remove")
+    assert changing.KeptWishes(tmp_path).find(["remove"]) is None
 
 
 def test_another_command_leaves_a_wish_that_is_half_done_alone(cluster):
@@ -146,3 +149,19 @@ def test_a_cancelled_change_is_not_done_after_any_number_of_others(cluster, tmp_
         cluster.configuration = preview(cluster.configuration, set_skew(cluster, value))
         with pytest.raises(RequestFailed, match="cancelled"):
             asyncio.run(watcher.until_begun(cluster, cancelled, 1))
+
+
+def test_a_wish_that_was_fulfilled_before_other_changes_is_not_called_done(cluster):
+    def stop(answers):
+        if len(answers) < 7:
+            answers[:2] = SILENT, SILENT
+
+    cluster.fault = stop
+    with pytest.raises(RequestTimeout):
+        cluster.run(removing(2))
+    cluster.fault = lambda answers: None
+    cluster.configuration = preview(cluster.configuration, set_skew(cluster, 7000))
+    with pytest.raises(RequestFailed, match="give it again"):
+        cluster.run(removing(2))
+    cluster.run(removing(2))
+    assert cluster.configuration.replica_count == 3

@@ -197,6 +197,7 @@ class Change:
             if wish.joining and self.starts_newcomers:  # their folders serve the next run too if this one is refused
                 self._wishes.keep(kept)
             standing = await self._announce(client, standing, kept)
+            self._next_step(standing, wish)  # a wish that another change refuses is not kept
             self._wishes.keep(kept)
             try:
                 await self._take_steps(client, standing, wish)
@@ -313,6 +314,11 @@ class Change:
         if next_step(standing.configuration, standing.settings, kept.wish, standing.working) is None:
             if kept.proposal:
                 return None
+            if kept.is_history(standing.configuration):  # by now the operator may mean a new change
+                for member in kept.leaving:
+                    self.when_left(member)
+                self._forget()
+                raise RequestFailed("nothing was changed: an earlier run made this change; for another, give it again")
             self._watcher.tell("an interrupted run of this command has made its change: for another, give it again")
         return kept
 

@@ -43,6 +43,13 @@ class Kept(msgspec.Struct):
         has_begun = joining <= keys if joining else not keys.issuperset(self.wish.leaving)
         return configuration.incarnation != self.incarnation or (configuration.number != self.number and not has_begun)
 
+    def is_history(self, configuration: ClusterConfiguration) -> bool:
+        """Whether it was fulfilled before the latest change."""
+        if configuration.number < self.number + 2 or len(chain := configuration.memberships()) < 2:
+            return False
+        keys = {member.public_key for member in chain[-2].replicas}
+        return keys.isdisjoint(self.wish.leaving) and all(one.public_key in keys for one in self.wish.joining)
+
 
 class KeptWishes:
     """Those of one client. A folder that is read-only keeps none, and can still make changes."""

@@ -236,12 +236,14 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
         async with connect(directory) as client:
             standing = await standing_of(client, timeout)
             standing.require_quorum()
-            change = standing.change
-            return None if change is None else await in_time(client.access.cancel_change(change.since), timeout)
+            if (change := standing.change) is None:
+                return None
+            cancelled_at = await in_time(client.access.cancel_change(change.since), timeout)
+        coming = set(change.membership.replicas) - set(named_replicas(standing.configuration))
+        KeptWishes(directory).forget(lambda kept: not coming.isdisjoint(kept.wish.joining))
+        return cancelled_at
 
     number = asyncio.run(run())
-    if number is not None:
-        KeptWishes(directory).forget(lambda kept: bool(kept.wish.joining))  # no other change can be cancelled
     if as_json:
         print_json({"cancelled_at": number})
     else:
