@@ -116,9 +116,12 @@ def _statement(old: ClusterConfiguration, new: ClusterConfiguration) -> bytes:
     return b"quorate endorsement" + old.domain() + new.domain() + bytes.fromhex(fingerprint(new))
 
 
-def refuse_former_replicas(old: ClusterConfiguration, replicas: Sequence[Member]) -> None:
-    """Raise ConfigurationError if a key that has left would count again. It may have been stolen."""
-    former = {one.public_key for one in old.former_replicas()}
+def refuse_former_replicas(
+    old: ClusterConfiguration, replicas: Sequence[Member], earlier: Sequence[Member] = ()
+) -> None:
+    """Raise ConfigurationError if a key that has left would count again. It may have been stolen. *earlier* are
+    replicas from before a restore, which the chain does not know."""
+    former = {one.public_key for one in (*old.former_replicas(), *earlier)} - {one.public_key for one in old.replicas}
     if names := ", ".join(one.name for one in replicas if one.public_key in former):
         raise ConfigurationError(f"this key of {names} has left the cluster: `quorate member prepare` makes a new one")
 

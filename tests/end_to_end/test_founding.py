@@ -175,6 +175,8 @@ def go_back_to_the_early_backup(members):
     members.run("lima", "cp last/member.toml ../public/lima-4.toml")
     early = "--backup ../public/early.backup --keys ../public/early.toml"
     new = "oslo riga ../public/bern.toml ../public/lima-4.toml --admin ../public/oslo-2.toml"
+    members.run("oslo", f"quorate found oslo riga bern lima-2 --admin ../public/oslo-2.toml {early} --out stale.toml")
+    assert "bern, lima-2 has left" in members.run("oslo", f"quorate endorse replica stale.toml {early}", code=2)
     members.run("oslo", f"quorate found {new} {early} --out back.toml && quorate endorse replica back.toml {early}")
     members.run("oslo", "cp back.toml ../public/back-once.toml")
     members.run("riga", f"cp ../public/back-once.toml back.toml && quorate endorse replica back.toml {early}")

@@ -27,7 +27,7 @@ from quorate.client.changes import Wish, all_steps, named_replicas, next_step
 from quorate.config import ClusterConfiguration, Member, Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
-from quorate.folder import client_folder_of
+from quorate.folder import KEY_FILE, client_folder_of
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
 from quorate.monitor.health import JOINING, NORMAL
@@ -320,6 +320,9 @@ class Change:
                 self._forget()
                 raise RequestFailed("nothing was changed: an earlier run made this change; for another, give it again")
             self._watcher.tell("an interrupted run of this command has made its change: for another, give it again")
+        elif self.starts_newcomers and standing.change is None:
+            folders = (self._options.directory / one.name for one in kept.wish.joining)
+            return kept if all((folder / KEY_FILE).exists() for folder in folders) else None
         return kept
 
     def _forget(self) -> None:

@@ -95,6 +95,7 @@ def endorse(
         replica = replica._replace(configuration=old)
         if not replica.is_member or old.domain() == successor.domain():
             raise ConfigurationError(f"{folder} is no replica of the old cluster, and only those endorse")
+        founding.refuse_former_replicas(old, successor.replicas, reader.configuration.replicas)
         with (
             hold_folder(folder),
             reading_bar("reading", reader.size, shows) as tell,
