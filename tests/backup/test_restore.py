@@ -199,7 +199,8 @@ def test_a_running_cluster_is_left_alone(own: ClusterFolder, own_file: Path) -> 
 
 def test_a_damaged_backup_changes_nothing(own: ClusterFolder, own_file: Path, tmp_path: Path) -> None:
     before = contents(own.path)
-    own_file.write_bytes(own_file.read_bytes()[:-1] + b"\0")
+    whole = own_file.read_bytes()
+    own_file.write_bytes(whole[:-1] + bytes([whole[-1] ^ 1]))
     with pytest.raises(BackupRefused):
         restore_into(own_file, own.path, own.path, may_replace=True)
     assert contents(own.path) == before
