@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from core.group import configuration_of, key_pair
 from monitor.answers import answers_of
-from quorate.cli import changing, founding
+from quorate.cli import changing, founding, refusals, watching
 from quorate.cli.kept_wishes import Kept
 from quorate.cli.newcomers import retire
 from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
@@ -27,9 +27,9 @@ def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkey
 
     configuration, faults_left = configuration_of(4), 0
     keys = [member.public_key for member in configuration.replicas]
-    monkeypatch.setattr(changing, "standing_of", standing_of)
-    monkeypatch.setattr(changing, "load_requester", lambda folder: (None, configuration))
-    watcher = changing.Watcher(changing.Options(tmp_path, timeout=0, wait=0, is_confirmed=True, as_json=False))
+    monkeypatch.setattr(watching, "standing_of", standing_of)
+    monkeypatch.setattr(watching, "load_requester", lambda folder: (None, configuration))
+    watcher = watching.Watcher(watching.Options(tmp_path, timeout=0, wait=0, is_confirmed=True, as_json=False))
     asyncio.run(watcher.until_all_vote(None, keys[3:], keys[:3]))
     assert "replica-0 is joining" in capsys.readouterr().out
     with pytest.raises(RequestTimeout, match="waiting for replica-0"):
@@ -64,7 +64,7 @@ def test_a_link_that_is_down_forbids_only_the_changes_that_need_it(name):
     wish, is_refused = WISHES[name]
     standing = SimpleNamespace(configuration=FIRST, working=KEYS, report={"dead_links": [{"between": [1, 2]}]})
     with pytest.raises(ConfigurationError, match="would stop") if is_refused else nullcontext():
-        changing.refuse_dead_links(standing, next_step(FIRST, FIRST.settings, wish, KEYS))
+        refusals.refuse_dead_links(standing, next_step(FIRST, FIRST.settings, wish, KEYS))
 
 
 @pytest.mark.parametrize("name", WISHES)
@@ -100,7 +100,7 @@ def test_no_group_that_cannot_recover_begins_with_a_replica_that_is_down(leaving
     fields = {"settings": FIRST.settings, "outdated_clients": [], "report": {"dead_links": []}}
     standing = SimpleNamespace(configuration=FIRST, working=KEYS[:3], **fields)
     with nullcontext() if leaving == 3 else pytest.raises(ConfigurationError, match="first mend or remove replica-3"):
-        changing.refuse_harm(standing, next_step(FIRST, FIRST.settings, Wish((KEYS[leaving],)), KEYS[:3]))
+        refusals.refuse_harm(standing, next_step(FIRST, FIRST.settings, Wish((KEYS[leaving],)), KEYS[:3]))
 
 
 def test_the_way_out_takes_no_namesake_and_no_key_that_has_left(tmp_path, monkeypatch):

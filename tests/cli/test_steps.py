@@ -10,7 +10,7 @@ import pytest
 
 from core.group import configuration_of
 from monitor.answers import SILENT, answers_of, cut
-from quorate.cli import changing
+from quorate.cli import changing, watching
 from quorate.cli.settings import wish_for
 from quorate.cli.standing import Standing
 from quorate.client.changes import Wish, next_step, preview
@@ -32,14 +32,15 @@ def cluster(tmp_path, monkeypatch):
         cluster.configuration = preview(cluster.configuration, step)
 
     def run(make_wish, words="words"):
-        changing.Change(changing.Options(tmp_path, 0, 0, is_confirmed=False, as_json=False), [words]).run(make_wish)
+        changing.Change(watching.Options(tmp_path, 0, 0, is_confirmed=False, as_json=False), [words]).run(make_wish)
 
     cluster = SimpleNamespace(configuration=configuration_of(7), fault=lambda answers: None, run=run)
     monkeypatch.setattr(changing, "connect", lambda folder: nullcontext(cluster))
     monkeypatch.setattr(changing, "standing_of", standing_of)
-    monkeypatch.setattr(changing, "load_requester", lambda folder: (None, None))
+    monkeypatch.setattr(watching, "standing_of", standing_of)
+    monkeypatch.setattr(watching, "load_requester", lambda folder: (None, None))
     monkeypatch.setattr(changing.Change, "_take", take)
-    monkeypatch.setattr(changing.Watcher, "greet", lambda *_: asyncio.sleep(0))
+    monkeypatch.setattr(watching.Watcher, "greet", lambda *_: asyncio.sleep(0))
     return cluster
 
 
@@ -144,7 +145,7 @@ def test_a_command_that_still_waits_undoes_no_later_change(cluster):
 
 
 def test_a_cancelled_change_is_not_done_after_any_number_of_others(cluster, tmp_path):
-    cancelled, watcher = set_skew(cluster, 9000), changing.Watcher(changing.Options(tmp_path, 0, 0, True, False))
+    cancelled, watcher = set_skew(cluster, 9000), watching.Watcher(watching.Options(tmp_path, 0, 0, True, False))
     for value in (6000, 7000):
         cluster.configuration = preview(cluster.configuration, set_skew(cluster, value))
         with pytest.raises(RequestFailed, match="cancelled"):

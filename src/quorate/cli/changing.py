@@ -3,166 +3,26 @@
 from __future__ import annotations
 
 import asyncio
-import signal
-import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
-from functools import wraps
-from pathlib import Path
-from typing import Any, Final, NamedTuple
+from collections.abc import Callable
 
 import click
 import msgspec
 
 from quorate.cli.init import describe_group
 from quorate.cli.kept_wishes import Kept, KeptWishes
-from quorate.cli.monitors import load_requester
-from quorate.cli.options import Seconds, directory_argument, json_option, timeout_option
-from quorate.cli.output import own_name, print_json, printable, say
-from quorate.cli.passphrase import passphrase_option
+from quorate.cli.output import own_name, print_json, say
+from quorate.cli.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
 from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, describe, in_time, standing_of
 from quorate.cli.versions import pin_version
+from quorate.cli.watching import LOOK_SECONDS, Cancelled, Options, Watcher
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import Wish, all_steps, named_replicas, next_step
-from quorate.config import ClusterConfiguration, Member, Settings
-from quorate.core.quorum import quorums_of
-from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
-from quorate.folder import KEY_FILE, client_folder_of
+from quorate.config import ClusterConfiguration, Member
+from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed
+from quorate.folder import KEY_FILE
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
-from quorate.monitor.health import JOINING, NORMAL
-from quorate.monitor.links import can_form_quorums
-from quorate.net.handshake import Hello, Identity
-from quorate.net.probe import probe
-from quorate.net.tls import credentials_of
-from quorate.services import registry
-
-LOOK_SECONDS: Final = 0.2
-REPEAT_SECONDS: Final = 5.0
-"""So often a line of progress is repeated."""
-
-
-class Options(NamedTuple):
-    """What all these commands take."""
-
-    directory: Path
-    timeout: float
-    wait: float
-    is_confirmed: bool
-    as_json: bool
-
-
-def change_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command DIRECTORY and the options of a change. It gets them as `Options`, before its own arguments."""
-
-    @wraps(command)
-    def run(directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, **own: Any) -> None:
-        command(Options(directory, timeout, wait, yes, as_json), **own)
-
-    wait = click.option(
-        "--wait", default=3600.0, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
-    )
-    yes = click.option("--yes", is_flag=True, help="Do not ask. Without a terminal nobody is asked.")
-    return directory_argument(yes(wait(timeout_option(json_option(passphrase_option(run))))))
-
-
-class _Cancelled(RequestFailed):
-    """An administrator has given up the change."""
-
-
-class Watcher:
-    """Waits for a change and its newcomers, and shows its progress."""
-
-    def __init__(self, options: Options, after_timeout: str = "the same command again goes on waiting") -> None:
-        self._options = options
-        self._after_timeout = after_timeout
-        self._key_pair, _ = load_requester(options.directory)
-        self._said = ("", 0.0)
-        self._progress = "the change is under way"
-        self._until = time.monotonic() + options.wait
-
-    async def await_newcomer(self, configuration: ClusterConfiguration, member: Member) -> None:
-        """Wait `--timeout` seconds for a newcomer to answer: it may have been started only a moment ago."""
-        until, where = time.monotonic() + self._options.timeout, f"{member.host}:{member.port}"
-        while True:
-            hello = await self.greet(configuration, member)
-            if hello is not None and hello.public_key.hex() == member.public_key:
-                return
-            if time.monotonic() >= until:
-                raise RequestFailed(
-                    f"nothing was changed: {member.name} does not answer at {where}. Start it "
-                    "there with `quorate replica FOLDER`; it waits until it is let in"
-                )
-            self.tell(f"waiting for {member.name} to answer at {where}")
-            await asyncio.sleep(LOOK_SECONDS)
-
-    async def greet(self, configuration: ClusterConfiguration, member: Member) -> Hello | None:
-        """What a replica says at its address. It gets the chain if it lacks it."""
-        credentials = credentials_of(client_folder_of(self._options.directory), self._key_pair, configuration)
-        return await probe(Identity(self._key_pair, configuration), member.host, member.port, credentials)
-
-    async def watch(self, client: AsyncClient, step: Membership, since: int) -> None:
-        """Wait for a change that was accepted at a sequence number, until its newcomers vote."""
-        before = {member.public_key for member in client.configuration.replicas}
-        await self.until_begun(client, step, since)
-        await self.until_all_vote(client, [one.public_key for one in step.replicas if one.public_key not in before])
-
-    async def until_begun(self, client: AsyncClient, step: Membership, since: int) -> None:
-        """Wait until the client is in the configuration of a step that was accepted at a sequence number."""
-        while client.configuration.number < step.number:
-            standing = await standing_of(client, GLANCE_SECONDS)
-            if standing.configuration.number < step.number and standing.has_given_up(since):
-                raise _Cancelled("the change was cancelled")
-            is_fixed = standing.change is not None and standing.change.border
-            cancelling = "" if is_fixed else f", and `{own_name()} member cancel` gives the change up"
-            await self._wait(_progress(standing.change), cancelling)
-        if any(one.number == step.number and one != step for one in client.configuration.memberships()):
-            raise RequestFailed("the change was cancelled, and another one was made")
-
-    async def until_all_vote(self, client: AsyncClient, newcomers: list[str], others: Sequence[str] = ()) -> Standing:
-        """Wait for the newcomers, and for the others that worked before. One of these may be faulty, or on the way to
-        another machine, so they get only the time of an answer."""
-        patience = time.monotonic() + self._options.timeout
-        while True:
-            standing = await standing_of(client, GLANCE_SECONDS)
-            rows = zip(named_replicas(standing.configuration), standing.report["replicas"], strict=True)
-            expected = ((one, row["status"]) for one, row in rows if one.public_key in (*newcomers, *others))
-            late = {one: status for one, status in expected if status != NORMAL}
-            is_fetching = any(status == JOINING and one.public_key in newcomers for one, status in late.items())
-            is_over = time.monotonic() >= patience and not is_fetching
-            if standing.report["faults_left"] >= 0 and (is_over or not late):
-                for one, status in late.items():
-                    self.tell(f"{one.name} is {status}: `{own_name()} status` says more")
-                return standing
-            names = ", ".join(one.name for one in late)
-            why = f"waiting for {names}" if late else "too few replicas work and reach each other: `status` says more"
-            await self._wait(f"configuration {standing.configuration.number} has begun; {why}")
-
-    async def _wait(self, progress: str | None, other_remedy: str = "") -> None:
-        self._progress = progress or self._progress
-        if time.monotonic() >= self._until:
-            raise RequestTimeout(f"{self._progress}; {self._after_timeout}{other_remedy}")
-        if progress is not None:
-            self.tell(progress)
-        await asyncio.sleep(LOOK_SECONDS)
-
-    def confirm(self, question: str) -> bool:
-        """Ask, if there is a terminal and no `--yes`. Returns whether it has. Raises click.Abort for a no."""
-        if self._options.is_confirmed or not sys.stdin.isatty():
-            return False
-        handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # that of asyncio waits for the answer
-        try:
-            click.confirm(question, err=True, abort=True)
-        finally:
-            signal.signal(signal.SIGINT, handler)
-        self._until = time.monotonic() + self._options.wait
-        return True
-
-    def tell(self, line: str) -> None:
-        """Print a line, unless it was printed a moment ago."""
-        if line != self._said[0] or time.monotonic() >= self._said[1] + REPEAT_SECONDS:
-            self._said = (line, time.monotonic())
-            click.echo(printable(line), err=self._options.as_json)
 
 
 class Change:
@@ -190,8 +50,8 @@ class Change:
     async def _run(self, make_wish: Callable[[Standing], Wish]) -> ClusterConfiguration:
         async with connect(self._options.directory) as client:
             standing = await standing_of(client, self._options.timeout)
-            _refuse_old_format(standing)
-            _refuse_outdated_clients(standing)  # before any folder is made
+            refuse_old_format(standing)
+            refuse_outdated_clients(standing)  # before any folder is made
             kept = self._resumed(standing) or self._begun(standing.configuration, make_wish(standing))
             wish = kept.wish
             if wish.joining and self.starts_newcomers:  # their folders serve the next run too if this one is refused
@@ -297,7 +157,7 @@ class Change:
             self._watcher.tell(f"configuration {step.number} is accepted at sequence number {since:,}")
         try:
             await self._watcher.until_begun(client, step, since)
-        except _Cancelled:
+        except Cancelled:
             self._forget()
             raise
 
@@ -337,77 +197,3 @@ async def _as_proposed(client: AsyncClient, step: Membership) -> Membership:
             if msgspec.structs.replace(proposed, view=step.view) == step:
                 return proposed
     return step
-
-
-def another_change() -> RequestFailed:
-    """The error for a command that has to wait: there is one change at a time."""
-    return RequestFailed(f"another change is under way, which `{own_name()} member list` shows: wait, or cancel it")
-
-
-def _refuse_old_format(standing: Standing) -> None:
-    if (state_format := standing.report["state_format"]) is None:
-        raise RequestFailed(f"nothing was changed: too few replicas answer; `{own_name()} status` says more")
-    if state_format < 3:
-        raise RequestFailed(
-            f"nothing was changed: the state has format {state_format}, and changes need 3. Install this version at "
-            f"all replicas, and run `{own_name()} upgrade`"
-        )
-
-
-def refuse_harm(standing: Standing, step: Membership) -> None:
-    """Raise an error if a step would stop running clients, or needs replicas or links that are down."""
-    _refuse_outdated_clients(standing)
-    _refuse_lower_limits(standing, step.settings)
-    _refuse_end_of_recovery(standing, step)
-    refuse_dead_links(standing, step)
-
-
-def _refuse_outdated_clients(standing: Standing) -> None:
-    """Raise RequestFailed if a client is connected that would stop with the next change."""
-    if names := standing.outdated_clients:
-        raise RequestFailed(
-            f"nothing was changed: that would shut out {', '.join(names)}, whose version of Quorate cannot follow a "
-            "change. Update what uses that key, or stop it, or revoke it"
-        )
-
-
-def _refuse_end_of_recovery(standing: Standing, step: Membership) -> None:
-    """Raise ConfigurationError if a replica that may have lost its votes would stay in a group that has no recovery."""
-    if quorums_of(len(step.replicas)).faults or not quorums_of(standing.configuration.replica_count).faults:
-        return
-    down = {member.public_key for member in standing.configuration.replicas} - set(standing.working)
-    if names := [member.name for member in step.replicas if member.public_key in down]:
-        raise ConfigurationError(f"below four replicas none can recover: first mend or remove {', '.join(names)}")
-
-
-def refuse_dead_links(standing: Standing, step: Membership) -> None:
-    """Raise ConfigurationError if the members of a step could form no quorum, as links between them are down."""
-    configuration, working = standing.configuration, standing.working
-    ids = {member.public_key: at for at, member in enumerate(configuration.replicas)}
-    group = [
-        ids.get(member.public_key, configuration.replica_count + at)
-        for at, member in enumerate(step.replicas)
-        if member.public_key not in ids or (member.public_key in working and at not in step.moved)
-    ]
-    dead = {tuple(link["between"]) for link in standing.report["dead_links"]}
-    if not can_form_quorums(group, dead, quorums_of(len(step.replicas)).quorum):
-        raise ConfigurationError(f"the cluster would stop: first mend the links that `{own_name()} status` names")
-
-
-def _refuse_lower_limits(standing: Standing, wanted: Mapping[str, bool | int | str]) -> None:
-    """Raise ConfigurationError for a limit with which the calls of running clients would fail."""
-    for name in wanted.keys() & registry.describe(standing.configuration.service).fixed_at_start:
-        least = min(getattr(standing.settings, name), getattr(Settings(), name))
-        if int(wanted[name]) < least:
-            raise ConfigurationError(
-                f"with a lower {name} large calls of this service's running clients would fail: keep {least} or more"
-            )
-
-
-def _progress(change: UnderWay | None) -> str | None:
-    if change is None:
-        return None
-    if change.border:
-        return f"the present configuration ends at sequence number {change.border:,}"
-    names = [member.name for member in change.membership.replicas if member.public_key in change.unready]
-    return f"waiting for {', '.join(names) or 'the newcomers'} to catch up (a newcomer's log says if it cannot)"

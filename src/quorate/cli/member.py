@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.backup.verification import configuration_at
 from quorate.cli import newcomers
-from quorate.cli.changing import Change, Options, another_change, change_options
+from quorate.cli.changing import Change
 from quorate.cli.client import KEY_DIGITS, NO_KEY, certifier
 from quorate.cli.init import address_of, describe_group
 from quorate.cli.kept_wishes import KeptWishes
@@ -21,7 +21,9 @@ from quorate.cli.monitors import copy_monitors
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, print_table, printable, say
 from quorate.cli.passphrase import choose_passphrase, passphrase_option
+from quorate.cli.refusals import another_change
 from quorate.cli.standing import Standing, in_time, look, standing_of
+from quorate.cli.watching import Options, change_options
 from quorate.client.aio import connect
 from quorate.client.changes import Wish, exchange, named_replicas
 from quorate.config import Member

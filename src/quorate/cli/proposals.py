@@ -9,7 +9,6 @@ from pathlib import Path
 
 import click
 
-from quorate.cli.changing import Options, Watcher, change_options, refuse_harm
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
 from quorate.cli.kept_wishes import KeptWishes
@@ -18,8 +17,10 @@ from quorate.cli.newcomers import is_made_beside
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import iso_time, print_json, print_table, printable, say
 from quorate.cli.passphrase import passphrase_option
+from quorate.cli.refusals import refuse_harm
 from quorate.cli.standing import Standing, describe, in_time, standing_of
 from quorate.cli.versions import put_into_force, refuse_unless_staged
+from quorate.cli.watching import Options, Watcher, change_options
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import check_proposed
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings, settings_in
