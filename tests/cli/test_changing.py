@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from core.group import configuration_of, key_pair
 from monitor.answers import answers_of
 from quorate.cli import changing, founding, refusals, watching
-from quorate.cli.kept_wishes import Kept
 from quorate.cli.newcomers import retire
 from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
 from quorate.config import Member
@@ -65,19 +64,6 @@ def test_a_link_that_is_down_forbids_only_the_changes_that_need_it(name):
     standing = SimpleNamespace(configuration=FIRST, working=KEYS, report={"dead_links": [{"between": [1, 2]}]})
     with pytest.raises(ConfigurationError, match="would stop") if is_refused else nullcontext():
         refusals.refuse_dead_links(standing, next_step(FIRST, FIRST.settings, wish, KEYS))
-
-
-@pytest.mark.parametrize("name", WISHES)
-def test_no_wish_is_resumed_after_another_change_has_shifted_the_ids(name):
-    def after(wish):
-        return preview(FIRST, next_step(FIRST, FIRST.settings, wish, KEYS))
-
-    wish, _ = WISHES[name]
-    kept = Kept([name], wish, incarnation=FIRST.incarnation)
-    assert kept.is_overtaken(after(Wish((KEYS[0],))))
-    assert not kept.is_overtaken(FIRST)
-    if wish.leaving or wish.joining:  # to make these twice would do harm
-        assert not kept.is_overtaken(after(wish))
 
 
 def test_a_present_member_replaces_no_other_and_itself_with_no_step():

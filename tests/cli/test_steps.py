@@ -8,39 +8,49 @@ from types import SimpleNamespace
 import click
 import pytest
 
-from core.group import configuration_of
+from core.group import configuration_of, key_pair
 from monitor.answers import SILENT, answers_of, cut
 from quorate.cli import changing, watching
 from quorate.cli.settings import wish_for
 from quorate.cli.standing import Standing
 from quorate.client.changes import Wish, next_step, preview
-from quorate.errors import ConfigurationError, RequestFailed, RequestTimeout
+from quorate.config import Member
+from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
+from quorate.messages.access import ChangeMembers, encode_access
 from quorate.messages.members import encode_members
 
 
 @pytest.fixture
 def cluster(tmp_path, monkeypatch):
-    """Seven replicas. `fault` edits their answers, and `run` makes a change."""
+    """Seven replicas. `fault` edits their answers, `rows` are the open proposals, and `run` makes a change."""
 
     async def standing_of(client, seconds):
         answers = [one | {"state_format": 3} for one in answers_of(cluster.configuration.replica_count)]
         cluster.fault(answers)
         return Standing(cluster.configuration, answers)
 
-    async def take(change, client, step, under_way):
+    async def change_members(step):
         await asyncio.sleep(0)
+        cluster.on_submit(step)
+        return 1
+
+    def begin(step):
         cluster.configuration = preview(cluster.configuration, step)
 
     def run(make_wish, words="words"):
         changing.Change(watching.Options(tmp_path, 0, 0, is_confirmed=False, as_json=False), [words]).run(make_wish)
 
-    cluster = SimpleNamespace(configuration=configuration_of(7), fault=lambda answers: None, run=run)
+    cluster = SimpleNamespace(configuration=configuration_of(7), fault=lambda answers: None, run=run, rows=[])
+    cluster.begin = cluster.on_submit = begin
+    cluster.access = SimpleNamespace(change_members=change_members, proposals=lambda: asyncio.sleep(0, cluster))
     monkeypatch.setattr(changing, "connect", lambda folder: nullcontext(cluster))
     monkeypatch.setattr(changing, "standing_of", standing_of)
     monkeypatch.setattr(watching, "standing_of", standing_of)
     monkeypatch.setattr(watching, "load_requester", lambda folder: (None, None))
-    monkeypatch.setattr(changing.Change, "_take", take)
+    monkeypatch.setattr(changing, "in_time", lambda asked, seconds: asked)
+    monkeypatch.setattr(changing, "pin_version", lambda client: asyncio.sleep(0))
     monkeypatch.setattr(watching.Watcher, "greet", lambda *_: asyncio.sleep(0))
+    monkeypatch.setattr(watching.Watcher, "await_newcomer", lambda *_: asyncio.sleep(0))
     return cluster
 
 
@@ -104,7 +114,7 @@ def test_a_setting_is_changed_once_if_a_single_replica_has_another_value(cluster
     assert cluster.configuration.number == 1
 
 
-def test_nothing_is_called_done_that_a_change_under_way_may_undo(cluster, tmp_path):
+def test_nothing_is_called_done_that_a_change_under_way_may_undo(cluster):
     def change(answers):
         for one in answers:
             one["change"] = {"since": 1, "membership": encode_members(step).hex(), "unready": [], "border": 256}
@@ -115,7 +125,6 @@ def test_nothing_is_called_done_that_a_change_under_way_may_undo(cluster, tmp_pa
         cluster.run(lambda standing: wish_for({"clock_skew_ms": present.settings.clock_skew_ms}, standing))
     with pytest.raises(RequestFailed, match="another change is under way"):
         cluster.run(removing(1), "remove")
-    assert changing.KeptWishes(tmp_path).find(["remove"]) is None
 
 
 def test_another_command_leaves_a_wish_that_is_half_done_alone(cluster):
@@ -166,3 +175,50 @@ def test_a_wish_that_was_fulfilled_before_other_changes_is_not_called_done(clust
         cluster.run(removing(2))
     cluster.run(removing(2))
     assert cluster.configuration.replica_count == 3
+
+
+NEW = Member("127.0.0.1", 9, key_pair(99).public_key.hex(), "new")
+WISHES = {
+    "remove": removing(1),
+    "remove in steps": removing(3),
+    "add": lambda standing: Wish((), (NEW,)),
+    "replace": lambda standing: Wish((standing.working[-1],), (NEW,)),
+}
+FATES = {  # the answer to the first run, what became of its step, and whether the second run has the same wish
+    ("lost", "nothing"): True,
+    ("lost", "made"): True,
+    ("lost", "overtaken"): False,
+    ("accepted", "made"): True,
+    ("accepted", "nothing"): False,  # cancelled
+    ("accepted", "overtaken"): False,
+    ("proposed", "open"): True,
+    ("proposed", "nothing"): False,  # withdrawn, expired, or approved and cancelled
+    ("proposed", "overtaken"): False,
+    ("refused", "nothing"): False,
+}
+
+
+@pytest.mark.parametrize("name", WISHES)
+@pytest.mark.parametrize(("answer", "fate"), FATES)
+def test_a_command_goes_on_only_with_its_own_change(cluster, name, answer, fate):
+    def answer_only(step):
+        submitted.append(step)
+        if answer != "accepted":
+            error = {"lost": RequestTimeout, "proposed": AwaitsApproval, "refused": PermissionDenied}[answer](answer)
+            error.proposal = 1
+            raise error
+
+    submitted, new_wishes, first, cluster.on_submit = [], [], cluster.configuration, answer_only
+    with pytest.raises((RequestFailed, RequestTimeout, PermissionDenied)):
+        cluster.run(WISHES[name])
+    [step], cluster.on_submit = submitted, cluster.begin
+    if fate == "made":
+        cluster.begin(step)
+    elif fate == "open":
+        cluster.rows = [SimpleNamespace(number=1, operation=encode_access(ChangeMembers(encode_members(step))))]
+    elif fate == "overtaken":  # by a change in which the same replica leaves
+        cluster.run(lambda standing: Wish((standing.working[0], standing.working[-1])), "other words")
+    cluster.run(lambda standing: new_wishes.append(standing) or WISHES[name](standing))
+    assert (not new_wishes) == FATES[answer, fate]
+    growth = {"remove": -1, "remove in steps": -3, "add": 1, "replace": 0}[name]
+    assert cluster.configuration.replica_count == first.replica_count + growth - 2 * (fate == "overtaken")

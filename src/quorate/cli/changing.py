@@ -6,18 +6,18 @@ import asyncio
 import time
 from collections.abc import Callable
 
-import click
 import msgspec
 
 from quorate.cli.init import describe_group
-from quorate.cli.kept_wishes import Kept, KeptWishes
+from quorate.cli.kept_wishes import Kept, WishFile
+from quorate.cli.newcomers import is_folder_of
 from quorate.cli.output import own_name, print_json, say
 from quorate.cli.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
 from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, describe, in_time, standing_of
 from quorate.cli.versions import pin_version
-from quorate.cli.watching import LOOK_SECONDS, Cancelled, Options, Watcher
+from quorate.cli.watching import LOOK_SECONDS, Options, Watcher
 from quorate.client.aio import AsyncClient, connect
-from quorate.client.changes import Wish, all_steps, named_replicas, next_step
+from quorate.client.changes import Wish, all_steps, is_same_step, named_replicas
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed
 from quorate.folder import KEY_FILE
@@ -30,8 +30,7 @@ class Change:
 
     def __init__(self, options: Options, command: list[str]) -> None:
         self._options = options
-        self._command = command
-        self._wishes = KeptWishes(options.directory)
+        self._file = WishFile(options.directory, command)
         self._watcher = Watcher(options)
         self.starts_newcomers = False
         """Whether the newcomers are started once their change is accepted. Otherwise they have to run before."""
@@ -40,7 +39,7 @@ class Change:
     def run(self, make_wish: Callable[[Standing], Wish]) -> None:
         """Fulfil the wish that was kept for this command, or else a new one."""
         configuration = asyncio.run(self._run(make_wish))
-        self._forget()
+        self._file.remove()
         if self._options.as_json:
             replicas = [{"id": at, **msgspec.to_builtins(one)} for at, one in enumerate(named_replicas(configuration))]
             print_json({"configuration": configuration.number, "replicas": replicas})
@@ -52,37 +51,59 @@ class Change:
             standing = await standing_of(client, self._options.timeout)
             refuse_old_format(standing)
             refuse_outdated_clients(standing)  # before any folder is made
-            kept = self._resumed(standing) or self._begun(standing.configuration, make_wish(standing))
-            wish = kept.wish
-            if wish.joining and self.starts_newcomers:  # their folders serve the next run too if this one is refused
-                self._wishes.keep(kept)
-            standing = await self._announce(client, standing, kept)
-            self._next_step(standing, wish)  # a wish that another change refuses is not kept
-            self._wishes.keep(kept)
-            try:
-                await self._take_steps(client, standing, wish)
-            except AwaitsApproval as waiting:
-                self._wishes.keep(kept, waiting.proposal)
-                raise
+            kept = await self._resumed(client, standing) or _begun(standing.configuration, make_wish(standing))
+            self._file.save(kept)  # the folders of its newcomers serve the next run if this one is declined
+            await self._take_steps(client, await self._announce(client, standing, kept.wish), kept)
             for member in kept.leaving:  # one that lagged, and that nobody connects to, would never hear of it
                 await self._watcher.greet(client.configuration, member)
                 self.when_left(member)
             return client.configuration
 
-    async def _take_steps(self, client: AsyncClient, standing: Standing, wish: Wish) -> None:
+    async def _resumed(self, client: AsyncClient, standing: Standing) -> Kept | None:
+        """The wish of an earlier run of this command. None: this run means a new change."""
+        if (kept := self._file.load()) is None:
+            return None
+        configuration = standing.configuration
+        if not (made := kept.last_made(configuration)):
+            return kept if await self._is_still_open(client, standing, kept) else None
+        if any(one.public_key in kept.wish.leaving for one in configuration.replicas):
+            self._watcher.tell("going on with the change that an earlier run of this command began")
+        elif kept.proposal:  # that run was not interrupted
+            return None
+        elif made == configuration.number:
+            self._watcher.tell("an interrupted run of this command has made its change: for another, give it again")
+        else:  # other changes have followed, so the operator may mean a new one
+            for member in kept.leaving:
+                self.when_left(member)
+            self._file.remove()
+            raise RequestFailed("nothing was changed: an earlier run made this change; for another, give it again")
+        return kept
+
+    async def _is_still_open(self, client: AsyncClient, standing: Standing, kept: Kept) -> bool:
+        """Whether a wish of which no step is made was neither overtaken, nor cancelled, nor withdrawn."""
+        if kept.wished_in != standing.configuration.identity():
+            return False
+        if standing.change is not None:  # its own, or one that it has to wait for
+            return True
+        if kept.accepted_at:
+            return not standing.has_given_up(kept.accepted_at)
+        if kept.proposal:
+            listed = await in_time(client.access.proposals(), self._options.timeout)
+            if all(one.number != kept.proposal for one in listed.rows):
+                return False
+        folders = {one: self._options.directory / one.name for one in kept.wish.joining if self.starts_newcomers}
+        return all(is_folder_of(folder, one) and (folder / KEY_FILE).exists() for one, folder in folders.items())
+
+    async def _take_steps(self, client: AsyncClient, standing: Standing, kept: Kept) -> None:
         """Take the steps that are left, if any, and wait until the cluster works."""
-        newcomers = [one.public_key for one in wish.joining]
-        if self._next_step(standing, wish) is None:
-            if standing.change is not None:  # it may undo what holds now
-                raise another_change()
-            await self._watcher.until_all_vote(client, newcomers)
-        while (step := self._next_step(standing, wish)) is not None:
-            is_last = len(all_steps(standing.configuration, standing.settings, wish, standing.working)) == 1
-            await self._take(client, step, standing.change)
+        wish, newcomers = kept.wish, [one.public_key for one in kept.wish.joining]
+        while steps := _steps_of(standing, wish):
+            await self._take(client, steps[0], standing.change, kept)
             standing = await self._watcher.until_all_vote(client, newcomers, standing.working)
-            if is_last:  # if the wish holds no more, a later change has meant that
+            if len(steps) == 1:  # planning again could undo what another administrator has changed meanwhile
                 return
             standing = await self._until_harmless(client, standing, wish)
+        await self._watcher.until_all_vote(client, newcomers)
 
     async def _until_harmless(self, client: AsyncClient, standing: Standing, wish: Wish) -> Standing:
         """Check the remaining steps again. The links of a new configuration get `--timeout` seconds to open."""
@@ -98,95 +119,73 @@ class Change:
             await asyncio.sleep(LOOK_SECONDS)
             standing = await standing_of(client, GLANCE_SECONDS)
 
-    def _next_step(self, standing: Standing, wish: Wish) -> Membership | None:
-        """The change that is under way is taken if it is the same, whichever primary it names."""
-        step = next_step(standing.configuration, standing.settings, wish, standing.working)
-        if step is None or (change := standing.change) is None:
-            return step
-        if (change.membership.replicas, change.membership.settings) != (step.replicas, step.settings):
-            raise another_change()
-        return change.membership
-
-    async def _announce(self, client: AsyncClient, standing: Standing, kept: Kept) -> Standing:
+    async def _announce(self, client: AsyncClient, standing: Standing, wish: Wish) -> Standing:
         """Say what comes of a wish, and ask. Returns how the cluster is after the answer, which may come much later."""
-        if not (steps := await self._checked_steps(standing, kept.wish)):
+        if not (steps := await self._checked_steps(standing, wish)):
             return standing
         for line in describe(standing.configuration, standing.settings, steps[-1]):
             self._watcher.tell(line)
         in_steps = f", in {len(steps)} steps" if len(steps) > 1 else ""
         self._watcher.tell(f"afterwards{in_steps}: {describe_group(len(steps[-1].replicas))}")
-        if standing.change is not None:
-            return standing
-        try:
-            was_asked = self._watcher.confirm("Go on?")
-        except click.Abort:
-            if kept.number == standing.configuration.number:  # after a step, the same ids are other replicas
-                self._forget()
-            raise
-        if not was_asked:
+        if standing.change is not None or not self._watcher.confirm("Go on?"):
             return standing
         later = await standing_of(client, self._options.timeout)
         if later.configuration.number != standing.configuration.number:
             raise RequestFailed(f"nothing was changed: another change came first; `{own_name()} member list` shows it")
-        await self._checked_steps(later, kept.wish)
+        await self._checked_steps(later, wish)
         return later
 
     async def _checked_steps(self, standing: Standing, wish: Wish) -> list[Membership]:
         """The steps of a wish. Raises an error if one would do harm, or a newcomer does not answer."""
-        configuration = standing.configuration
-        steps = all_steps(configuration, standing.settings, wish, standing.working)
+        steps = _steps_of(standing, wish)
         for step in steps if standing.change is None else ():
             refuse_harm(standing, step)
         for member in wish.joining if steps and not self.starts_newcomers else ():
-            if member not in configuration.replicas:
-                await self._watcher.await_newcomer(configuration, member)
+            if member not in standing.configuration.replicas:
+                await self._watcher.await_newcomer(standing.configuration, member)
         return steps
 
-    async def _take(self, client: AsyncClient, step: Membership, under_way: UnderWay | None) -> None:
-        """Submit one step, and wait until the client is in its configuration."""
-        await in_time(pin_version(client), self._options.timeout)
-        step = await in_time(_as_proposed(client, step), self._options.timeout)
-        try:
-            asked = client.access.change_members(step)
-            since = await in_time(asked, self._options.timeout)
-        except PermissionDenied:
-            if client.configuration.membership == step:  # the answer was lost at the border
-                return
-            raise
+    async def _take(self, client: AsyncClient, step: Membership, under_way: UnderWay | None, kept: Kept) -> None:
+        """Submit one step unless it is under way, and wait until the client is in its configuration."""
         if under_way is None:
-            self._watcher.tell(f"configuration {step.number} is accepted at sequence number {since:,}")
+            await in_time(pin_version(client), self._options.timeout)
+            step = await in_time(_as_proposed(client, step), self._options.timeout)
+        kept.steps[step.number], kept.accepted_at, kept.proposal = step, 0, 0
+        self._file.save(kept)
+        kept.accepted_at = await self._submit(client, step, kept) if under_way is None else under_way.since
+        self._file.save(kept)
+        if under_way is None and kept.accepted_at:
+            self._watcher.tell(f"configuration {step.number} is accepted at sequence number {kept.accepted_at:,}")
+        await self._watcher.until_begun(client, step, kept.accepted_at)
+
+    async def _submit(self, client: AsyncClient, step: Membership, kept: Kept) -> int:
+        """The sequence number at which a step is accepted; 0: it has begun, and the answer was lost at the border."""
         try:
-            await self._watcher.until_begun(client, step, since)
-        except Cancelled:
-            self._forget()
+            return await in_time(client.access.change_members(step), self._options.timeout)
+        except AwaitsApproval as waiting:
+            kept.proposal = waiting.proposal
+            self._file.save(kept)
+            raise
+        except PermissionDenied:
+            if (made := kept.last_made(client.configuration)) == step.number:
+                return 0
+            if not made:  # the same newcomers might be refused for ever
+                self._file.remove()
             raise
 
-    def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> Kept:
-        leaving = [one for one in named_replicas(configuration) if one.public_key in wish.leaving]
-        return Kept(self._command, wish, 0, configuration.incarnation, leaving, configuration.number)
 
-    def _resumed(self, standing: Standing) -> Kept | None:
-        """The wish of an earlier run of this command. If that one made a proposal which has been carried out, this run
-        means a new change. If it was interrupted, its change must not be made twice."""
-        kept = self._wishes.find(self._command)
-        if kept is None or kept.is_overtaken(standing.configuration):
-            return None
-        if next_step(standing.configuration, standing.settings, kept.wish, standing.working) is None:
-            if kept.proposal:
-                return None
-            if kept.is_history(standing.configuration):  # by now the operator may mean a new change
-                for member in kept.leaving:
-                    self.when_left(member)
-                self._forget()
-                raise RequestFailed("nothing was changed: an earlier run made this change; for another, give it again")
-            self._watcher.tell("an interrupted run of this command has made its change: for another, give it again")
-        elif self.starts_newcomers and standing.change is None:
-            folders = (self._options.directory / one.name for one in kept.wish.joining)
-            return kept if all((folder / KEY_FILE).exists() for folder in folders) else None
-        return kept
+def _begun(configuration: ClusterConfiguration, wish: Wish) -> Kept:
+    leaving = [one for one in named_replicas(configuration) if one.public_key in wish.leaving]
+    return Kept(wish, configuration.identity(), leaving)
 
-    def _forget(self) -> None:
-        self._wishes.forget(lambda kept: kept.command == self._command)
+
+def _steps_of(standing: Standing, wish: Wish) -> list[Membership]:
+    """The steps that are left. Raises RequestFailed if a change other than the first is under way. That holds with no
+    step left too, as it may undo the wish."""
+    steps = all_steps(standing.configuration, standing.settings, wish, standing.working)
+    if (change := standing.change) is not None and not (steps and is_same_step(steps[0], change.membership)):
+        raise another_change()
+    return steps
 
 
 async def _as_proposed(client: AsyncClient, step: Membership) -> Membership:
@@ -194,6 +193,6 @@ async def _as_proposed(client: AsyncClient, step: Membership) -> Membership:
     for proposal in (await client.access.proposals()).rows:
         if isinstance(operation := decode_operation(proposal.operation), ChangeMembers):
             proposed = decode_members(operation.membership, Membership)
-            if msgspec.structs.replace(proposed, view=step.view) == step:
+            if is_same_step(proposed, step):
                 return proposed
     return step

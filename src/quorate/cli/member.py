@@ -16,7 +16,6 @@ from quorate.cli import newcomers
 from quorate.cli.changing import Change
 from quorate.cli.client import KEY_DIGITS, NO_KEY, certifier
 from quorate.cli.init import address_of, describe_group
-from quorate.cli.kept_wishes import KeptWishes
 from quorate.cli.monitors import copy_monitors
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, print_table, printable, say
@@ -240,10 +239,7 @@ def cancel(directory: Path, timeout: float, as_json: bool) -> None:
             standing.require_quorum()
             if (change := standing.change) is None:
                 return None
-            cancelled_at = await in_time(client.access.cancel_change(change.since), timeout)
-        coming = set(change.membership.replicas) - set(named_replicas(standing.configuration))
-        KeptWishes(directory).forget(lambda kept: not coming.isdisjoint(kept.wish.joining))
-        return cancelled_at
+            return await in_time(client.access.cancel_change(change.since), timeout)
 
     number = asyncio.run(run())
     if as_json:

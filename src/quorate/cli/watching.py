@@ -19,7 +19,7 @@ from quorate.cli.output import own_name, printable
 from quorate.cli.passphrase import passphrase_option
 from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, standing_of
 from quorate.client.aio import AsyncClient
-from quorate.client.changes import named_replicas
+from quorate.client.changes import is_same_step, named_replicas
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folder import client_folder_of
@@ -56,10 +56,6 @@ def change_options(command: Callable[..., None]) -> Callable[..., None]:
     )
     yes = click.option("--yes", is_flag=True, help="Do not ask. Without a terminal nobody is asked.")
     return directory_argument(yes(wait(timeout_option(json_option(passphrase_option(run))))))
-
-
-class Cancelled(RequestFailed):
-    """An administrator has given up the change."""
 
 
 class Watcher:
@@ -104,11 +100,11 @@ class Watcher:
         while client.configuration.number < step.number:
             standing = await standing_of(client, GLANCE_SECONDS)
             if standing.configuration.number < step.number and standing.has_given_up(since):
-                raise Cancelled("the change was cancelled")
+                raise RequestFailed("the change was cancelled")
             is_fixed = standing.change is not None and standing.change.border
             cancelling = "" if is_fixed else f", and `{own_name()} member cancel` gives the change up"
             await self._wait(_progress(standing.change), cancelling)
-        if any(one.number == step.number and one != step for one in client.configuration.memberships()):
+        if not any(is_same_step(one, step) for one in client.configuration.memberships()):
             raise RequestFailed("the change was cancelled, and another one was made")
 
     async def until_all_vote(self, client: AsyncClient, newcomers: list[str], others: Sequence[str] = ()) -> Standing:

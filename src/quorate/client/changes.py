@@ -87,6 +87,11 @@ def next_step(
     return membership
 
 
+def is_same_step(one: Membership, other: Membership) -> bool:
+    """Whether two steps make the same change. Their first primaries may differ: these depend on when each was made."""
+    return structs.replace(one, view=other.view) == other
+
+
 def _replicas_after(before: list[Member], wish: Wish, working: Sequence[str]) -> tuple[list[Member], tuple[int, ...]]:
     """The replicas after one step, and the ids of those that move. Replicas that do not work leave first."""
     keys = [member.public_key for member in before]
