@@ -20,8 +20,8 @@ from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
 from quorate.auth.keys import KeyPair, exchange_form
 from quorate.backup.certificate import fingerprint, is_signed
+from quorate.backup.tail import witnesses_needed
 from quorate.config import NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings
-from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, ConfigurationError
 from quorate.folder import CLUSTER_FILE, ENDORSED_FILE, ReplicaFolder, render_configuration
 from quorate.net.framing import frame_bytes_max_of
@@ -84,7 +84,7 @@ def as_founded(configuration: ClusterConfiguration) -> ClusterConfiguration | No
 
 
 def first_of(configuration: ClusterConfiguration, path: Path) -> ClusterConfiguration:
-    """The same, or ConfigurationError."""
+    """The configuration before its first change. Raises ConfigurationError if the file at *path* does not prove it."""
     if (first := as_founded(configuration)) is None:
         raise ConfigurationError(
             f"{path} is from after a change, and does not show how the cluster began: take that of a member who has "
@@ -130,7 +130,6 @@ def endorse(folder: ReplicaFolder, successor: ClusterConfiguration) -> ClusterCo
     """Sign that a restored cluster takes the place of this replica's. The replica never runs the old one again, and
     signs for no other successor. Raises OSError and ConfigurationError."""
     path, old = folder.path / ENDORSED_FILE, folder.configuration
-    refuse_former_replicas(old, successor.replicas)
     text = tomli_w.dumps({"ended": old.incarnation, "successor": fingerprint(successor)})
     if folder.has_endorsed and path.read_text(encoding="utf-8", errors="replace") != text:
         raise ConfigurationError(
@@ -155,12 +154,12 @@ def endorsers(old: ClusterConfiguration, new: ClusterConfiguration) -> list[str]
 def endorsements_needed(old: ClusterConfiguration) -> int:
     """More than f, so that a correct replica is among them, and so many that the others are no quorum: they would
     serve the old cluster again when their machines come back."""
-    return old.replica_count - quorums_of(old.replica_count).quorum + 1
+    return witnesses_needed(old.replica_count)
 
 
 def refuse_unless_successor(old: ClusterConfiguration, new: ClusterConfiguration, path: Path) -> None:
     """Raise ConfigurationError unless whoever knows the old configuration may go on with the new one: by the chain, or
-    by the endorsements of more than f replicas."""
+    by enough endorsements."""
     if old.domain() == new.domain():
         if follow(old, new.chain).identity() != new.identity():
             raise ConfigurationError(f"{path} does not follow from the configuration that this folder has")

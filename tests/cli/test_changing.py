@@ -15,7 +15,7 @@ from quorate.client.changes import Wish, exchange, named_replicas, next_step, pr
 from quorate.config import Member
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestTimeout
-from quorate.founding import endorse, endorsements_needed
+from quorate.founding import endorsements_needed, refuse_former_replicas
 from quorate.member_folders import create_member
 
 
@@ -100,7 +100,7 @@ def test_the_way_out_takes_no_namesake_and_no_key_that_has_left(tmp_path, monkey
     with pytest.raises(ConfigurationError, match="has left"):
         founding._member("new/member.toml", old)
     with pytest.raises(ConfigurationError, match="replica-3 has left"):
-        endorse(SimpleNamespace(path=tmp_path, configuration=old), replace(FIRST, replicas=named_replicas(FIRST)))
+        refuse_former_replicas(old, named_replicas(FIRST))
     fresh = create_member(tmp_path / "replica-0", replace(NEW, name="replica-0"), None)
     with pytest.raises(ConfigurationError, match="another key"):
         founding._member("replica-0", old)

@@ -90,6 +90,24 @@ def test_replicas_and_clients_follow_the_way_out_after_a_change(founded, helpers
     wait_until_healthy()
 
 
+@pytest.mark.long
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize(("count", "needed"), [(3, 2), (6, 3)])
+def test_the_way_out_leaves_no_quorum_of_the_old_cluster(start_cluster, tmp_path, monkeypatch, count, needed):
+    cluster = start_cluster("--replicas", str(count), with_redis=False).wait_until_up()
+    assert increment(cluster.directory) == 1
+    cluster.end()
+    monkeypatch.chdir(cluster.directory)
+    names, backup = [f"replica-{at}" for at in range(count)], ("--backup", tmp_path / "backup")
+    done("backup", *names, tmp_path / "backup")
+    done("client", "prepare", "admin")
+    done("found", *names, "--admin", "admin", *backup, "--keys", names[0], "--out", "next.toml")
+    for name in names[:needed]:
+        assert f"needs {needed}" in done("restore", tmp_path / "backup", names[0], "--cluster", "next.toml", code=2)
+        done("endorse", name, "next.toml", *backup)
+    done("restore", tmp_path / "backup", names[0], "--cluster", "next.toml")
+
+
 def test_a_client_that_was_made_for_its_owner_joins_again_without_its_file(tmp_path):
     done("init", tmp_path / "shop")
     (tmp_path / "shop/application/cluster.toml").unlink()

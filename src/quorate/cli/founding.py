@@ -20,7 +20,7 @@ from quorate.cli import refounding
 from quorate.cli.client import KEY_DIGITS, certifier
 from quorate.cli.init import describe_group
 from quorate.cli.options import json_option
-from quorate.cli.output import own_name, print_json, printable, say
+from quorate.cli.output import own_name, print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.settings import parse_setting
 from quorate.client.changes import named_replicas
@@ -142,9 +142,7 @@ def _member(named: str, old: ClusterConfiguration | None) -> Member:
         raise ConfigurationError(f"{named}: a replica needs a name; `quorate member prepare` makes such a file")
     if old is not None:
         founding.refuse_former_replicas(old, [member])
-    for one in replicas:
-        if one.public_key == member.public_key and (one.host, one.port) != (member.host, member.port):
-            click.echo(printable(f"WARNING: {one.name} was last at {one.host}:{one.port}, unlike in {named}"), err=True)
+        refounding.warn_of_other_address(old, member, named)
     return member
 
 
@@ -196,7 +194,7 @@ def join(folder: Path, file: Path, wanted: str | None, authority: Path | None, a
     """Give the folder of a replica or a client its cluster.toml, which is FILE, and with TLS a certificate.
 
     FOLDER was made by `quorate member prepare` or `quorate client prepare`. A client that has a cluster already takes
-    only a file that follows from its own: by signed changes, or by the endorsements of more than f replicas. A
+    only a file that follows from its own: by signed changes, or by the endorsements of enough replicas. A
     member that is stopped takes one that follows by signed changes, such as a new address.
 
     \b
@@ -297,7 +295,8 @@ def endorse(folder: Path, file: Path, backup: Path, keys: Path | None, wanted: s
     """Sign that the cluster in FILE takes the place of the one whose stopped replica is in FOLDER.
 
     FILE is what `quorate found --backup` wrote. It is signed only if your own backup gives the state that it names. The
-    signature is added to FILE: pass it on. More than f replicas have to sign. FOLDER never runs the old cluster again.
+    signature is added to FILE: pass it on. It takes f + 1 replicas, or f + 2 if 3 divides their number. FOLDER never
+    runs the old cluster again.
 
     \b
     Example:  quorate endorse oslo next.toml --backup oslo.backup

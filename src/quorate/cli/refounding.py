@@ -6,6 +6,7 @@ import time
 from pathlib import Path
 from typing import Final, NamedTuple
 
+import click
 from msgspec.structs import replace
 
 from quorate import founding
@@ -14,11 +15,12 @@ from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
 from quorate.backup.refounding import first_checkpoint, refuse_other_state, restore_own
 from quorate.backup.verification import Summary, anchor_of, open_backup, vouches_for
-from quorate.cli.output import say
+from quorate.cli.output import printable, say
 from quorate.cli.passphrase import ask_passphrase
 from quorate.cli.reading_bar import reading_bar
 from quorate.cli.signals import signals_as_ctrl_c
-from quorate.config import Beginning, ClusterConfiguration
+from quorate.client.changes import named_replicas
+from quorate.config import Beginning, ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
 from quorate.folder import (
     CLUSTER_FILE,
@@ -53,8 +55,10 @@ def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
     if not path.exists():
         raise ConfigurationError(f"{path} does not exist: name the {CLUSTER_FILE} that was sent to you")
     configuration = load_configuration_file(path / CLUSTER_FILE if path.is_dir() else path)
+    if wanted is None:
+        return configuration
     first = founding.as_founded(configuration) or configuration
-    if wanted is not None and wanted.strip().lower() not in (fingerprint(configuration), fingerprint(first)):
+    if wanted.strip().lower() not in (fingerprint(configuration), fingerprint(first)):
         raise ConfigurationError(f"{path} has the fingerprint {fingerprint(configuration)}, not {wanted}: ask why")
     return configuration
 
@@ -74,6 +78,14 @@ def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, sho
     if shows and first.summary.may_be_missing is not None:
         say(f"WARNING: {first.summary.may_be_missing}")
     return founding.with_its_ids(replace(new, beginning=beginning))
+
+
+def warn_of_other_address(old: ClusterConfiguration, member: Member, source: str) -> None:
+    """Warn if *source* has a replica that stays at another address. It may be from before a move."""
+    for one in named_replicas(old):
+        if one.public_key == member.public_key and (one.host, one.port) != (member.host, member.port):
+            warning = f"WARNING: {one.name} was last at {one.host}:{one.port}, unlike in {source}"
+            click.echo(printable(warning), err=True)
 
 
 def _beginning_of(configuration: ClusterConfiguration, file: Path) -> Beginning:
@@ -96,6 +108,8 @@ def endorse(
         if not replica.is_member or old.domain() == successor.domain():
             raise ConfigurationError(f"{folder} is no replica of the old cluster, and only those endorse")
         founding.refuse_former_replicas(old, successor.replicas, reader.configuration.replicas)
+        for member in successor.replicas:
+            warn_of_other_address(old, member, str(file))
         with (
             hold_folder(folder),
             reading_bar("reading", reader.size, shows) as tell,

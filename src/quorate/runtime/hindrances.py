@@ -24,7 +24,7 @@ QUIET_US: Final = 3_000_000
 
 
 class Hindrances:
-    """Those of one newcomer."""
+    """Checks that a newcomer has the code of the classes, a folder that it can write, and its links."""
 
     def __init__(
         self,
@@ -42,7 +42,7 @@ class Hindrances:
         self._cut_off_since: int | None = None
 
     def check(self) -> bool:
-        """Whether there is any. The first one is logged."""
+        """Whether something keeps the newcomer from joining. The first reason is logged."""
         name, path, say = self._folder.configuration.service, self._folder.path, self._telemetry.say_now_and_then
         if (lacking := next(_lacking_versions(name, unwrapped(self._service)), None)) is not None:
             remedy = f"bring {name}.versions and its libraries from a replica's machine; until then it does not join"

@@ -22,7 +22,7 @@ from quorate.runtime.open_links import Roster
 
 PAUSE_SECONDS: Final = 0.5
 VALID_US: Final = round((PROBE_SECONDS + 2 * PAUSE_SECONDS) * 1_000_000)
-"""A probe counts for so long. The next one waits for those that other newcomers do not answer."""
+"""How long a successful probe counts. It outlasts a round of probes in which one runs into its time-out."""
 
 
 class Reachability:
