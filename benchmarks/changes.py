@@ -12,6 +12,8 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import AsyncIterator, Awaitable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
@@ -42,58 +44,49 @@ class Load:
     def __init__(self, client: quorate.AsyncClient) -> None:
         self.moments: list[float] = []
         self.results: list[bytes] = []
-        self.goes_on = True
         self._client = client
 
-    async def call(self) -> None:
-        """One call after the other."""
-        while self.goes_on:
-            self.results.append(await self._client.invoke(_INCREMENT))
-            self.moments.append(time.monotonic())
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Keep increments in flight. At the end it waits for their answers."""
 
-    async def rate(self, seconds: float) -> float:
-        """Answers a second, from now on."""
-        before = len(self.moments)
-        await asyncio.sleep(seconds)
-        return (len(self.moments) - before) / seconds
+        async def call() -> None:
+            while goes_on:
+                self.results.append(await self._client.invoke(_INCREMENT))
+                self.moments.append(time.monotonic())
 
-    async def during(self, command: list[str]) -> tuple[float, float]:
-        """The seconds that a command takes, and the longest pause meanwhile or in the second after it."""
+        goes_on = True
+        async with asyncio.TaskGroup() as group:
+            for _ in range(IN_FLIGHT):
+                group.create_task(call())
+            yield
+            goes_on = False
+
+    async def during(self, change: Awaitable[None]) -> tuple[float, float]:
+        """The seconds that a change takes, and the longest pause meanwhile or in the second after it."""
         first, began = max(0, len(self.moments) - 1), time.monotonic()
-        process = await asyncio.create_subprocess_exec(*_QUORATE, *command, "--yes", stdout=subprocess.DEVNULL)
-        if await process.wait():
-            raise MeasurementFailed(f"quorate {' '.join(command)} has failed")
+        await change
         took = time.monotonic() - began
         await asyncio.sleep(1)
         return took, max(after - before for before, after in pairwise([*self.moments[first:], time.monotonic()]))
 
-
-async def measure(directory: Path, seconds: float) -> None:
-    """Print a line for each change."""
-    timeout = Settings().view_change_timeout_ms / 1000
-    async with quorate.connect(directory) as client, asyncio.TaskGroup() as group:
-        load = Load(client)
-        for _ in range(IN_FLIGHT):
-            group.create_task(load.call())
-        await asyncio.sleep(1)
-        before = await load.rate(seconds)
-        print(f"{'before':<32}{before:8,.0f} a second")
-        for change in CHANGES:
-            took, pause = await load.during([word.format(directory) for word in change.split()])
-            print(f"{change.format('DIR'):<36}took {took:4.1f} s; longest pause {pause / timeout:.2f} of the time-out")
-        after = await load.rate(seconds)
-        print(f"{'after':<32}{after:8,.0f} a second, {after / before:.2f} times")
-        load.goes_on = False
-    if sorted(int(raw_replies(result)) for result in load.results) != list(range(1, len(load.results) + 1)):
-        raise MeasurementFailed("an increment was lost, or counted twice")
-    print(f"each of {len(load.results):,} increments counted once")
+    def check(self) -> None:
+        """Raise MeasurementFailed unless each increment has counted once."""
+        if sorted(int(raw_replies(result)) for result in self.results) != list(range(1, len(self.results) + 1)):
+            raise MeasurementFailed("an increment was lost, or counted twice")
 
 
-def main() -> None:
-    """Start a cluster, and measure."""
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.changes", description=__doc__)
-    parser.add_argument("--seconds", type=float, default=10.0, help="how long throughput is measured, before and after")
-    seconds = parser.parse_args().seconds
+async def make_change(change: str, directory: Path) -> None:
+    """Run one of `CHANGES`."""
+    words = [word.format(directory) for word in change.split()]
+    process = await asyncio.create_subprocess_exec(*_QUORATE, *words, "--yes", stdout=subprocess.DEVNULL)
+    if await process.wait():
+        raise MeasurementFailed(f"quorate {' '.join(words)} has failed")
+
+
+@contextmanager
+def running_cluster() -> Iterator[Path]:
+    """The folder of a temporary cluster of `quorate up`."""
     with tempfile.TemporaryDirectory(prefix="quorate-benchmark-") as folder:
         directory = Path(folder) / "cluster"
         command = [*_QUORATE, "up", "--dir", str(directory), "--no-gateway", "--no-metrics"]
@@ -101,10 +94,29 @@ def main() -> None:
             try:
                 if not any(line.startswith("Ctrl-C") for line in up.stdout or ()):
                     raise MeasurementFailed("the cluster did not come up")
-                asyncio.run(measure(directory, seconds))
+                yield directory
             finally:
                 up.terminate()
                 up.communicate()
+
+
+async def measure(directory: Path) -> None:
+    """Print a line for each change."""
+    timeout = Settings().view_change_timeout_ms / 1000
+    async with quorate.connect(directory) as client, (load := Load(client)).running():
+        await asyncio.sleep(3)
+        for change in CHANGES:
+            took, pause = await load.during(make_change(change, directory))
+            print(f"{change.format('DIR'):<36}took {took:4.1f} s; longest pause {pause / timeout:.2f} of the time-out")
+    load.check()
+    print(f"each of {len(load.results):,} increments counted once")
+
+
+def main() -> None:
+    """Start a cluster, and measure."""
+    argparse.ArgumentParser(prog="python -m benchmarks.changes", description=__doc__).parse_args()
+    with running_cluster() as directory:
+        asyncio.run(measure(directory))
 
 
 if __name__ == "__main__":
