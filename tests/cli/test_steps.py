@@ -7,15 +7,17 @@ from types import SimpleNamespace
 
 import click
 import pytest
+from msgspec.structs import replace
 
 from core.group import configuration_of, key_pair
 from monitor.answers import SILENT, answers_of, cut
-from quorate.cli import changing, watching
+from quorate.cli import changing, member, watching
 from quorate.cli.settings import wish_for
 from quorate.cli.standing import Standing
 from quorate.client.changes import Wish, next_step, preview
 from quorate.config import Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
+from quorate.member_folders import create_member
 from quorate.messages.access import ChangeMembers, encode_access
 from quorate.messages.members import encode_members
 
@@ -222,3 +224,72 @@ def test_a_command_goes_on_only_with_its_own_change(cluster, name, answer, fate)
     assert (not new_wishes) == FATES[answer, fate]
     growth = {"remove": -1, "remove in steps": -3, "add": 1, "replace": 0}[name]
     assert cluster.configuration.replica_count == first.replica_count + growth - 2 * (fate == "overtaken")
+
+
+def remove(tmp_path, *names):
+    member._change_replicas(watching.Options(tmp_path, 0, 0, True, False), ["remove"], names, (), 0)
+
+
+def restore(cluster):
+    cluster.configuration = cluster.configuration.anew("f" * 32, restored=True)
+
+
+def forget_the_chain(cluster):
+    cluster.begin(set_skew(cluster, 7000))
+    cluster.configuration = replace(cluster.configuration, chain=cluster.configuration.chain[-1:])
+
+
+MEANWHILE = {
+    "nothing": lambda cluster: None,
+    "a restore": restore,
+    "a setting": lambda cluster: cluster.begin(set_skew(cluster, 7000)),
+    "the ids shift": lambda cluster: cluster.run(lambda standing: Wish((standing.working[0],))),
+    "hundreds of changes": forget_the_chain,
+}
+
+
+@pytest.mark.parametrize("meanwhile", MEANWHILE)
+@pytest.mark.parametrize("made", range(3))
+def test_a_repeated_command_removes_nobody_whom_it_did_not_name_at_first(cluster, tmp_path, made, meanwhile):
+    def interrupt(step):
+        if made:
+            cluster.begin(step)
+        if step.number >= made:
+            raise RequestTimeout("interrupted")
+
+    cluster.on_submit = interrupt
+    with pytest.raises(RequestTimeout):
+        remove(tmp_path, "1", "2", "3")
+    cluster.on_submit = cluster.begin
+    MEANWHILE[meanwhile](cluster)
+    before = cluster.configuration
+    try:
+        remove(tmp_path, "1", "2", "3")
+    except RequestFailed:
+        assert meanwhile != "nothing"
+        assert cluster.configuration is before
+    else:
+        names = {one.name for one in cluster.configuration.replicas}
+        assert names - {"replica-0"} == {"replica-4", "replica-5", "replica-6"}
+
+
+def test_names_can_be_repeated_without_a_record(cluster, tmp_path):
+    remove(tmp_path, "replica-1", "replica-2")
+    remove(tmp_path, "replica-1", "replica-2", "replica-3")
+    assert cluster.configuration.replica_count == 4
+    with pytest.raises(ConfigurationError, match="there is no replica replica-9"):
+        remove(tmp_path, "replica-9")
+
+
+def test_a_replica_that_has_left_is_not_replaced_again(cluster, tmp_path):
+    def replace_by(name):
+        options = watching.Options(tmp_path, 0, 0, True, False)
+        member._change_replicas(options, ["replace"], ("replica-1",), (tmp_path / name,), 1)
+
+    for port, name in enumerate(("oslo", "riga"), 9):
+        create_member(tmp_path / name, replace(NEW, name=name, port=port), None)
+    replace_by("oslo")
+    replace_by("oslo")
+    with pytest.raises(ConfigurationError, match="there is no replica replica-1"):
+        replace_by("riga")
+    assert cluster.configuration.number == 1

@@ -402,6 +402,7 @@ def test_an_interrupted_command_begins_anew_if_its_change_is_gone(start_cluster,
         file = outsider(directory, tmp_path / "oslo")
         helpers.quorate_in_background("replica", str(file.parent))
         done("member", "replace", tmp_path / "second", 2, file, "--timeout", 60)
+        assert "(replica-2 leaves, replica-4 joins)" in done("member", "replace", directory, 2, code=1)
     else:
         cluster.end()
         done("restore", tmp_path / "backup", directory, "--replace")

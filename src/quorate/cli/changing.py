@@ -17,7 +17,7 @@ from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, describe, i
 from quorate.cli.versions import pin_version
 from quorate.cli.watching import LOOK_SECONDS, Options, Watcher
 from quorate.client.aio import AsyncClient, connect
-from quorate.client.changes import Wish, all_steps, is_same_step, named_replicas
+from quorate.client.changes import Wish, all_steps, is_same_step, named_replicas, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed
 from quorate.folder import KEY_FILE
@@ -32,6 +32,8 @@ class Change:
         self._options = options
         self._file = WishFile(options.directory, command)
         self._watcher = Watcher(options)
+        self.leavers: tuple[str, ...] = ()
+        """The ids or names that the command gives for replicas that are to leave."""
         self.starts_newcomers = False
         """Whether the newcomers are started once their change is accepted. Otherwise they have to run before."""
         self.when_left: Callable[[Member], None] = lambda member: None
@@ -51,21 +53,31 @@ class Change:
             standing = await standing_of(client, self._options.timeout)
             refuse_old_format(standing)
             refuse_outdated_clients(standing)  # before any folder is made
-            kept = await self._resumed(client, standing) or _begun(standing.configuration, make_wish(standing))
+            kept = await self._resumed(client, standing) or self._begun(standing.configuration, make_wish(standing))
             self._file.save(kept)  # the folders of its newcomers serve the next run if this one is declined
             await self._take_steps(client, await self._announce(client, standing, kept.wish), kept)
-            for member in kept.leaving:  # one that lagged, and that nobody connects to, would never hear of it
+            for member in kept.leaving.values():  # one that lagged, and that nobody connects to, would not hear of it
                 await self._watcher.greet(client.configuration, member)
                 self.when_left(member)
             return client.configuration
+
+    def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> Kept:
+        named = ((word, replica_named(configuration, word)) for word in self.leavers)
+        leaving = {word: one for word, one in named if one is not None and one.public_key in wish.leaving}
+        return Kept(wish, configuration.identity(), leaving)
 
     async def _resumed(self, client: AsyncClient, standing: Standing) -> Kept | None:
         """The wish of an earlier run of this command. None: this run means a new change."""
         if (kept := self._file.load()) is None:
             return None
         configuration = standing.configuration
-        if not (made := kept.last_made(configuration)):
+        if kept.wished_in == configuration.identity():
             return kept if await self._is_still_open(client, standing, kept) else None
+        if not (made := kept.last_made(configuration)):  # another change has come first, or a restore
+            self._file.remove()
+            if kept.means_the_same(configuration):
+                return None
+            raise _other_meaning(kept)
         if any(one.public_key in kept.wish.leaving for one in configuration.replicas):
             self._watcher.tell("going on with the change that an earlier run of this command began")
         elif kept.proposal:  # that run was not interrupted
@@ -73,16 +85,14 @@ class Change:
         elif made == configuration.number:
             self._watcher.tell("an interrupted run of this command has made its change: for another, give it again")
         else:  # other changes have followed, so the operator may mean a new one
-            for member in kept.leaving:
+            for member in kept.leaving.values():
                 self.when_left(member)
             self._file.remove()
             raise RequestFailed("nothing was changed: an earlier run made this change; for another, give it again")
         return kept
 
     async def _is_still_open(self, client: AsyncClient, standing: Standing, kept: Kept) -> bool:
-        """Whether a wish of which no step is made was neither overtaken, nor cancelled, nor withdrawn."""
-        if kept.wished_in != standing.configuration.identity():
-            return False
+        """Whether a wish of which no step is made can go on: it is not cancelled, and has its proposal and folders."""
         if standing.change is not None:  # its own, or one that it has to wait for
             return True
         if kept.accepted_at:
@@ -174,9 +184,12 @@ class Change:
             raise
 
 
-def _begun(configuration: ClusterConfiguration, wish: Wish) -> Kept:
-    leaving = [one for one in named_replicas(configuration) if one.public_key in wish.leaving]
-    return Kept(wish, configuration.identity(), leaving)
+def _other_meaning(kept: Kept) -> RequestFailed:
+    meant = [f"{one.name} leaves" for one in kept.leaving.values()] + [f"{one.name} joins" for one in kept.wish.joining]
+    return RequestFailed(
+        f"nothing was changed: the members are not those of an earlier run of this command ({', '.join(meant)}). "
+        f"Look at `{own_name()} member list`: the next run begins a new change, with the present ids"
+    )
 
 
 def _steps_of(standing: Standing, wish: Wish) -> list[Membership]:

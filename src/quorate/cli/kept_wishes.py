@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from quorate.auth.files import replace_file
-from quorate.client.changes import Wish, is_same_step
+from quorate.client.changes import Wish, is_same_step, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.folder import client_folder_of
 from quorate.messages.members import Membership
@@ -29,8 +29,8 @@ class Kept(msgspec.Struct):
     wish: Wish
     wished_in: bytes
     """The identity of the configuration whose ids the command named."""
-    leaving: list[Member]
-    """Their keys have to be destroyed, also if the change has ended between two runs."""
+    leaving: dict[str, Member]
+    """The replicas that are to leave, by the ids or names that the command gave."""
     steps: dict[int, Membership] = {}
     """The configurations that it has submitted, by their numbers."""
     accepted_at: int = 0
@@ -43,6 +43,13 @@ class Kept(msgspec.Struct):
         begun = (one for one in configuration.memberships() if one.number in self.steps)
         return max((one.number for one in begun if is_same_step(one, self.steps[one.number])), default=0)
 
+    def means_the_same(self, configuration: ClusterConfiguration) -> bool:
+        """Whether the command would still do what was wished: it names the same replicas, and no newcomer is in."""
+        named = ((replica_named(configuration, word), meant) for word, meant in self.leaving.items())
+        are_the_same = all(one is not None and one.public_key == meant.public_key for one, meant in named)
+        keys = {one.public_key for one in configuration.replicas}
+        return are_the_same and keys.isdisjoint(one.public_key for one in self.wish.joining)
+
 
 class WishFile:
     """The file of the command with these words. A folder that is read-only has none, and can still make changes."""
@@ -53,10 +60,7 @@ class WishFile:
 
     def load(self) -> Kept | None:
         """What an earlier run has written."""
-        try:
-            return msgspec.json.decode(self._path.read_bytes(), type=Kept)
-        except (OSError, msgspec.DecodeError):
-            return None
+        return _load(self._path)
 
     def save(self, kept: Kept) -> None:
         """Write a wish down, unless it is safe to repeat, as moves and settings are. The oldest files make room."""
@@ -71,3 +75,18 @@ class WishFile:
         """Let the command begin anew."""
         with suppress(OSError):
             self._path.unlink()
+
+
+def forget_proposal(directory: Path, number: int) -> None:
+    """Give up the wish that ended with this proposal, also if some of its steps are made."""
+    for path in list(client_folder_of(directory).glob(_FILES)):
+        if (kept := _load(path)) is not None and kept.proposal == number:
+            with suppress(OSError):
+                path.unlink()
+
+
+def _load(path: Path) -> Kept | None:
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=Kept)
+    except (OSError, msgspec.DecodeError):
+        return None

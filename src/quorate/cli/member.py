@@ -24,7 +24,7 @@ from quorate.cli.refusals import another_change
 from quorate.cli.standing import Standing, in_time, look, standing_of
 from quorate.cli.watching import Options, change_options
 from quorate.client.aio import connect
-from quorate.client.changes import Wish, exchange, named_replicas
+from quorate.client.changes import Wish, exchange, has_left, named_replicas, replica_named
 from quorate.config import Member
 from quorate.errors import ConfigurationError
 from quorate.folder import (
@@ -159,11 +159,17 @@ def _change_replicas(
 ) -> None:
     joining = tuple(map(_named_member, files))
     change = Change(options, [*verb, *leaving, *(msgspec.json.encode(one).decode() for one in joining)])
+    change.leavers = leaving
     change.starts_newcomers = not files
     change.when_left = partial(newcomers.retire, options.directory)
 
     def make_wish(standing: Standing) -> Wish:
-        keys = tuple(find_replica(standing, name).public_key for name in leaving)
+        present = {one.public_key for one in standing.configuration.replicas}
+        adds_some = sum(one.public_key in present for one in joining) < count  # then it would grow, and not replace
+        gone = [] if adds_some else [name for name in leaving if has_left(standing.configuration, name)]
+        for name in gone:
+            click.echo(printable(f"{name} has left already"), err=options.as_json)
+        keys = tuple(find_replica(standing, name).public_key for name in leaving if name not in gone)
         if joining or not count:
             return exchange(standing.configuration, keys, joining)
         if standing.change is not None:
@@ -185,11 +191,9 @@ def _named_member(path: Path) -> Member:
 
 def find_replica(standing: Standing, name: str) -> Member:
     """The replica with this id or name."""
-    replicas = named_replicas(standing.configuration)
-    found = [one for at, one in enumerate(replicas) if name in (str(at), one.name)]
-    if not found:
+    if (found := replica_named(standing.configuration, name)) is None:
         raise ConfigurationError(f"there is no replica {name}: `{own_name()} member list` shows them")
-    return found[0]
+    return found
 
 
 @member.command()

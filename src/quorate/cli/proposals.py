@@ -11,6 +11,7 @@ import click
 
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
+from quorate.cli.kept_wishes import forget_proposal
 from quorate.cli.monitors import load_requester
 from quorate.cli.newcomers import is_made_beside
 from quorate.cli.options import directory_argument, json_option, timeout_option
@@ -221,6 +222,7 @@ def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> Non
     Exit codes: 0 done; 1 it does not have your approval, or no answer came in time; 2 DIRECTORY is wrong.
     """
     since = administer(directory, timeout, lambda access: access.withdraw(number))
+    forget_proposal(directory, number)
     if as_json:
         print_json({"number": number, "sequence_number": since})
     else:

@@ -68,6 +68,17 @@ def named_replicas(configuration: ClusterConfiguration) -> list[Member]:
     return [structs.replace(member, name=configuration.name_of(replica_id)) for replica_id, member in replicas]
 
 
+def replica_named(configuration: ClusterConfiguration, word: str) -> Member | None:
+    """The replica with this id or name."""
+    return next((one for at, one in enumerate(named_replicas(configuration)) if word in (str(at), one.name)), None)
+
+
+def has_left(configuration: ClusterConfiguration, name: str) -> bool:
+    """Whether this is the name of a former replica, and of no present one."""
+    former = (*named_replicas(configuration.first() or configuration), *configuration.former_replicas())
+    return replica_named(configuration, name) is None and any(one.name == name for one in former)
+
+
 def next_step(
     configuration: ClusterConfiguration, settings: Settings, wish: Wish, working: Sequence[str]
 ) -> Membership | None:
