@@ -924,3 +924,35 @@ def test_dig_6_a_request_fails_if_a_quorum_has_only_the_digest_of_its_results(an
         rounds, ended = rounds + 1, bench.settle()
     assert rounds > 10
     assert ["was executed" in str(one.error) for one in ended] == [True] * gives_up
+
+
+LOWERED = {  # the sizes of the operations, and how many of the first fit into 2,000 bytes
+    "all fit": ((500, 500), 2),
+    "too many": ((700, 700, 700, 700), 2),
+    "the last is too large": ((10, 3000), 1),
+    "the first is too large": ((3000, 10), 0),
+}
+
+
+@pytest.mark.parametrize(("sizes", "fitting"), LOWERED.values(), ids=LOWERED)
+def test_operations_that_wait_for_their_session_are_given_back_if_they_no_longer_fit(bench, sizes, fitting):
+    bench.begin(*map(bytes, sizes))
+    bench.session.follow(configuration_of(4, 2000), bench.now)
+    assert bench.settle() == ([] if fitting == len(sizes) else [Completed(())])
+    assert bench.session.is_idle == (fitting < len(sizes))
+
+
+@pytest.mark.parametrize(("sizes", "fitting"), LOWERED.values(), ids=LOWERED)
+@pytest.mark.parametrize("was_executed", [False, True])
+def test_exec_3_a_request_that_no_longer_fits_is_cut_and_keeps_its_timestamp(bench, sizes, fitting, was_executed):
+    bench.open(*map(bytes, sizes))
+    whole = bench.request
+    bench.session.follow(configuration_of(4, 2000), bench.now)
+    if not fitting:
+        assert "outcome unknown" in str(failure(bench.settle()))
+        return
+    assert bench.settle() == []
+    assert bench.request == replace(whole, operations=whole.operations[:fitting])
+    assert len(bench.sent[-1].frame) <= 2000
+    results = (b"ok",) * (len(sizes) if was_executed else fitting)
+    assert bench.certificate(Outcome.EXECUTED, *results) == [Completed(results)]

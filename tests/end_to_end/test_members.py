@@ -111,6 +111,32 @@ def test_a_large_result_that_is_on_its_way_at_the_border_arrives(start_cluster, 
     assert large in asyncio.run(pop())
 
 
+@pytest.mark.parametrize("state", long_except(["opening", "sent", "executed"], ["executed"]))
+def test_only_a_call_that_is_too_large_itself_fails_when_the_limit_is_lowered(start_cluster, monkeypatch, state):
+    def append(size):
+        return asyncio.ensure_future(client.invoke(redis_operation([b"APPEND", b"text", bytes(size)]), 60))
+
+    async def call():
+        nonlocal client
+        async with quorate.connect(shutil.copytree(cluster.directory / "client", asleep)) as client:
+            await append(1)
+            calls = [append(20_000) for _ in range(10)] + [append(100_000)]
+            while state == "executed" and cluster.redis().strlen("text") == 1:
+                await asyncio.sleep(0)
+            done("settings", cluster.directory, "request_bytes_max=65536")  # meanwhile this client does nothing
+            if state == "executed":
+                client.follow(load_configuration(cluster.directory / "client"))
+            return await asyncio.gather(*calls, return_exceptions=True)
+
+    monkeypatch.setattr("quorate.client.session.IDLE_MICROSECONDS", 0 if state == "opening" else 10**9)
+    cluster, client = start_cluster().wait_until_up(), None
+    asleep = cluster.directory.parent / "asleep"
+    *small, large = asyncio.run(call())
+    assert all(isinstance(one, bytes) for one in small), small
+    assert isinstance(large, bytes) if state == "executed" else "divide it" in str(large)
+    assert cluster.redis().strlen("text") == 200_001 + 100_000 * (state == "executed")
+
+
 @contextmanager
 def by_class(directory):
     with quorate.connect_sync(directory / "client") as cluster:

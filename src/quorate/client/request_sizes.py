@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import accumulate
 from typing import Final
 
 from quorate.auth.authenticator import authentication_bytes
@@ -14,6 +15,13 @@ OPERATION_HEADER_BYTES: Final = 5
 def request_bytes(configuration: ClusterConfiguration, operations: tuple[bytes, ...]) -> int:
     """An upper bound of the size of a request's frame, which `request_bytes_max` limits."""
     return request_overhead_bytes(configuration) + OPERATION_HEADER_BYTES * len(operations) + sum(map(len, operations))
+
+
+def first_that_fit(configuration: ClusterConfiguration, operations: tuple[bytes, ...]) -> tuple[bytes, ...]:
+    """As many of the first operations as fit into one request."""
+    room = configuration.settings.request_bytes_max - request_overhead_bytes(configuration)
+    sizes = accumulate(OPERATION_HEADER_BYTES + len(operation) for operation in operations)
+    return operations[: sum(size <= room for size in sizes)]
 
 
 def largest_operation(configuration: ClusterConfiguration) -> int:

@@ -32,7 +32,7 @@ from quorate.client.openings import NUMBER_MAX, Openings, Views, number_of
 from quorate.client.outstanding import Outstanding, Step
 from quorate.client.pacing import MAKING_SHARE, FixedPacing
 from quorate.client.pacing import first_interval_of as first_interval_of
-from quorate.client.request_sizes import request_bytes
+from quorate.client.request_sizes import first_that_fit, request_bytes
 from quorate.client.rest import SESSIONS_MIN, Rest
 from quorate.client.silence import Reach, explain
 from quorate.client.votes import Ballot, Results
@@ -70,7 +70,7 @@ class SendRequest(NamedTuple):
 class Completed(NamedTuple):
     """The results of the request's operations, in their order. A result is None if the service failed, or if the
     client may only read and the operation may have changed something. If there are fewer results than operations,
-    the reply was full, and the others were not executed (EXEC-3)."""
+    the others were not executed (EXEC-3): the reply was full, or they no longer fit into one request."""
 
     results: Results
     is_restricted: bool = False
@@ -258,12 +258,25 @@ class Session:
         self._rest = None
         if (sent := self._outstanding) is None:
             return
-        frame = self._authenticator.seal(sent.request, True)
-        if len(frame) > configuration.settings.request_bytes_max:
-            self._outstanding = None
-            self._fail("request_bytes_max was lowered while the request was on its way: outcome unknown")
-            return
-        self._wait_for(sent.step, sent.request, frame, True, now).votes.keep_results_of(sent.votes)
+        assert self._operations is not None
+        if sent.step is Step.OPENING and first_that_fit(configuration, self._operations) != self._operations:
+            self._operations = self._outstanding = None
+            self._effects.append(Completed(()))
+        else:
+            self._send_to_next_group(sent, now)
+
+    def _send_to_next_group(self, sent: Outstanding, now: int) -> None:
+        """A request that has become too large is cut, and keeps its timestamp. So only one of the two is executed
+        (REQ-2), and the number of results says which operations are left (EXEC-3)."""
+        request, frame = sent.request, self._authenticator.seal(sent.request, True)
+        if len(frame) > self._configuration.settings.request_bytes_max:
+            if not (operations := first_that_fit(self._configuration, request.operations)):
+                self._outstanding = None
+                self._fail("request_bytes_max was lowered while the request was on its way: outcome unknown")
+                return
+            request = Request(request.client, request.session, request.timestamp, operations)
+            frame = self._authenticator.seal(request, True)
+        self._wait_for(sent.step, request, frame, True, now).votes.keep_results_of(sent.votes)
         self._effects.append(SendRequest(self._everyone, frame))
 
     def abandon(self) -> None:
