@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
@@ -10,6 +11,7 @@ from quorate.auth.keyfile import is_encrypted
 from quorate.cli.client import NO_KEY, certifier
 from quorate.cli.monitors import copy_monitors
 from quorate.cli.passphrase import choose_passphrase
+from quorate.client.changes import has_left, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
 from quorate.folder import CLIENT_FOLDER, KEY_FILE, MEMBER_FILE, REPLICA_FILE, load_member
@@ -29,16 +31,22 @@ def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted:
             f"machine with `quorate member prepare`, start it, and name its {MEMBER_FILE} here"
         )
     passphrase = choose_passphrase() if is_encrypted(directory / CLIENT_FOLDER / KEY_FILE) else None
-    taken = {folder.name for folder in beside}
-    names = (name for number in count(len(beside)) if not (directory / (name := f"replica-{number}")).exists())
     made = []
-    for port, name in zip(ports, (name for name in names if name not in taken), strict=False):
+    for port, name in zip(ports, _unused_names(directory, configuration), strict=False):
         certify = certifier(configuration, directory, None, name, host)
         made.append(
             create_member(directory / name, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
         )
         copy_monitors(directory, directory / name)
     return tuple(made)
+
+
+def _unused_names(directory: Path, configuration: ClusterConfiguration) -> Iterator[str]:
+    """Names that no replica has had. A script that repeats `remove` with a name must not hit a newcomer."""
+    for number in count(configuration.replica_count):
+        name = f"replica-{number}"
+        if not ((directory / name).exists() or replica_named(configuration, name) or has_left(configuration, name)):
+            yield name
 
 
 def is_made_beside(configuration: ClusterConfiguration, member: Member) -> bool:
