@@ -162,7 +162,10 @@ def refuse_unless_successor(old: ClusterConfiguration, new: ClusterConfiguration
     by enough endorsements."""
     if old.domain() == new.domain():
         if follow(old, new.chain).identity() != new.identity():
-            raise ConfigurationError(f"{path} does not follow from the configuration that this folder has")
+            raise ConfigurationError(
+                f"{path} does not follow from the configuration that this folder has. After hundreds of changes its "
+                f"chain does not reach back so far: if you trust the file, move the folder's {CLUSTER_FILE} away first"
+            )
     elif new.beginning is None or new.cluster_id != old.cluster_id:
         raise ConfigurationError(
             f"{path} is of another cluster or incarnation than this folder. If you mean that, move the folder's "

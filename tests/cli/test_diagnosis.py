@@ -162,7 +162,8 @@ def test_up_does_not_say_that_a_stopped_cluster_goes_on(cluster_folder: ClusterF
 
 def test_a_long_remark_keeps_its_remedy(cluster_folder: ClusterFolder, capsys: pytest.CaptureFixture[str]) -> None:
     remedy = f"remove its /{'folder/' * 30}results"
-    _print(found(cluster_folder, {"service_trouble": "x" * 5000 + remedy}) | {"laboratory": None})
+    report = found(cluster_folder, {"service_trouble": "x" * 5000 + remedy})
+    _print(cluster_folder.configuration, report | {"laboratory": None})
     (line,) = [line for line in capsys.readouterr().out.splitlines() if "xxx" in line]
     assert line.endswith(remedy)
     assert len(line) < 1100

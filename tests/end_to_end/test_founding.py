@@ -177,7 +177,10 @@ def go_back_to_the_early_backup(members):
     new = "oslo riga ../public/bern.toml ../public/lima-4.toml --admin ../public/oslo-2.toml"
     members.run("oslo", f"quorate found oslo riga bern lima-2 --admin ../public/oslo-2.toml {early} --out stale.toml")
     assert "bern, lima-2 has left" in members.run("oslo", f"quorate endorse replica stale.toml {early}", code=2)
-    members.run("oslo", f"quorate found {new} {early} --out back.toml && quorate endorse replica back.toml {early}")
+    members.run("oslo", f"quorate found {new} {early} --out back.toml")
+    assert "would be lost" in members.run("oslo", f"quorate endorse replica back.toml {early}", code=2)
+    early += " --go-back"
+    members.run("oslo", f"quorate endorse replica back.toml {early}")
     members.run("oslo", "cp back.toml ../public/back-once.toml")
     members.run("riga", f"cp ../public/back-once.toml back.toml && quorate endorse replica back.toml {early}")
     members.run("riga", "cp back.toml ../public && quorate join shop back.toml")

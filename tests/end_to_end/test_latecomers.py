@@ -5,9 +5,13 @@ import shutil
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from end_to_end.conftest import eventually, run_quorate
 from end_to_end.test_members import done
+from quorate.cli.main import cli
+from quorate.cli.renewal import remedy_for
+from quorate.client.changes import LIVE_RANGES
 from quorate.folder import load_client, load_configuration, load_configuration_file, load_member
 from quorate.local.addresses import free_ports
 from samples import long_except
@@ -113,6 +117,28 @@ def test_a_client_that_was_made_for_its_owner_joins_again_without_its_file(tmp_p
     (tmp_path / "shop/application/cluster.toml").unlink()
     done("join", tmp_path / "shop/application", tmp_path / "shop/replica-0/cluster.toml")
     assert load_client(tmp_path / "shop/application")[1] == load_configuration(tmp_path / "shop/client")
+
+
+@pytest.fixture
+def prepared(tmp_path, monkeypatch):
+    """The arguments of `found` for a single replica."""
+    monkeypatch.chdir(tmp_path)
+    done("member", "prepare", "oslo", "--address", "127.0.0.1:7100")
+    done("client", "prepare", "admin")
+    return "found", "oslo", "--admin", "admin"
+
+
+def test_no_cluster_is_founded_with_a_setting_that_it_could_not_change(prepared):
+    for name, (lowest, _) in LIVE_RANGES.items():
+        refused = CliRunner().invoke(cli, [*prepared, "--set", f"{name}={lowest - 1}"])
+        assert (refused.exit_code, name in refused.output) == (2, True), refused.output
+
+
+def test_a_founded_cluster_is_told_how_to_begin_anew(prepared):
+    done(*prepared)
+    done("join", "oslo", "cluster.toml")
+    assert "new keys" in done("init", "oslo", "--renew", code=2)
+    assert "init" not in remedy_for(load_configuration(Path("oslo")))
 
 
 CASES = [(change, durability) for change in ("settings", "move") for durability in ("sync", "memory")]

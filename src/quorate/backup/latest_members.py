@@ -51,12 +51,12 @@ def _absent(replicas: Sequence[ReplicaFolder], latest: ClusterConfiguration) -> 
         own, entered = replica.configuration, replica._replace(configuration=latest)
         is_earlier = own.domain() == latest.domain() and own.number < latest.number
         if is_earlier and entered.is_member and follow(own, latest.chain).identity() == latest.identity():
-            records = _whole_records(replica)
+            records = whole_records(replica)
             has_run = bool(records) and has_started(replica.path, own.incarnation)
             yield Absent(entered, has_run and RecoveryRecord(False) not in records)
 
 
-def _whole_records(replica: ReplicaFolder) -> list[Record]:
+def whole_records(replica: ReplicaFolder) -> list[Record]:
     """The records of a replica's log; no records if it is damaged."""
     journal = FileJournal(storage_of(replica), owner_of(replica))
     try:
@@ -69,4 +69,4 @@ def _whole_records(replica: ReplicaFolder) -> list[Record]:
 def _has_joined(replica: ReplicaFolder) -> bool:
     if (transition := replica.configuration.transition) is None:
         return True
-    return any(record.sequence_number >= transition.border for record in of_kind(StableRecord, _whole_records(replica)))
+    return any(record.sequence_number >= transition.border for record in of_kind(StableRecord, whole_records(replica)))

@@ -16,8 +16,10 @@ from msgspec.structs import replace
 
 from quorate.backup import stored
 from quorate.backup.file import BackupReader, canonical_tables
+from quorate.backup.latest_members import whole_records
 from quorate.backup.replay import State
 from quorate.backup.restore import Choices, Restorer, read_back, write_storage
+from quorate.backup.tail import batches_above, of_kind
 from quorate.backup.verification import Anchor, Summary
 from quorate.config import Beginning, ClusterConfiguration
 from quorate.core import approvals, members
@@ -91,6 +93,28 @@ def refuse_other_state(first: First, beginning: Beginning, name: str) -> None:
             f"{name} gives another state than the one that the file names. It ends at sequence number "
             f"{first.summary.last:,}: were both made from the same folders, and is the service's code the same?"
         )
+
+
+def refuse_older(summary: Summary, replica: ReplicaFolder, name: str) -> None:
+    """Raise ConfigurationError if a stopped replica has batches after those that are restored. Any quorum includes
+    an endorser, so one of them notices each acknowledged operation that would be lost."""
+    if summary.configuration.domain() != replica.configuration.domain():
+        why = "is from before a restore"
+    elif (last := _last_batch_of(replica)) > summary.last:
+        why = f"is restored up to sequence number {summary.last:,}, and {replica.path} has batches up to {last:,}"
+    else:
+        return
+    raise ConfigurationError(
+        f"{name} {why}: what was written since would be lost. Begin again with a backup of the stopped replicas' "
+        "folders, or give --go-back if you mean that"
+    )
+
+
+def _last_batch_of(replica: ReplicaFolder) -> int:
+    records = whole_records(replica)
+    stable = (record.sequence_number for record in of_kind(StableRecord, records))
+    checkpoint = max(replica.configuration.first_checkpoint[0], *stable, 0)
+    return checkpoint + sum(1 for _ in batches_above(checkpoint, records))
 
 
 def restore_own(replica: ReplicaFolder, first: First) -> None:

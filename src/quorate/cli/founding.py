@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +24,7 @@ from quorate.cli.options import json_option
 from quorate.cli.output import own_name, print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.settings import parse_setting
-from quorate.client.changes import named_replicas
+from quorate.client.changes import named_replicas, refuse_extremes
 from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
 from quorate.folder import (
@@ -43,6 +44,9 @@ from quorate.folder import (
 )
 from quorate.member_folders import enter
 from quorate.messages.approvals import APPROVALS_MAX
+from quorate.net.handshake import Identity
+from quorate.net.probe import probe
+from quorate.net.tls import credentials_of
 from quorate.runtime.lifetime import has_started, hold_folder
 from quorate.services.loading import service_named
 from quorate.services.registry import DEFAULT_SERVICE
@@ -98,10 +102,9 @@ def found(
         raise ConfigurationError(f"{out} exists: name another file with --out")
     origin = refounding.Origin(**source)
     old = _old_cluster(origin, service)
-    settings = replace(
-        Settings(durability="sync") if old is None else old.settings, **dict(map(parse_setting, changes))
-    )
-    settings = replace(settings, transport="tls") if tls else settings
+    settings = Settings(durability="sync") if old is None else old.settings
+    refuse_extremes(settings, wanted := dict(map(parse_setting, changes)))
+    settings = replace(settings, **wanted | ({"transport": "tls"} if tls else {}))
     members, clients = [_member(one, old) for one in replicas], list(map(load_client_file, admins))
     service = service or (DEFAULT_SERVICE if old is None else old.service)
     configuration = founding.assemble(members, clients, service, settings, approvals)
@@ -268,6 +271,8 @@ def _join_client(
 ) -> None:
     if (folder / CLUSTER_FILE).exists():
         _, old = load_client(folder, ask_passphrase)
+        if old.domain() != configuration.domain():
+            old = asyncio.run(_as_its_replicas_say(folder, key_pair, old))
         founding.refuse_unless_successor(old, configuration, file)
         known: tuple[ClientEntry, ...] = (*configuration.clients, *old.clients)
     elif (folder / CLIENT_FILE).exists():
@@ -283,15 +288,27 @@ def _join_client(
     founding.install(folder, configuration if own in configuration.clients else replace(configuration, clients=(own,)))
 
 
+async def _as_its_replicas_say(folder: Path, key_pair: KeyPair, old: ClusterConfiguration) -> ClusterConfiguration:
+    """The latest configuration that a running replica of the old cluster proves. The endorsers may have left since
+    this folder was used, and their keys may be stolen."""
+    known = [old]
+    identity = Identity(key_pair, old, on_chain=lambda chain: known.append(follow(old, chain)))
+    with suppress(ConfigurationError):  # `join` also mends a certificate that cannot be used
+        credentials = credentials_of(folder, key_pair, old)
+        await asyncio.gather(*(probe(identity, one.host, one.port, credentials) for one in old.replicas))
+    return max(known, key=lambda one: one.number)
+
+
 @click.command()
 @click.argument("folder", type=_path)
 @click.argument("file", type=_path)
 @click.option("--backup", required=True, type=_path, help="Your own backup of the old cluster.")
 @click.option("--keys", type=_path, help="For a backup from before an earlier restore: a cluster.toml of that time.")
+@click.option("--go-back", "goes_back", is_flag=True, help="Sign although FOLDER has newer data than the backup.")
 @click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")
 @json_option
 @passphrase_option
-def endorse(folder: Path, file: Path, backup: Path, keys: Path | None, wanted: str | None, as_json: bool) -> None:
+def endorse(folder: Path, file: Path, wanted: str | None, as_json: bool, **own: Any) -> None:
     """Sign that the cluster in FILE takes the place of the one whose stopped replica is in FOLDER.
 
     FILE is what `quorate found --backup` wrote. It is signed only if your own backup gives the state that it names. The
@@ -301,11 +318,14 @@ def endorse(folder: Path, file: Path, backup: Path, keys: Path | None, wanted: s
     \b
     Example:  quorate endorse oslo next.toml --backup oslo.backup
 
-    Exit codes: 0 signed; 1 the backup gives another state; 2 a file or the folder is wrong, or the replica runs.
+    Exit codes: 0 signed; 1 the backup gives another state; 2 a file or the folder is wrong, the backup is older than
+    the folder, or the replica runs.
     """
     successor = refounding.read_cluster_file(file, wanted)
     with writing(file):
-        successor, signers, needed = refounding.endorse(folder, successor, file, backup, keys or folder, not as_json)
+        successor, signers, needed = refounding.endorse(
+            folder, successor, file, refounding.OwnBackup(**own), not as_json
+        )
     show(successor, as_json)
     if not as_json:
         say(f"{file} is endorsed by {', '.join(signers)}; it needs {needed}")

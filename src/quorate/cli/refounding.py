@@ -13,7 +13,7 @@ from quorate import founding
 from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
-from quorate.backup.refounding import first_checkpoint, refuse_other_state, restore_own
+from quorate.backup.refounding import first_checkpoint, refuse_older, refuse_other_state, restore_own
 from quorate.backup.verification import Summary, anchor_of, open_backup, vouches_for
 from quorate.cli.output import printable, say
 from quorate.cli.passphrase import ask_passphrase
@@ -48,6 +48,14 @@ class Origin(NamedTuple):
     certified: bool
     skip: tuple[int, ...]
     adopt: bool
+
+
+class OwnBackup(NamedTuple):
+    """What the command line says about the backup with which an endorser checks a successor."""
+
+    backup: Path
+    keys: Path | None
+    goes_back: bool
 
 
 def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
@@ -96,15 +104,15 @@ def _beginning_of(configuration: ClusterConfiguration, file: Path) -> Beginning:
 
 
 def endorse(
-    folder: Path, successor: ClusterConfiguration, file: Path, backup: Path, keys: Path, shows: bool
+    folder: Path, successor: ClusterConfiguration, file: Path, own: OwnBackup, shows: bool
 ) -> tuple[ClusterConfiguration, list[str], int]:
-    """Check the backup by *keys*, and sign. Returns what the file says now, who has signed, and how many have to."""
-    beginning, replica = _beginning_of(successor, file), load_replica(folder, ask_passphrase)
+    """Check the backup, and sign. Returns what the file says now, who has signed, and how many have to."""
+    beginning, stopped = _beginning_of(successor, file), load_replica(folder, ask_passphrase)
     if abs(time.time_ns() // 1000 - beginning.time) > _DAYS_MAX * _DAY:
         raise ConfigurationError(f"{file} was not written within {_DAYS_MAX} days of now: have it assembled anew")
-    with signals_as_ctrl_c(), open_backup(backup) as reader:
-        old = follow(replica.configuration, reader.configuration.chain)  # this replica may have missed the last changes
-        replica = replica._replace(configuration=old)
+    with signals_as_ctrl_c(), open_backup(own.backup) as reader:
+        old = follow(stopped.configuration, reader.configuration.chain)  # this replica may have missed the last changes
+        replica = stopped._replace(configuration=old)
         if not replica.is_member or old.domain() == successor.domain():
             raise ConfigurationError(f"{folder} is no replica of the old cluster, and only those endorse")
         founding.refuse_former_replicas(old, successor.replicas, reader.configuration.replicas)
@@ -113,9 +121,11 @@ def endorse(
         with (
             hold_folder(folder),
             reading_bar("reading", reader.size, shows) as tell,
-            first_checkpoint(reader, anchor_of(reader, keys, None), successor, folder, tell) as first,
+            first_checkpoint(reader, anchor_of(reader, own.keys or folder, None), successor, folder, tell) as first,
         ):
             refuse_other_state(first, beginning, reader.name)
+            if not own.goes_back:
+                refuse_older(first.summary, stopped, reader.name)
             successor = founding.endorse(replica, successor)
     replace_file(file, render_configuration(successor), 0o644)
     return successor, founding.endorsers(old, successor), founding.endorsements_needed(old)

@@ -30,13 +30,26 @@ from quorate.founding import certify_self
 from quorate.runtime.durability import forget_storage
 from quorate.runtime.lifetime import forget_start, hold_folder
 
-REMEDY: Final = (
-    "keep every replica's folder as it is: the others may hold all data. Stop all replicas, copy the folders that "
-    "they ran from into `rescued`, and run `quorate backup rescued/replica-* FILE` and "
-    "`quorate restore FILE DIR --replace` (docs/operations/trouble.md). "
-    'Only if no folder holds anything, as with durability = "memory", start it anew, empty: '
-    "run `quorate init DIR --renew` and copy the files as it says (for such a cluster `quorate up` does that)"
-)
+_FOUND_ANEW: Final = "found a new cluster with new keys (docs/operations/founding.md)"
+
+
+def remedy_for(configuration: ClusterConfiguration) -> str:
+    """What to do when so many replicas have lost their votes that the cluster cannot go on."""
+    if configuration.has_dealer:
+        restore = (
+            "copy the folders that they ran from into `rescued`, and run `quorate backup rescued/replica-* FILE` and "
+            "`quorate restore FILE DIR --replace` (docs/operations/trouble.md)"
+        )
+        anew = (
+            "start it anew, empty: run `quorate init DIR --renew` and copy the files as it says (for such a cluster "
+            "`quorate up` does that)"
+        )
+    else:
+        restore, anew = "and take the way out (docs/operations/founding.md)", _FOUND_ANEW
+    return (
+        f"keep every replica's folder as it is: the others may hold all data. Stop all replicas, {restore}. "
+        f'Only if no folder holds anything, as with durability = "memory", {anew}'
+    )
 
 
 def start_new_history(cluster: ClusterFolder) -> ClusterFolder:
@@ -50,6 +63,8 @@ def start_new_history(cluster: ClusterFolder) -> ClusterFolder:
 
 def renew(directory: Path) -> None:
     """Renew the cluster in *directory*, and say what to copy where. Refuses if a process uses one of its folders."""
+    if (directory / CLUSTER_FILE).exists() and not load_configuration(directory).has_dealer:
+        raise ConfigurationError(f"no single member can start this cluster anew: to begin empty, {_FOUND_ANEW}")
     cluster = load_cluster(directory, ask_passphrase)
     with ExitStack() as stack:
         for folder in (directory, *cluster.replicas()):

@@ -14,7 +14,7 @@ from quorate.auth.keys import KeyPair
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
-from quorate.cli.renewal import REMEDY
+from quorate.cli.renewal import remedy_for
 from quorate.cli.standing import Standing
 from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
@@ -99,7 +99,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     if as_json:
         print_json(report)
     else:
-        _print(report)
+        _print(configuration, report)
     sys.exit(0 if report["healthy"] else UNHEALTHY)
 
 
@@ -140,7 +140,7 @@ async def _ask_laboratory(
     ]
 
 
-def _print(report: dict[str, Any]) -> None:
+def _print(configuration: ClusterConfiguration, report: dict[str, Any]) -> None:
     rows = [[_cell(name, replica) for name in _COLUMNS] for replica in report["replicas"]]
     numbers = frozenset(title for name, title in _COLUMNS.items() if name not in _TEXTS)
     print_table(list(_COLUMNS.values()), rows, numbers)
@@ -150,7 +150,7 @@ def _print(report: dict[str, Any]) -> None:
     for problem in report["problems"]:
         say(f"PROBLEM: {printable(problem)}")
     if report["has_lost_its_votes"]:
-        say(f"so many have lost their votes that it never goes on: {REMEDY}")
+        say(f"so many have lost their votes that it never goes on: {remedy_for(configuration)}")
     if report["laboratory"] is not None:
         say(
             "a laboratory" + ("" if report["laboratory"] else ", of which no replica was started by `quorate up --lab`")

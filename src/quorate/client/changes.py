@@ -89,7 +89,7 @@ def next_step(
     before = named_replicas(configuration)
     replicas, moved = _replicas_after(before, wish, working)
     wanted = structs.asdict(settings) | wish.settings
-    _refuse_extremes(settings, wanted)
+    refuse_extremes(settings, wanted)
     if replicas == before and wanted == structs.asdict(settings) and configuration.number >= wish.number_min:
         return None
     number, view = configuration.number + 1, _first_primary(configuration, replicas, moved, working)
@@ -134,20 +134,20 @@ def _first_primary(
     needed = quorums_of(count).quorum
     if not staying or len(staying) + newcomers < needed:
         raise ConfigurationError(
-            f"the cluster would stop: {count} replicas need {needed} that work, of which one has to stay, and "
+            f"the cluster would stop: a group of {count} needs {needed} that work, of which one has to stay, and "
             f"{len(staying)} that work would stay where they are, beside {newcomers} new ones. First mend or replace "
             "those that `quorate status` names, or add one"
         )
     return staying[0]
 
 
-def _refuse_extremes(present: Settings, wanted: dict[str, bool | int | str]) -> None:
+def refuse_extremes(present: Settings, wanted: dict[str, bool | int | str]) -> None:
+    """Raise ConfigurationError for a new value outside `LIVE_RANGES`."""
     for name, value in wanted.items():
         lowest, highest = LIVE_RANGES.get(name, (0, _LARGEST))
         if isinstance(value, int) and value != getattr(present, name, None) and not lowest <= value <= highest:
-            raise ConfigurationError(
-                f"{name}={value} could stop the cluster for good: while it runs, choose {lowest:,} to {highest:,}"
-            )
+            bound = f"at least {lowest:,}" if value < lowest else f"at most {highest:,}"
+            raise ConfigurationError(f"{name}={value} could stop the cluster for good: choose {bound}")
 
 
 def check_proposed(
@@ -156,7 +156,7 @@ def check_proposed(
     """Check a proposed configuration before it is approved: replicas may have failed since, and its proposer may not
     have checked it. Raises ConfigurationError if the cluster would stop."""
     _first_primary(configuration, membership.replicas, membership.moved, working)
-    _refuse_extremes(settings, membership.settings)
+    refuse_extremes(settings, membership.settings)
     preview(configuration, membership)
 
 
