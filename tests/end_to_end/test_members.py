@@ -258,6 +258,43 @@ def test_a_version_of_the_classes_needs_its_approvals(start_cluster, tmp_path, m
     assert (last["action"], last["subject"], last["by"]) == ("permit-version", version, ["client", "second"])
 
 
+@pytest.mark.long
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("last", ["approve", "upgrade"])
+def test_an_approved_version_that_is_refused_is_shown_and_can_be_taken_back(start_cluster, tmp_path, monkeypatch, last):
+    def approved():
+        return json.loads(done("proposal", "list", second, "--json"))["approved_version"]
+
+    (tmp_path / "tally.py").write_text(TALLY)
+    monkeypatch.chdir(tmp_path)
+    directory, second = start_cluster("--service", "tally", with_redis=False).wait_until_up().directory, "second"
+    done("client", "add", directory, second, "--out", second, "--admin", "--read-only")
+    done("proposal", "require", directory, 2)
+    (tmp_path / "tally.py").write_text(TALLY.replace("+= 1", "+= 10"))
+    version = json.loads(done("stage", "tally", "--json"))["version"]
+    done("upgrade", directory, "tally", code=5)
+    said = done(*{"approve": ("proposal", "approve", second, 1), "upgrade": ("upgrade", second, "tally")}[last], code=1)
+    assert f"version {version} is approved, but not in force" in said
+    eventually(lambda: approved() == version, "the approved version")
+    assert version in done("proposal", "list", second)
+
+    (tmp_path / "tally.py").write_text(TALLY)
+    done("upgrade", directory, "tally", code=5)
+    done("proposal", "approve", second, 2)
+    eventually(lambda: approved() is None, "no approved version")
+    assert "nothing to do" in done("upgrade", directory, "tally")
+    (tmp_path / "tally.py").write_text(TALLY.replace("+= 1", "+= 10"))
+    done("upgrade", directory, "tally", code=5)
+
+
+def test_more_approvals_keep_the_lifetime_of_proposals(start_cluster):
+    directory = start_cluster(with_redis=False).wait_until_up().directory
+    done("proposal", "require", directory, 1, "--hours", 2)
+    done("client", "add", directory, "second", "--out", directory.parent / "second", "--admin")
+    done("proposal", "require", directory, 2)
+    assert json.loads(done("proposal", "list", directory, "--json"))["lifetime_seconds"] == 7200
+
+
 def outsider(directory, folder):
     """The public file of a newcomer whose folder is not in the cluster's."""
     address = f"127.0.0.1:{free_ports(1)[0]}"
@@ -529,7 +566,8 @@ def test_up_starts_a_newcomer_after_the_folder_of_one_that_left_was_removed(star
     eventually(lambda: "has left" in cluster.output, "its end")
     shutil.rmtree(directory / "replica-3")
     done("member", "add", directory, "--wait", 30)
-    assert load_configuration(directory / "client").replicas[3].port == port
+    newcomer = load_configuration(directory / "client").replicas[3]
+    assert (newcomer.name, newcomer.port) == ("replica-4", port)
 
 
 def test_added_clients_and_monitors_outlast_a_change_and_a_restore(start_cluster, tmp_path):

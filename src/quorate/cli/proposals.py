@@ -19,8 +19,9 @@ from quorate.cli.output import iso_time, print_json, print_table, printable, say
 from quorate.cli.passphrase import passphrase_option
 from quorate.cli.refusals import refuse_harm
 from quorate.cli.standing import Standing, describe, in_time, standing_of
-from quorate.cli.versions import put_into_force, refuse_unless_staged
+from quorate.cli.versions import carry_out, pending_version, refuse_unless_staged
 from quorate.cli.watching import Options, Watcher, change_options
+from quorate.client.administration import Administration
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import check_proposed
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings, settings_in
@@ -117,6 +118,7 @@ def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
         async with connect(directory) as client:
             listed = await in_time(client.access.proposals(), timeout)
             clients, standing = await in_time(client.access.rows(), timeout), await standing_of(client, timeout)
+            version = await in_time(pending_version(client, standing), timeout)
         describer = _Describer(standing.configuration, standing.settings, clients)
         rows = [
             (one, describer.lines(decode_operation(one.operation)), describer.names(one.approvers))
@@ -127,13 +129,16 @@ def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
                 {"number": one.number, "what": what, "approved_by": names, "expires": iso_time(one.expires)}
                 for one, what, names in rows
             ]
-            print_json({"needed": listed.needed, "lifetime_seconds": listed.lifetime, "proposals": objects})
+            policy = {"needed": listed.needed, "lifetime_seconds": listed.lifetime}
+            print_json(policy | {"proposals": objects, "approved_version": version})
             return
         say(f"approvals that a change needs: {listed.needed}; open proposals: {len(rows)}")
         for one, what, names in rows:
             say(f"proposal {one.number}, approved by {', '.join(names)}; it expires {iso_time(one.expires)}")
             for line in what:
                 say(printable(f"  {line}"))
+        if version is not None:
+            say(printable(f"version {version} of the classes is approved: any administrator can put it into force"))
 
     asyncio.run(run())
 
@@ -204,7 +209,7 @@ async def _approve(options: Options, number: int) -> None:
         if isinstance(operation, ChangeMembers):
             await watcher.watch(client, decode_members(operation.membership, Membership), since)
         if isinstance(operation, PermitVersion):
-            await in_time(put_into_force(client, operation.version), options.timeout)
+            await in_time(carry_out(client, operation.version), options.timeout)
 
 
 @proposal.command()
@@ -235,14 +240,12 @@ def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> Non
 @click.option(
     "--hours",
     type=click.FloatRange(0.25, 366 * 24),
-    default=PROPOSAL_SECONDS // HOUR,
-    show_default=True,
-    help="A proposal expires after so many hours.",
+    help=f"A proposal expires after so many hours.  [default: as before; at first {PROPOSAL_SECONDS // HOUR}]",
 )
 @timeout_option
 @json_option
 @passphrase_option
-def require(directory: Path, count: int, hours: float, timeout: float, as_json: bool) -> None:
+def require(directory: Path, count: int, hours: float | None, timeout: float, as_json: bool) -> None:
     """Require the approvals of COUNT administrators for a change.
 
     This is a change too: it needs as many approvals as the cluster has required so far.
@@ -252,9 +255,14 @@ def require(directory: Path, count: int, hours: float, timeout: float, as_json: 
 
     Exit codes: 0 done; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong; 5 it is proposed.
     """
-    if math.isnan(hours):
+    if hours is not None and math.isnan(hours):
         raise ConfigurationError("--hours takes a number")
-    since = administer(directory, timeout, lambda access: access.require_approvals(count, round(hours * HOUR)))
+
+    async def change(access: Administration) -> int:
+        lifetime = (await access.proposals()).lifetime if hours is None else round(hours * HOUR)
+        return await access.require_approvals(count, lifetime)
+
+    since = administer(directory, timeout, change)
     if as_json:
         print_json({"needed": count, "sequence_number": since})
     else:

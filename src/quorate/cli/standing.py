@@ -114,6 +114,12 @@ class Standing:
         counts = Counter(name for names in told for name in names)
         return sorted(name for name, count in counts.items() if count > self.report["f"])
 
+    @property
+    def approved_version(self) -> str | None:
+        """The version of the classes that was approved last, where that takes several administrators."""
+        told = Counter(cast(str | None, answer.get("approved_version")) for answer in self._answers)
+        return next((version for version, count in told.items() if version and count > self.report["f"]), None)
+
     def has_given_up(self, since: int) -> bool:
         """Whether f + 1 replicas are past the acceptance of a change, and have it no more."""
         past = [answer for answer in self._answers if cast(int, answer.get("last_executed") or 0) >= since]

@@ -11,7 +11,7 @@ import click
 
 from quorate.backup.classes import has_versions
 from quorate.cli.output import print_json, say
-from quorate.cli.standing import Standing
+from quorate.cli.standing import Standing, standing_of
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.monitor.health import NoAnswer
@@ -87,11 +87,13 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
     try:
         async with asyncio.timeout(timeout):
             if await _ask(client, VERSION) == version:
+                if await pending_version(client, await standing_of(client, timeout / 2)):
+                    await client.access.permit_version(version)  # this takes the other's approval back
                 return Switched(module, version, is_new=False)
             await refuse_unless_staged(client, version, timeout / 2)
             with suppress(PermissionDenied):  # the service says why, or the state's format knows no approvals
                 await client.access.permit_version(version)
-            await put_into_force(client, version)
+            await carry_out(client, version)
     except TimeoutError:
         raise RequestTimeout(
             f"no answer that enough replicas vouch for came within {timeout:g} seconds; the same command again does no "
@@ -120,6 +122,34 @@ async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float
             f"nothing was changed: {' and '.join(lacking)} cannot be asked, or has no version {version} of "
             f"{module}: put the new file there, and run `quorate stage {module}` beside it"
         )
+
+
+async def pending_version(client: AsyncClient, standing: Standing) -> str | None:
+    """The version that enough administrators have approved, if it is not in force."""
+    approved = standing.approved_version
+    return approved if approved and approved != await _ask(client, VERSION) else None
+
+
+async def carry_out(client: AsyncClient, version: str) -> None:
+    """Put a version into force after its last approval. The approvals stay if that fails, and the error says so."""
+    if await _ask(client, VERSION) == version:
+        return
+    try:
+        await put_into_force(client, version)
+    except RequestFailed as error:
+        if not await _needs_approvals(client):
+            raise
+        raise RequestFailed(
+            f"version {version} is approved, but not in force ({error}). Any administrator can put it into force with "
+            "`quorate upgrade`. With the files of the present version, that command proposes to take the approval back"
+        ) from None
+
+
+async def _needs_approvals(client: AsyncClient) -> bool:
+    try:
+        return (await client.access.proposals()).needed > 1
+    except PermissionDenied:  # this client is no administrator, or the state's format knows no approvals
+        return False
 
 
 async def put_into_force(client: AsyncClient, version: str) -> None:

@@ -113,6 +113,7 @@ class _Report(Struct):
     certificate_expires: Natural | None = None
     class_versions: list[str] | None = None
     class_version: str | None = None
+    approved_version: str | None = None
     peers: dict[_Digits, _Peer] | None = None
     batches_behind: Natural | None = None
     not_ready: str | None = None

@@ -130,8 +130,7 @@ class Inspector:
             "recent_view_changes": lookout.recent_view_changes,
             "certificate_expires": lookout.certificate_expires,
             "certificate_refused": lookout.certificate_refused,
-            "class_versions": _versions_of(folder.configuration.service),
-            "class_version": _version_in_force(found.service, replica),
+            **_classes_of(folder, found.service, replica),
             "disk": lookout.disk._asdict(),
             "conditions": lookout.conditions,
             **self._among_the_others(told, lookout.disk),
@@ -195,6 +194,14 @@ def _place_of(folder: ReplicaFolder, change: object) -> dict[str, object]:
         "replica_count": folder.configuration.replica_count,
         "address": f"{folder.member.host}:{folder.member.port}",
         "durability": folder.configuration.settings.durability,
+    }
+
+
+def _classes_of(folder: ReplicaFolder, service: Service, replica: Replica) -> dict[str, object]:
+    return {
+        "class_versions": _versions_of(folder.configuration.service),
+        "class_version": _version_in_force(service, replica),
+        "approved_version": replica.core.tables.approvals.permitted_version or None,
     }
 
 
