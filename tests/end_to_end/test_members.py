@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
@@ -135,6 +136,31 @@ def test_only_a_call_that_is_too_large_itself_fails_when_the_limit_is_lowered(st
     assert all(isinstance(one, bytes) for one in small), small
     assert isinstance(large, bytes) if state == "executed" else "divide it" in str(large)
     assert cluster.redis().strlen("text") == 200_001 + 100_000 * (state == "executed")
+
+
+WAITS = {  # the limit that is lowered, how a client waits, and what wakes it
+    "keys": (
+        "request_bytes_max",
+        lambda redis: redis.blpop([b"%100d" % at for at in range(900)] + ["k"], 20),
+        "RPUSH k v",
+    ),
+    "ids": (
+        "reply_bytes_max",
+        lambda redis: redis.xread(dict.fromkeys([*range(90_000), "k"], 0), block=20_000),
+        "XADD k * v v",
+    ),
+}
+
+
+@pytest.mark.parametrize("case", long_except(list(WAITS), ["keys"]))
+def test_a_blocked_command_that_exceeds_a_lowered_limit_is_woken(start_cluster, case):
+    (limit, wait, wake), cluster = WAITS[case], start_cluster().wait_until_up()
+    done("settings", cluster.directory, f"{limit}={LIVE_RANGES[limit][0]}")
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(wait, cluster.redis())
+        eventually(lambda: cluster.redis().info()["blocked_clients"], "a blocked client")
+        cluster.redis().execute_command(*wake.split())
+        assert waiting.result()
 
 
 @contextmanager

@@ -76,7 +76,7 @@ class RespServer:
         self.pause = Pause(clock, limits.answer_seconds)
         self.roster = Roster(clock, users, cluster, self.settings, self.pause)
         self.refusals = Refusals(clock)
-        self.waiting_room = WaitingRoom(limits.answer_seconds, self.roster.lines, self.roster.line_of)
+        self.waiting_room = WaitingRoom(lambda: self.limits, self.roster.lines, self.roster.line_of)
         self.is_stopping = False
         self._large: dict[Invoker, LargeInvoker] = {}
         self._feeds: dict[bytes, Feed] = {}

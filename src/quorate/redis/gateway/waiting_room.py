@@ -13,10 +13,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, Protocol
 
-from quorate.errors import PermissionDenied, RequestFailed
-from quorate.gateways.ports import Invoker, until_changed
+from quorate.errors import OperationFailed, PermissionDenied, RequestFailed
+from quorate.gateways.ports import POLL_SECONDS, Invoker, until_changed
 from quorate.redis.engine.operation import Leave, Turn, encode_operation
 from quorate.redis.gateway.blocking import Place
+from quorate.redis.gateway.limits import GatewayLimits
 
 _PAUSE: Final = 1.0
 """How long to wait after a question that failed. Probably the cluster does not answer at all."""
@@ -50,8 +51,11 @@ class _Line:
 class WaitingRoom:
     """All lines of a gateway. There are never more lines than clients."""
 
-    def __init__(self, answer_seconds: float | None, names: set[bytes], name_of: Callable[[bytes], bytes]) -> None:
-        self._answer_seconds = answer_seconds
+    def __init__(
+        self, limits: Callable[[], GatewayLimits], names: set[bytes], name_of: Callable[[bytes], bytes]
+    ) -> None:
+        self._limits = limits
+        """The present limits. They follow the cluster's settings."""
         self._names = names
         """The names of all lines, for those who come anew."""
         self._name_of = name_of
@@ -124,11 +128,16 @@ class WaitingRoom:
         return True
 
     async def _ask(self, invoker: Invoker, question: bytes) -> bytes | None:
-        """The answer. None: this client may not ask. Its commands are refused too, and tell it why."""
-        while True:
+        """The answer. None: there is none, so try the command. If this client may not ask, that tells it why. If the
+        question or its answer is too large for a message, the line polls: commands travel in pieces."""
+        while len(question) <= self._limits().message_bytes:
             try:
-                return await invoker.submit(question, self._answer_seconds, only_reads=True)
+                return await invoker.submit(question, self._limits().answer_seconds, only_reads=True)
             except PermissionDenied:
                 return None
+            except OperationFailed:
+                break
             except RequestFailed:
                 await asyncio.sleep(_PAUSE)
+        await asyncio.sleep(POLL_SECONDS)
+        return None
