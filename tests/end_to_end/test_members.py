@@ -306,7 +306,10 @@ def test_an_approved_version_that_is_refused_is_shown_and_can_be_taken_back(star
 
     (tmp_path / "tally.py").write_text(TALLY)
     done("upgrade", directory, "tally", code=5)
-    done("proposal", "approve", second, 2)
+    if last == "approve":
+        done("proposal", "approve", second, 2)
+    else:
+        assert f"{version} is taken back" in done("upgrade", second, "tally")
     eventually(lambda: approved() is None, "no approved version")
     assert "nothing to do" in done("upgrade", directory, "tally")
     (tmp_path / "tally.py").write_text(TALLY.replace("+= 1", "+= 10"))

@@ -69,9 +69,11 @@ def _switch(directory: Path, module: str, timeout: float, as_json: bool) -> None
 
     switched = asyncio.run(run())
     if as_json:
-        print_json(switched._asdict())
+        print_json({name: value for name, value in switched._asdict().items() if value is not None})
     elif switched.is_new:
         say(f"all replicas use version {switched.version} of {module} now")
+    elif switched.taken_back:
+        say(f"the approval of version {switched.taken_back} is taken back; version {switched.version} stays in force")
     else:
         say(f"version {switched.version} of {module} is in force already: there is nothing to do")
 

@@ -30,6 +30,8 @@ class Switched(NamedTuple):
     module: str
     version: str
     is_new: bool
+    taken_back: str | None = None
+    """The version that was approved, and is not any more."""
 
 
 @click.command()
@@ -87,9 +89,9 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
     try:
         async with asyncio.timeout(timeout):
             if await _ask(client, VERSION) == version:
-                if await pending_version(client, await standing_of(client, timeout / 2)):
+                if pending := await pending_version(client, await standing_of(client, timeout / 2)):
                     await client.access.permit_version(version)  # this takes the other's approval back
-                return Switched(module, version, is_new=False)
+                return Switched(module, version, is_new=False, taken_back=pending or None)
             await refuse_unless_staged(client, version, timeout / 2)
             with suppress(PermissionDenied):  # the service says why, or the state's format knows no approvals
                 await client.access.permit_version(version)
