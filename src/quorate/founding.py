@@ -103,13 +103,24 @@ def with_present_addresses(first: ClusterConfiguration, present: ClusterConfigur
 
 def refuse_unless_assembled(configuration: ClusterConfiguration, path: Path) -> None:
     """Raise ConfigurationError unless the file is as `quorate found` wrote it."""
-    is_restored = configuration.beginning is not None
-    is_changed = configuration.chain or configuration.founded_with
-    is_first = not (configuration.has_dealer or is_changed) and configuration.restored == is_restored
-    if not is_first or with_its_ids(configuration) != configuration:
+    if _assembled_again(configuration) != configuration:
         raise ConfigurationError(
             f"{path} is not as `quorate found` wrote it: take a founder's, or assemble it anew, and do not edit it"
         )
+
+
+def _assembled_again(file: ClusterConfiguration) -> ClusterConfiguration | None:
+    """What `quorate found` makes of the choices that `quorate join` shows. None: it refuses them."""
+    administrators = [ClientEntry(one.name, one.public_key) for one in file.clients]
+    try:
+        again = assemble(file.replicas, administrators, file.service, file.settings, file.approvals)
+    except ConfigurationError:
+        return None
+    if file.beginning is not None:
+        again = replace(again, cluster_id=file.cluster_id, restored=True, beginning=file.beginning)
+    # A later release opens the file too, and would itself write newer formats.
+    formats = {"format": max(file.format, 3), "state_format": max(file.state_format, 3)}
+    return with_its_ids(replace(again, endorsements=file.endorsements, **formats))
 
 
 def _statement(old: ClusterConfiguration, new: ClusterConfiguration) -> bytes:
@@ -174,9 +185,9 @@ def refuse_unless_successor(old: ClusterConfiguration, new: ClusterConfiguration
     elif len(signed := endorsers(old, first_of(new, path))) < endorsements_needed(old):
         raise ConfigurationError(
             f"{path} is endorsed by {len(signed)} of the old replicas, and needs {endorsements_needed(old)}: their "
-            "owners run `quorate endorse`. If the members have changed since this folder was used or the backup was "
-            f"made, the folder first needs the old cluster's last {CLUSTER_FILE}: copy it in if it has none, and "
-            "otherwise join it"
+            "owners run `quorate endorse`, and replicas that have left do not count. If the members have changed "
+            f"since this folder was used or the backup was made, the folder first needs the old cluster's last "
+            f"{CLUSTER_FILE}: copy it in if it has none, and otherwise join it"
         )
 
 

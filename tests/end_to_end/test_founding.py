@@ -179,7 +179,7 @@ def go_back_to_the_early_backup(members):
     assert "bern, lima-2 has left" in members.run("oslo", f"quorate endorse replica stale.toml {early}", code=2)
     members.run("oslo", f"quorate found {new} {early} --out back.toml")
     assert "would be lost" in members.run("oslo", f"quorate endorse replica back.toml {early}", code=2)
-    early += " --go-back"
+    early += " --accept-loss"
     members.run("oslo", f"quorate endorse replica back.toml {early}")
     members.run("oslo", "cp back.toml ../public/back-once.toml")
     members.run("riga", f"cp ../public/back-once.toml back.toml && quorate endorse replica back.toml {early}")

@@ -6,13 +6,18 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
+from msgspec.structs import replace
 
 from end_to_end.conftest import eventually, run_quorate
 from end_to_end.test_members import done
+from quorate.auth.keys import KeyPair
 from quorate.cli.main import cli
 from quorate.cli.renewal import remedy_for
 from quorate.client.changes import LIVE_RANGES
+from quorate.config import ClientEntry
+from quorate.errors import ConfigurationError
 from quorate.folder import load_client, load_configuration, load_configuration_file, load_member
+from quorate.founding import refuse_unless_assembled, with_its_ids
 from quorate.local.addresses import free_ports
 from samples import long_except
 
@@ -132,6 +137,27 @@ def test_no_cluster_is_founded_with_a_setting_that_it_could_not_change(prepared)
     for name, (lowest, _) in LIVE_RANGES.items():
         refused = CliRunner().invoke(cli, [*prepared, "--set", f"{name}={lowest - 1}"])
         assert (refused.exit_code, name in refused.output) == (2, True), refused.output
+
+
+OTHER = ClientEntry("other", KeyPair(bytes(32)).public_key.hex())
+HIDDEN = {
+    "a client": lambda file: {"clients": (*file.clients, OTHER)},
+    "an administrator that only reads": lambda file: {"clients": (replace(file.clients[0], read_only=True),)},
+    "an administrator with prefixes": lambda file: {"clients": (replace(file.clients[0], prefixes=("a",)),)},
+    "more approvals than administrators": lambda file: {"approvals": 2},
+    "an old format of the state": lambda file: {"state_format": 2},
+    "a dealer": lambda file: {"has_dealer": True},
+    "a restore": lambda file: {"restored": True},
+}
+
+
+def test_an_assembler_can_choose_nothing_that_join_does_not_show(prepared):
+    assert "clock_skew_ms=7000" in done(*prepared, "--set", "clock_skew_ms=7000")
+    file = load_configuration_file(path := Path("cluster.toml"))
+    refuse_unless_assembled(file, path)
+    for hidden in HIDDEN.values():
+        with pytest.raises(ConfigurationError, match="is not as"):
+            refuse_unless_assembled(with_its_ids(replace(file, **hidden(file))), path)
 
 
 def test_a_founded_cluster_is_told_how_to_begin_anew(prepared):

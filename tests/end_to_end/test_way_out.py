@@ -1,6 +1,7 @@
 """The way out must not take the place of a cluster, or of data, that is newer than what its signers know."""
 
 import shutil
+from pathlib import Path
 
 import pytest
 
@@ -24,8 +25,9 @@ def cluster(start_cluster, monkeypatch):
     return cluster
 
 
-def found(*options, keys="replica-0"):
-    done("found", *NAMES, "--admin", "admin", *BACKUP, "--keys", keys, "--out", "next.toml", *options)
+def found(*options):
+    Path("next.toml").unlink(missing_ok=True)
+    return done("found", *NAMES, "--admin", "admin", *BACKUP, "--keys", "replica-0", "--out", "next.toml", *options)
 
 
 LATER = {
@@ -43,17 +45,23 @@ def test_a_replica_endorses_no_backup_that_lacks_its_batches_unless_that_is_mean
     again.end()
     found()
     assert "would be lost" in done("endorse", "replica-0", "next.toml", *BACKUP, code=2)
-    assert "by replica-0" in done("endorse", "replica-0", "next.toml", *BACKUP, "--go-back")
+    assert "by replica-0" in done("endorse", "replica-0", "next.toml", *BACKUP, "--accept-loss")
 
 
-@pytest.mark.long
-def test_a_replica_endorses_no_file_that_leaves_out_the_batches_after_the_checkpoint(cluster):
+def test_a_replica_endorses_no_loss_that_the_assembler_has_chosen_or_that_it_cannot_rule_out(cluster):
     done("backup", "client", "live.backup")  # so there is a certified checkpoint
     assert increment("client") == 2
+    last = max(row["last_executed"] for row in cluster.status()["replicas"])
     cluster.end()
     done("backup", *NAMES, "old.backup")
-    found("--certified")
-    assert "would be lost" in done("endorse", "replica-0", "next.toml", *BACKUP, code=2)
+    for choice in (["--certified"], ["--adopt"], ["--skip", last, "--adopt"]):
+        assert choice[0] in found(*choice)
+        assert "--accept-loss" in done("endorse", "replica-0", "next.toml", *BACKUP, code=2)
+    found()
+    shutil.rmtree("replica-1/storage")
+    next(Path("replica-2/storage").rglob("votes.log")).write_bytes(b"damaged")
+    for name in NAMES[1:3]:
+        assert "cannot tell" in done("endorse", name, "next.toml", *BACKUP, code=2)
 
 
 @pytest.mark.long
@@ -66,6 +74,6 @@ def test_former_members_do_not_lead_a_client_that_has_slept_away_from_a_running_
     done("member", "prepare", "other", "--address", f"127.0.0.1:{free_ports(1)[0]}")
     done("found", "other", "--admin", "admin", *BACKUP, "--keys", former[0], "--out", "next.toml")
     for folder in former:
-        done("endorse", folder, "next.toml", *BACKUP)
+        done("endorse", folder, "next.toml", *BACKUP, "--accept-loss")
     assert "endorsed by 0 of the old replicas" in done("join", asleep, "next.toml", code=2)
     assert increment(asleep) == 2

@@ -18,7 +18,7 @@ from quorate.backup.certificate import Epochs, Voucher, public_part
 from quorate.backup.copies import has_key, load_copy
 from quorate.backup.file import BackupWriter, describe
 from quorate.backup.gathering import digest_of, nodes_of
-from quorate.backup.latest_members import Absent, latest_members
+from quorate.backup.latest_members import Absent, latest_members, whole_records
 from quorate.backup.live import Progress, Result, Tell
 from quorate.backup.replay import first_tables
 from quorate.backup.supplement import Ordered, Supplement, Tail
@@ -127,6 +127,16 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
             else:
                 return result._replace(remarks=(*remarks, *result.remarks, *_deadly_batches(kept)))
     raise BackupRefused(f"{'; '.join(remarks)}; take another replica's folder")
+
+
+def last_batch_of(replica: ReplicaFolder) -> int | None:
+    """The last batch that a client may have been told of by a stopped replica. None: it has lost its votes."""
+    records = whole_records(replica)
+    if not records or not (kept := _kept_by(replica, records, [])).has_its_votes:
+        return None
+    checkpoint = max(replica.configuration.first_checkpoint[0], kept.stable)
+    logged = checkpoint + sum(1 for _ in batches_above(checkpoint, records))
+    return max(logged, kept.executed - 1)  # see `_Kept.is_witness`
 
 
 class _UnusableState(Exception):

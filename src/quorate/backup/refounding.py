@@ -16,10 +16,9 @@ from msgspec.structs import replace
 
 from quorate.backup import stored
 from quorate.backup.file import BackupReader, canonical_tables
-from quorate.backup.latest_members import whole_records
+from quorate.backup.offline import last_batch_of
 from quorate.backup.replay import State
 from quorate.backup.restore import Choices, Restorer, read_back, write_storage
-from quorate.backup.tail import batches_above, of_kind
 from quorate.backup.verification import Anchor, Summary
 from quorate.config import Beginning, ClusterConfiguration
 from quorate.core import approvals, members
@@ -95,26 +94,24 @@ def refuse_other_state(first: First, beginning: Beginning, name: str) -> None:
         )
 
 
-def refuse_older(summary: Summary, replica: ReplicaFolder, name: str) -> None:
-    """Raise ConfigurationError if a stopped replica has batches after those that are restored. Any quorum includes
-    an endorser, so one of them notices each acknowledged operation that would be lost."""
-    if summary.configuration.domain() != replica.configuration.domain():
-        why = "is from before a restore"
-    elif (last := _last_batch_of(replica)) > summary.last:
-        why = f"is restored up to sequence number {summary.last:,}, and {replica.path} has batches up to {last:,}"
+def refuse_loss(summary: Summary, beginning: Beginning, replica: ReplicaFolder, name: str) -> None:
+    """Raise ConfigurationError unless a stopped replica knows that all its batches are restored as they were executed.
+    Any quorum includes an endorser, so one of them notices each acknowledged operation that would be lost."""
+    anew = "Begin again with a backup of the stopped replicas' folders"
+    if beginning.skipped or beginning.adopts:
+        why = "the file has --skip or --adopt: results that clients were told would be lost. Ask its assembler why"
+    elif summary.configuration.domain() != replica.configuration.domain():
+        why = f"{name} is from before a restore: what was written since would be lost. {anew}"
+    elif (last := last_batch_of(replica)) is None:
+        why = f"{replica.path} has no whole log, and cannot tell whether {name} lacks writes. Let another one endorse"
+    elif last > summary.last:
+        why = (
+            f"{name} is restored up to sequence number {summary.last:,}, and {replica.path} has batches up to "
+            f"{last:,}: what was written since would be lost. {anew}"
+        )
     else:
         return
-    raise ConfigurationError(
-        f"{name} {why}: what was written since would be lost. Begin again with a backup of the stopped replicas' "
-        "folders, or give --go-back if you mean that"
-    )
-
-
-def _last_batch_of(replica: ReplicaFolder) -> int:
-    records = whole_records(replica)
-    stable = (record.sequence_number for record in of_kind(StableRecord, records))
-    checkpoint = max(replica.configuration.first_checkpoint[0], *stable, 0)
-    return checkpoint + sum(1 for _ in batches_above(checkpoint, records))
+    raise ConfigurationError(f"{why}, or give --accept-loss")
 
 
 def restore_own(replica: ReplicaFolder, first: First) -> None:

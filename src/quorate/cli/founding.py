@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import click
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from quorate import founding
 from quorate.auth.chain import follow
@@ -25,7 +25,7 @@ from quorate.cli.output import own_name, print_json, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.settings import parse_setting
 from quorate.client.changes import named_replicas, refuse_extremes
-from quorate.config import ClientEntry, ClusterConfiguration, Member, Settings
+from quorate.config import Beginning, ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
 from quorate.folder import (
     CLIENT_FILE,
@@ -150,9 +150,12 @@ def _member(named: str, old: ClusterConfiguration | None) -> Member:
 
 
 def show(configuration: ClusterConfiguration, as_json: bool) -> None:
-    """Print who a cluster's members are, and its fingerprint."""
+    """Print all that the assembler of a cluster has chosen, and the fingerprint."""
     replicas, beginning = named_replicas(configuration), configuration.beginning
     admins = [one for one in configuration.clients if one.administrator and not configuration.chain]
+    settings, options = configuration.settings, _restore_options(beginning)
+    usual = asdict(Settings(durability=settings.durability, transport=settings.transport))
+    chosen = {name: value for name, value in asdict(settings).items() if value != usual[name]}
     if as_json:
         print_json(
             {
@@ -161,10 +164,11 @@ def show(configuration: ClusterConfiguration, as_json: bool) -> None:
                 "administrators": [one.name for one in admins],
                 "approvals": configuration.approvals,
                 "endorsements": len(configuration.endorsements),
+                "settings": chosen,
+                "restored_with": options,
             }
         )
         return
-    settings = configuration.settings
     say(f"{describe_group(len(replicas))}; {configuration.service}, {settings.durability}, {settings.transport}")
     for one in replicas:
         say(f"  replica        {one.name} at {one.host}:{one.port}, key {one.public_key[:KEY_DIGITS]}…")
@@ -172,9 +176,20 @@ def show(configuration: ClusterConfiguration, as_json: bool) -> None:
         say(f"  administrator  {admin.name}, key {admin.public_key[:KEY_DIGITS]}…")
     if admins:
         say(f"  approvals      {configuration.approvals} of {len(admins)} at the beginning")
+    for name, value in chosen.items():
+        say(f"  setting        {name}={value}")
     if beginning is not None:
         say(f"  begins with    a backup, at sequence number {beginning.sequence_number:,}")
+    for option in options:
+        say(f"  restored with  {option}")
     say(f"  fingerprint    {fingerprint(configuration)}")
+
+
+def _restore_options(beginning: Beginning | None) -> list[str]:
+    if beginning is None:
+        return []
+    flags = {"--certified": beginning.is_certified_only, "--adopt": beginning.adopts}
+    return [flag for flag, is_set in flags.items() if is_set] + [f"--skip {number}" for number in beginning.skipped]
 
 
 @contextmanager
@@ -271,7 +286,7 @@ def _join_client(
 ) -> None:
     if (folder / CLUSTER_FILE).exists():
         _, old = load_client(folder, ask_passphrase)
-        if old.domain() != configuration.domain():
+        if old.domain() != configuration.domain() and configuration.beginning is not None:
             old = asyncio.run(_as_its_replicas_say(folder, key_pair, old))
         founding.refuse_unless_successor(old, configuration, file)
         known: tuple[ClientEntry, ...] = (*configuration.clients, *old.clients)
@@ -304,7 +319,7 @@ async def _as_its_replicas_say(folder: Path, key_pair: KeyPair, old: ClusterConf
 @click.argument("file", type=_path)
 @click.option("--backup", required=True, type=_path, help="Your own backup of the old cluster.")
 @click.option("--keys", type=_path, help="For a backup from before an earlier restore: a cluster.toml of that time.")
-@click.option("--go-back", "goes_back", is_flag=True, help="Sign although FOLDER has newer data than the backup.")
+@click.option("--accept-loss", is_flag=True, help="Sign although writes that were acknowledged may be lost.")
 @click.option("--fingerprint", "wanted", metavar="HEX", help="Refuse the file unless it has this fingerprint.")
 @json_option
 @passphrase_option
@@ -318,8 +333,8 @@ def endorse(folder: Path, file: Path, wanted: str | None, as_json: bool, **own: 
     \b
     Example:  quorate endorse oslo next.toml --backup oslo.backup
 
-    Exit codes: 0 signed; 1 the backup gives another state; 2 a file or the folder is wrong, the backup is older than
-    the folder, or the replica runs.
+    Exit codes: 0 signed; 1 the backup gives another state; 2 a file or the folder is wrong, writes may be lost,
+    or the replica runs.
     """
     successor = refounding.read_cluster_file(file, wanted)
     with writing(file):

@@ -13,7 +13,7 @@ from quorate import founding
 from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
-from quorate.backup.refounding import first_checkpoint, refuse_older, refuse_other_state, restore_own
+from quorate.backup.refounding import first_checkpoint, refuse_loss, refuse_other_state, restore_own
 from quorate.backup.verification import Summary, anchor_of, open_backup, vouches_for
 from quorate.cli.output import printable, say
 from quorate.cli.passphrase import ask_passphrase
@@ -55,7 +55,7 @@ class OwnBackup(NamedTuple):
 
     backup: Path
     keys: Path | None
-    goes_back: bool
+    accept_loss: bool
 
 
 def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
@@ -124,8 +124,8 @@ def endorse(
             first_checkpoint(reader, anchor_of(reader, own.keys or folder, None), successor, folder, tell) as first,
         ):
             refuse_other_state(first, beginning, reader.name)
-            if not own.goes_back:
-                refuse_older(first.summary, stopped, reader.name)
+            if not own.accept_loss:
+                refuse_loss(first.summary, beginning, stopped, reader.name)
             successor = founding.endorse(replica, successor)
     replace_file(file, render_configuration(successor), 0o644)
     return successor, founding.endorsers(old, successor), founding.endorsements_needed(old)
