@@ -36,6 +36,9 @@ def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkey
     faults_left = -1
     with pytest.raises(RequestTimeout, match="too few replicas work and reach each other"):
         asyncio.run(watcher.until_all_vote(None, keys[3:]))
+    patient = watching.Watcher(watching.Options(tmp_path, timeout=600, wait=0, is_confirmed=True, as_json=False))
+    with pytest.raises(RequestTimeout, match="waiting for the replicas to connect"):
+        asyncio.run(patient.until_all_vote(None, keys[3:]))
 
 
 FIRST = configuration_of(4)

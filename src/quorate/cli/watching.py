@@ -122,8 +122,9 @@ class Watcher:
                 for one, status in late.items():
                     self.tell(f"{one.name} is {status}: `{own_name()} status` says more")
                 return standing
-            names = ", ".join(one.name for one in late)
-            why = f"waiting for {names}" if late else "too few replicas work and reach each other: `status` says more"
+            why = f"waiting for {', '.join(one.name for one in late) or 'the replicas to connect'}"
+            if is_over and not late:
+                why = "too few replicas work and reach each other: `status` says more"
             await self._wait(f"configuration {standing.configuration.number} has begun; {why}")
 
     async def _wait(self, progress: str | None, other_remedy: str = "") -> None:
