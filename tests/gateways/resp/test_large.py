@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from typing import Any
 
@@ -12,6 +14,7 @@ import redis
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.limits import Limits
 from quorate.redis.gateway import GatewayLimits, ScanLimits
+from quorate.redis.gateway.blocking import BLOCKING
 
 MESSAGE_BYTES = 5000
 VALUE = bytes(range(256)) * 200
@@ -47,6 +50,49 @@ def test_a_pipeline_goes_on_where_a_reply_had_no_room(gateway: Any) -> None:
     with client.pipeline(transaction=False) as pipeline:
         pipeline.incr("count").get("key").delete("key").incr("count").get("key")
         assert pipeline.execute() == [1, VALUE, 1, 2, None]
+
+
+WAITS = {  # how each blocking command waits, and what gives it a value
+    "blmove": ("k other LEFT LEFT 0", "RPUSH k"),
+    "blmpop": ("0 1 k LEFT", "RPUSH k"),
+    "blpop": ("k 0", "RPUSH k"),
+    "brpop": ("k 0", "LPUSH k"),
+    "brpoplpush": ("k other 0", "LPUSH k"),
+    "bzmpop": ("0 1 k MIN", "ZADD k 1"),
+    "bzpopmax": ("k 0", "ZADD k 1"),
+    "bzpopmin": ("k 0", "ZADD k 1"),
+    "xread": ("BLOCK 0 STREAMS s 0", "XADD s * field"),
+    "xreadgroup": ("GROUP g c BLOCK 0 STREAMS s >", "XADD s * field"),
+}
+
+
+@pytest.mark.parametrize("waits", [False, True])
+@pytest.mark.parametrize("name", sorted(command.decode() for command in BLOCKING))
+def test_a_blocking_command_gets_a_large_reply(gateway: Any, name: str, waits: bool) -> None:
+    (arguments, give), client = WAITS[name], redis.Redis(port=gateway.port, socket_timeout=20)
+    client.xgroup_create("s", "g", mkstream=True)
+    if not waits:
+        client.execute_command(*give.split(), VALUE)
+    with ThreadPoolExecutor() as pool:
+        reply = pool.submit(client.execute_command, name, *arguments.split())
+        if waits:
+            while not (client.info()["blocked_clients"] or reply.done()):
+                time.sleep(0.01)
+            client.execute_command(*give.split(), VALUE)
+        assert repr(VALUE) in repr(reply.result())
+    assert not client.exists("k")
+    assert client.llen("other") == (name in ("blmove", "brpoplpush"))
+
+
+def test_each_large_element_goes_to_one_blocked_client(gateway: Any) -> None:
+    client, values = redis.Redis(port=gateway.port, socket_timeout=20), [b"%d" % at + VALUE for at in range(6)]
+    with ThreadPoolExecutor(4) as pool:
+        replies = [pool.submit(client.blpop, ["k"]) for _ in range(4)]
+        while client.info()["blocked_clients"] < len(replies):
+            time.sleep(0.01)
+        client.rpush("k", *values)
+        assert sorted(reply.result()[1] for reply in replies) == values[:4]
+    assert client.lrange("k", 0, -1) == values[4:]
 
 
 def test_a_pipeline_goes_on_where_its_work_was_used_up(gateway: Any) -> None:

@@ -15,6 +15,7 @@ from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import Place, is_nothing
 from quorate.redis.gateway.connection import NO_WORK_LEFT, OUTPUT_BYTES_MAX, TOO_LARGE, Connection
 from quorate.redis.gateway.express import PLAIN_ANSWERS, Express
+from quorate.redis.gateway.large import FallbackInvoker
 from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.pause import Pause
 from quorate.redis.gateway.refusals import Refusals
@@ -367,8 +368,7 @@ class Client(asyncio.Protocol):
         """Submit *operation*. None: it failed at once, and the client was told. No rule forbids the gateway to undo
         what it has done for a client that is gone."""
         self.session.asked_at = perf_counter()
-        only_reads, is_generous = self._connection.is_reading, self._connection.is_generous
-        invoker = self._server.carrier_of(self.session.user.invoker, operation, is_generous=is_generous)
+        only_reads, invoker = self._connection.is_reading, self._carrier_of(operation)
         try:
             if self._server.pause.holds(only_reads):
                 answer = self._server.pause.submit(
@@ -381,6 +381,14 @@ class Client(asyncio.Protocol):
             return None
         answer.add_done_callback(self._on_answer)
         return answer
+
+    def _carrier_of(self, operation: bytes) -> Invoker:
+        own = self.session.user.invoker
+        carrier = self._server.carrier_of(own, operation, is_generous=self._connection.is_generous)
+        if not self._connection.is_blocking:
+            return carrier
+        large = self._server.carrier_of(own, operation, is_generous=True)
+        return carrier if large is carrier else FallbackInvoker(carrier, large)
 
     def _settle(self) -> None:
         """Close if the client can get nothing more. Read on if there is room again."""

@@ -153,6 +153,11 @@ class Connection:
         return bool(self._unanswered)
 
     @property
+    def is_blocking(self) -> bool:
+        """Whether the command in progress waits until there is something for it."""
+        return self._taking is not None
+
+    @property
     def is_ordinary(self) -> bool:
         """Whether nothing is in progress, and plain commands need only the session's database and protocol."""
         is_busy = self._unanswered or self._singly or self._output or self._taking or self._scanner.buffered_bytes

@@ -10,6 +10,7 @@ from typing import Final
 
 from quorate.errors import RequestRefused, RequestTimeout
 from quorate.gateways.ports import Invoker
+from quorate.redis.engine.errors import ReplyTooLarge
 from quorate.redis.engine.pieces import (
     GONE,
     NO_ROOM,
@@ -32,6 +33,7 @@ _IN_FLIGHT: Final = 4
 _ATTEMPTS: Final = 6
 _PAUSE_SECONDS: Final = 0.5
 _NOT_EXECUTED: Final = tuple(f"-{text}\r\n".encode() for text in (GONE, NO_ROOM))
+_TOO_LARGE: Final = ReplyTooLarge().reply
 
 
 class LargeInvoker:
@@ -100,3 +102,26 @@ class LargeInvoker:
 
     def _send(self, part: Part, timeout: float | None, *, only_reads: bool = False) -> asyncio.Future[bytes]:
         return self._invoker.submit(encode_part(part), timeout, only_reads=only_reads)
+
+
+class FallbackInvoker:
+    """Sends a blocking command in one message, and again through *large* if its reply had no room. Satisfies `Invoker`.
+
+    Both tries share one future. Otherwise the waiting room would send the command between them, and it would pop twice.
+    """
+
+    def __init__(self, invoker: Invoker, large: Invoker) -> None:
+        self._invoker = invoker
+        self._large = large
+
+    def submit(
+        self, operation: bytes, timeout: float | None = None, *, only_reads: bool = False
+    ) -> asyncio.Future[bytes]:
+        """See `Invoker.submit`. Each try may take *timeout* seconds."""
+        first = self._invoker.submit(operation, timeout, only_reads=only_reads)
+
+        async def run() -> bytes:
+            result = await first
+            return await self._large.submit(operation, timeout) if result == _TOO_LARGE else result
+
+        return asyncio.ensure_future(run())
