@@ -6,14 +6,17 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
+from itertools import count
 from typing import Any
 
 import pytest
 import redis
 
+from quorate.errors import RequestRefused
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.limits import Limits
-from quorate.redis.gateway import GatewayLimits, ScanLimits
+from quorate.redis.engine.pieces import KEPT_MILLISECONDS, Fetch, Forget, decode_part, encode_part, is_part
+from quorate.redis.gateway import GatewayLimits, ScanLimits, large
 from quorate.redis.gateway.blocking import BLOCKING
 
 MESSAGE_BYTES = 5000
@@ -93,6 +96,51 @@ def test_each_large_element_goes_to_one_blocked_client(gateway: Any) -> None:
         client.rpush("k", *values)
         assert sorted(reply.result()[1] for reply in replies) == values[:4]
     assert client.lrange("k", 0, -1) == values[4:]
+
+
+def before_each(kind, gateway, action):
+    """Call *action* before each part of this kind is submitted."""
+    submit = gateway.invoker.submit
+
+    def watched(operation, timeout=None, *, only_reads=False):
+        if is_part(operation) and isinstance(decode_part(operation), kind):
+            action()
+        return submit(operation, timeout, only_reads=only_reads)
+
+    gateway.invoker.submit = watched
+
+
+def pass_time(gateway, minutes):
+    gateway.invoker._time += round(minutes * 1000 * KEPT_MILLISECONDS)
+    gateway.invoker._execute(encode_part(Forget(b"none")))
+
+
+def refuse():
+    raise RequestRefused("no")
+
+
+@pytest.mark.parametrize("trouble", ["expired", "refused"])
+@pytest.mark.parametrize("command", ["GET", "GETDEL"])
+def test_a_reply_that_lacks_a_piece_is_never_passed_on(gateway, command, trouble):
+    client, fetches = redis.Redis(port=gateway.port, socket_timeout=20, retry=None), count()
+    client.set("key", VALUE)
+    happen = refuse if trouble == "refused" else lambda: pass_time(gateway, 2)
+    before_each(Fetch, gateway, lambda: next(fetches) == 5 and happen())
+    if (command, trouble) == ("GET", "expired"):
+        assert client.get("key") == VALUE
+    else:
+        with pytest.raises(redis.ResponseError, match=r"TIMEOUT .* was executed"):
+            client.execute_command(command, "key")
+    assert client.ping()
+
+
+def test_a_reply_outlasts_a_slow_link_and_a_failure_after_its_last_piece(gateway, monkeypatch):
+    monkeypatch.setattr(large, "RENEW_SECONDS", 0)
+    client = redis.Redis(port=gateway.port, socket_timeout=20)
+    client.set("key", VALUE)
+    before_each(Fetch, gateway, lambda: pass_time(gateway, 0.5))
+    before_each(Forget, gateway, refuse)
+    assert client.getdel("key") == VALUE
 
 
 def test_a_pipeline_goes_on_where_its_work_was_used_up(gateway: Any) -> None:

@@ -10,10 +10,11 @@ from quorate.core.ports import Context
 from quorate.redis.engine import Pipeline, RedisService, encode_operation
 from quorate.redis.engine.errors import REPLY_HAS_NO_ROOM, CommandError, string_too_long
 from quorate.redis.engine.limits import AROUND_A_STRING, Limits
-from quorate.redis.engine.operation import encode_command
+from quorate.redis.engine.operation import Restricted, Sourced, Transaction, Waiting, encode_command
 from quorate.redis.engine.pieces import (
     GONE,
     KEPT_MILLISECONDS,
+    NO_ROOM,
     Fetch,
     Forget,
     Generous,
@@ -116,6 +117,65 @@ def test_who_finds_no_room_for_a_reply_is_not_told_to_send_the_operation_again(s
 
     assert ask(small, Generous(operation)) == CommandError(REPLY_HAS_NO_ROOM).reply
     assert small.ask("GET", "count") == b"$1\r\n1\r\n"
+
+
+def pipeline(*words):
+    return Pipeline(0, 2, encode_command([word.encode() for word in words]))
+
+
+def fetched(subject, kept, client=b"c" * 32):
+    context = Context(client, 0, b"", 0)
+    parts = (encode_part(Fetch(kept.name, number)) for number in range(kept.pieces))
+    return b"".join(subject.service.query(part, context) or b"" for part in parts)
+
+
+POPS = {
+    "pipeline": pipeline("LPOP", "jobs"),
+    "blocking": Waiting(b"line", 1, 0, pipeline("BLPOP", "jobs", "0")),
+    "transaction": Transaction(0, 2, pipeline("LPOP", "jobs").commands, []),
+    "script": pipeline("EVAL", "return redis.call('lpop', KEYS[1])", "1", "jobs"),
+    "restricted": Restricted(["flushall"], encode_operation(pipeline("LPOP", "jobs"))),
+    "sourced": Sourced(b"source", encode_operation(pipeline("LPOP", "jobs"))),
+}
+
+
+@pytest.mark.parametrize("pop", POPS)
+def test_a_job_is_either_left_in_its_list_or_kept_until_it_is_fetched(small, pop):
+    jobs, taken = [bytes([65 + at]) * 900_000 for at in range(12)], []
+    for job in jobs:
+        small.ask("RPUSH", "jobs", job)
+    small.ask("SET", "key", bytes(MEGABYTE))
+    for at in range(len(jobs)):
+        client = bytes([at // 4]) * 32
+        result = ask(small, Generous(encode_operation(POPS[pop])), client, 3)
+        if result != CommandError(NO_ROOM).reply:
+            taken.append((kept_reply(result), client))
+        ask(small, Generous(GET), client, 3)
+        ask(small, Piece(b"%d" % at, 2 * MEGABYTE, 0, b"x"), client, 3)
+    assert len({client for _, client in taken}) > 1  # one client does not take all room
+    assert 0 < len(taken) < len(jobs)
+    assert small.ask("LLEN", "jobs") == b":%d\r\n" % (len(jobs) - len(taken))
+    assert [job in fetched(small, *one) for job, one in zip(jobs, taken, strict=False)] == [True] * len(taken)
+
+
+def test_replies_that_are_not_fetched_keep_no_other_client_from_writing_or_reading(small):
+    small.ask("SET", "key", bytes(MEGABYTE))
+    swap = encode_operation(pipeline("GETSET", "key", "x" * MEGABYTE))
+    for operation in (swap, GET):
+        for _ in range(12):
+            ask(small, Generous(operation), b"g" * 32, 3)
+    for operation in (swap, GET):
+        assert len(fetched(small, kept_reply(ask(small, Generous(operation), state_format=3)))) > MEGABYTE
+
+
+@pytest.mark.parametrize(("state_format", "is_kept"), [(2, False), (3, True)])
+def test_an_ordered_fetch_keeps_a_reply_for_another_minute(small, state_format, is_kept):
+    small.ask("SET", "key", VALUE)
+    kept = kept_reply(ask(small, Generous(GET), state_format=state_format))
+    for _ in range(3):
+        small.time += 1000 * KEPT_MILLISECONDS * 2 // 3
+        piece = ask(small, Fetch(kept.name, 0), state_format=state_format)
+    assert bool(piece) is is_kept
 
 
 def test_pieces_are_part_of_the_state_and_leave_no_trace(small: Any) -> None:

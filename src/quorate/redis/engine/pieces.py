@@ -6,11 +6,15 @@ in between. A large reply is kept in the same way, and fetched with questions th
 
 What is left behind is forgotten after a minute. All pieces together have a bound. If there is no room for more, the
 client that has the most loses what it began first.
+
+That must not happen to the reply of a write, which may be the only copy of a popped job. Since format 3 of the state
+such a reply is pinned. Pinned replies have a room of their own, and a `Generous` write waits while it is full.
 """
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
 from typing import Annotated, Any, Final, NamedTuple
 
 import msgspec
@@ -63,7 +67,7 @@ class Generous(msgspec.Struct, tag="g", array_like=True, forbid_unknown_fields=T
 
 
 class Fetch(msgspec.Struct, tag="f", array_like=True, forbid_unknown_fields=True, frozen=True, gc=False):
-    """Ask for a piece of a reply."""
+    """Ask for a piece of a reply. If that is ordered, the reply is kept for another minute (since format 3)."""
 
     name: Name
     number: Number
@@ -121,6 +125,8 @@ class Transfer(NamedTuple):
     """All numbers are below this one."""
     deadline: int
     """When they are forgotten, in milliseconds."""
+    is_pinned: bool = False
+    """Whether they never make room for others."""
 
 
 class Pieces:
@@ -163,20 +169,35 @@ class Pieces:
             raise CommandError(GONE)
         return b"".join(pieces)
 
-    def keep(self, client: bytes, name: bytes, reply: bytes, now: int, largest: int, size: int) -> bytes:
-        """Keep a reply in pieces of a size. Returns the result that tells where they are. Raises CommandError if there
-        is no room. Its text is not `NO_ROOM`, after which a gateway would send again what was executed."""
-        transfers = self._transfers()
+    def can_pin(self, client: bytes, largest: int) -> bool:
+        """Whether there is room for one more pinned reply, of any size. One client alone cannot take all of it."""
+        taken = _room_taken(transfer for transfer in self._transfers() if transfer.is_pinned)
+        return taken[client] <= largest and taken.total() <= 2 * largest
+
+    def make_room_for_reply(self, client: bytes, size: int, largest: int, state_format: int) -> None:
+        """Make room for a reply that is not pinned, or raise CommandError. In format 2 it may be that of a write, so
+        the text is not `NO_ROOM`, after which a gateway would send again what was executed."""
         try:
-            self._make_room(transfers, client, len(reply), AT_ONCE * largest)
+            self._make_room(self._transfers(), client, size, AT_ONCE * largest, spares_own=state_format >= 3)
         except CommandError:
-            raise CommandError(REPLY_HAS_NO_ROOM) from None
+            raise CommandError(NO_ROOM if state_format >= 3 else REPLY_HAS_NO_ROOM) from None
+
+    def keep(self, client: bytes, name: bytes, reply: bytes, now: int, size: int, *, is_pinned: bool) -> bytes:
+        """Keep a reply in pieces of a size. Returns the result that tells where they are."""
         count = -(-len(reply) // size)
-        transfer = Transfer(client, name, len(reply), len(reply), count, now + KEPT_MILLISECONDS)
+        transfer = Transfer(client, name, len(reply), len(reply), count, now + KEPT_MILLISECONDS, is_pinned)
         for number in range(count):
             self.table.put(_key(transfer, number), reply[number * size : (number + 1) * size])
-        self._store([*transfers, transfer])
+        self._store([*self._transfers(), transfer])
         return _KEPT + encode_part((name, count))
+
+    def renew(self, client: bytes, name: bytes, now: int) -> None:
+        """Keep the pieces with this name for another minute."""
+        transfers = self._transfers()
+        found = _position(transfers, client, name)
+        if found is not None:
+            transfers[found] = transfers[found]._replace(deadline=now + KEPT_MILLISECONDS)
+            self._store(transfers)
 
     def piece(self, client: bytes, fetch: Fetch) -> bytes:
         """A piece of a reply. Empty: it is not here any more."""
@@ -201,20 +222,23 @@ class Pieces:
         for transfer in [each for each in transfers if each.deadline <= now]:
             self._drop(transfers, transfers.index(transfer))
 
-    def _make_room(self, transfers: list[Transfer], client: bytes, size: int, room: int) -> None:
-        """Forget transfers until there is room for one more of this size."""
+    def _make_room(
+        self, transfers: list[Transfer], client: bytes, size: int, room: int, *, spares_own: bool = False
+    ) -> None:
+        """Forget transfers until there is room for one more of this size. Gateways that share a key would drop each
+        other's replies again and again, unless *spares_own*."""
         while True:
-            taken = Counter({client: max(size, _LEAST_BYTES)})
-            for transfer in transfers:
-                taken[transfer.client] += max(transfer.size, _LEAST_BYTES)
+            others = [transfer for transfer in transfers if not transfer.is_pinned]
+            taken = _room_taken(others)
+            taken[client] += max(size, _LEAST_BYTES)
             if taken.total() <= room:
                 return
             most = max(taken.values())
             greedy = client if taken[client] == most else max(taken, key=lambda each: (taken[each], each))
-            found = next((place for place, transfer in enumerate(transfers) if transfer.client == greedy), None)
-            if found is None:
+            found = next((transfer for transfer in others if transfer.client == greedy), None)
+            if found is None or (spares_own and greedy == client):
                 raise CommandError(NO_ROOM)
-            self._drop(transfers, found)
+            self._drop(transfers, transfers.index(found))
 
     def _drop(self, transfers: list[Transfer], place: int) -> None:
         transfer = transfers.pop(place)
@@ -228,9 +252,17 @@ class Pieces:
 
     def _store(self, transfers: list[Transfer]) -> None:
         if transfers:
-            self.table.put(_TRANSFERS, tuple(map(tuple, transfers)))
+            # Rows of format 2 lack the last field.
+            self.table.put(_TRANSFERS, tuple(tuple(one) if one.is_pinned else one[:-1] for one in transfers))
         else:
             self.table.delete(_TRANSFERS)
+
+
+def _room_taken(transfers: Iterable[Transfer]) -> Counter[bytes]:
+    taken: Counter[bytes] = Counter()
+    for transfer in transfers:
+        taken[transfer.client] += max(transfer.size, _LEAST_BYTES)
+    return taken
 
 
 def _position(transfers: list[Transfer], client: bytes, name: bytes) -> int | None:

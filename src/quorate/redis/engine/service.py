@@ -52,7 +52,17 @@ from quorate.redis.engine.operation import (
 )
 from quorate.redis.engine.parser import CommandParser
 from quorate.redis.engine.permission import check_keys
-from quorate.redis.engine.pieces import PIECE_BYTES, Fetch, Forget, Generous, Piece, Whole, decode_part, is_part
+from quorate.redis.engine.pieces import (
+    NO_ROOM,
+    PIECE_BYTES,
+    Fetch,
+    Forget,
+    Generous,
+    Piece,
+    Whole,
+    decode_part,
+    is_part,
+)
 from quorate.redis.engine.reply import room_for
 from quorate.redis.engine.script_access import is_script_access
 from quorate.redis.engine.stream import ZERO, Stream, text_of
@@ -117,24 +127,43 @@ class RedisService:
                     pieces.put(client, piece, now, largest)
                     return b""
                 case Fetch() as fetch:
+                    if context.state_format >= 3:
+                        pieces.renew(client, fetch.name, now)
                     return pieces.piece(client, fetch)
                 case Forget(name):
                     pieces.forget(client, name)
                     return b""
-                case Generous() | Whole() as part:
-                    limits = self._limits._replace(largest_reply=max(self._limits.largest_reply, largest))
-            with room_for(limits.largest_reply):
-                whole = part.operation if isinstance(part, Generous) else pieces.take(client, part)
-                begun = None if self.compiled is None else self.compiled.begin(whole, context)
-                reply = self._execute(whole, context, limits, begun)
-            if len(reply) <= self._limits.largest_reply:
-                return reply
-            size = min(PIECE_BYTES, self._limits.largest_reply) if context.state_format >= 3 else PIECE_BYTES
-            return pieces.keep(client, b"%x" % self._keyspace.clock.version, reply, now, largest, size)
+                case Generous(whole):
+                    return self._execute_generously(whole, context, largest)
+                case Whole() as last:
+                    return self._execute_generously(pieces.take(client, last), context, largest)
         except MalformedMessage as error:
             return CommandError(f"ERR {error}").reply
         except CommandError as error:
             return error.reply
+
+    def _execute_generously(self, operation: bytes, context: Context, largest: int) -> bytes:
+        """Execute an operation whose reply may have *largest* bytes, and keep that in pieces if it needs them."""
+        pieces, client, state_format = self._keyspace.pieces, context.client, context.state_format
+        if not pieces.can_pin(client, largest) and self._needs_pin(operation, state_format):
+            raise CommandError(NO_ROOM)
+        limits = self._limits._replace(largest_reply=max(self._limits.largest_reply, largest))
+        with room_for(limits.largest_reply):
+            begun = None if self.compiled is None else self.compiled.begin(operation, context)
+            reply = self._execute(operation, context, limits, begun)
+        if len(reply) <= self._limits.largest_reply:
+            return reply
+        if not (is_pinned := self._needs_pin(operation, state_format)):
+            pieces.make_room_for_reply(client, len(reply), largest, state_format)
+        size = min(PIECE_BYTES, self._limits.largest_reply) if state_format >= 3 else PIECE_BYTES
+        name, now = b"%x" % self._keyspace.clock.version, context.time // _MICROSECONDS
+        return pieces.keep(client, name, reply, now, size, is_pinned=is_pinned)
+
+    def _needs_pin(self, operation: bytes, state_format: int) -> bool:
+        """Whether the operation may write, so that it could not be repeated if its reply were dropped."""
+        is_write = state_format >= 3 and not self.only_reads_in(operation, state_format)
+        self._looked_at = None  # no query follows, and it may be large
+        return is_write
 
     def _execute(self, operation: bytes, context: Context, limits: Limits, begun: Begun | None) -> bytes:
         """Execute an operation that is whole."""

@@ -78,7 +78,7 @@ class Feed:
         except OperationFailed:
             if self._carrier is None:
                 raise
-            return await self._carrier(question).submit(question, self._answer_seconds)
+            return await self._carrier(question).submit(question, self._answer_seconds, only_reads=True)
 
     def _who_missed(self, heard: Heard, position: int) -> set[int]:
         if not heard.are_missing:

@@ -62,7 +62,7 @@ class ClusterPlace:
         try:
             result = await invoker.submit(operation, _ANSWER_SECONDS, only_reads=only_reads)
             if only_reads and result.endswith(_TOO_LARGE):
-                result = await self._large.submit(operation, _ANSWER_SECONDS)
+                result = await self._large.submit(operation, _ANSWER_SECONDS, only_reads=True)
         except RequestFailed as error:
             raise MovingFailed(f"{self.name} has not executed everything: {error}") from error
         reader = hiredis.Reader()
