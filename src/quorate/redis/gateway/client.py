@@ -24,6 +24,9 @@ from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.users import User
 from quorate.redis.gateway.waiting_room import WaitingRoom
 
+_HALF_CLOSED_SECONDS: Final = 0.2
+"""How long the first try of a blocking command may take once its client sends no more. It may still read, or it may
+have given up while the cluster paused: then what is popped has to go back."""
 BUFFERED_BYTES_MAX: Final = 512 * 1024
 """How much a client may send while an operation of it is in progress. After that, nothing more is read until the
 operation is answered."""
@@ -398,6 +401,8 @@ class Client(asyncio.Protocol):
             connection.complaint = ""
         if (connection.is_closing or self._has_ended) and not (connection.is_waiting or self._is_write_paused):
             self._transport.close()
+        elif self._has_ended and connection.is_blocking and self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(_HALF_CLOSED_SECONDS, self._transport.close)
         elif self._is_read_paused and self._can_read():
             self._is_read_paused = False
             self._transport.resume_reading()
