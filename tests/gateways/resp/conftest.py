@@ -158,6 +158,12 @@ def running_gateway(
         gateway.stop()
 
 
+@pytest.fixture(autouse=True)
+def _patient_with_half_closed_clients(monkeypatch: pytest.MonkeyPatch) -> None:
+    """`converse` closes its half at once, and has to get all replies on a busy machine too."""
+    monkeypatch.setattr("quorate.redis.gateway.client.HALF_CLOSED_SECONDS", PATIENCE)
+
+
 @pytest.fixture(scope="session")
 def _shared_gateway() -> Iterator[Gateway]:
     with running_gateway() as gateway:

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import socket
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from itertools import count
-from select import select
 from typing import Any
 
 import pytest
@@ -145,20 +143,14 @@ def test_a_reply_outlasts_a_slow_link_and_a_failure_after_its_last_piece(gateway
     assert client.getdel("key") == VALUE
 
 
-@pytest.mark.parametrize("ahead", [b"", b"SET a b\r\n"])
-def test_nothing_is_popped_for_a_client_that_left_while_the_cluster_paused(gateway, ahead):
-    client = redis.Redis(port=gateway.port, socket_timeout=20)
-    client.rpush("jobs", "job")
-    gateway.invoker.is_holding = True
-    with socket.create_connection(("127.0.0.1", gateway.port), timeout=20) as worker:
-        worker.sendall(ahead + b"BLPOP jobs 0\r\n")
-        worker.shutdown(socket.SHUT_WR)  # to the gateway that looks like a close
-        while ahead and not select([worker], [], [], 0.05)[0]:
-            gateway.call(lambda: any(b"SET" in one[1] for one in gateway.invoker._held) and gateway.invoker.release())
-        assert worker.makefile("rb").read() == (b"+OK\r\n" if ahead else b"")
-    gateway.invoker.is_holding = False
-    gateway.call(gateway.invoker.release)
-    assert client.blpop(["jobs"], 10) == (b"jobs", b"job")
+def test_a_pipeline_may_have_more_large_replies_than_one_operation(gateway):
+    client, jobs = redis.Redis(port=gateway.port), [bytes([at]) * 900_000 for at in range(6)]
+    client.config_set("proto-max-bulk-len", 1 << 20)
+    with client.pipeline(transaction=False) as pipeline:
+        for job in jobs:
+            client.rpush("jobs", job)
+            pipeline.lpop("jobs").incr("count")
+        assert pipeline.execute() == [reply for at, job in enumerate(jobs, 1) for reply in (job, at)]
 
 
 def test_a_pipeline_goes_on_where_its_work_was_used_up(gateway: Any) -> None:

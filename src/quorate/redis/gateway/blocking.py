@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from quorate.redis.engine.catalogue import COMMANDS, command_for
 from quorate.redis.engine.errors import CommandError
-from quorate.redis.engine.operation import Turn, encode_command, encode_operation
+from quorate.redis.engine.operation import Turn, encode_operation
 from quorate.redis.engine.permission import keys_of
 from quorate.redis.engine.pops import milliseconds_to_wait
 from quorate.redis.engine.streams import reading_of
@@ -26,6 +26,8 @@ _TIMEOUT_PLACES: Final = {
     **dict.fromkeys((b"blmove", b"blpop", b"brpop", b"brpoplpush", b"bzpopmax", b"bzpopmin"), -1),
 }
 BLOCKING: Final = frozenset(_TIMEOUT_PLACES) | _READING
+_DESPITE_MAXMEMORY: Final = b"""#!lua flags=allow-oom
+for i = 2, #ARGV, 1000 do redis.call(ARGV[1], KEYS[1], unpack(ARGV, i, math.min(i + 999, #ARGV))) end"""
 
 
 class Place(NamedTuple):
@@ -105,11 +107,11 @@ class Taking(NamedTuple):
         """The keys that it takes something from."""
         return self.arguments[1:2] if self.name in _MOVING else keys_of(COMMANDS[self.name.decode()], self.arguments)
 
-    def giving_back(self, reply: bytes) -> bytes | None:
-        """The command that puts back what was taken, at the same place. None: nothing was taken."""
+    def giving_back(self, reply: bytes) -> list[bytes]:
+        """The command that puts back what was taken, at the same place. Empty: nothing was taken."""
         parts = replies.split_array(reply) if reply.startswith(b"*") else None
         if parts is None or self.name in _MOVING | _READING:
-            return None
+            return []
         key, *taken = parts
         if self.name in (b"blmpop", b"bzmpop"):
             taken = replies.split_array(taken[0]) or []
@@ -118,13 +120,19 @@ class Taking(NamedTuple):
         words = [replies.text_of(part) for part in taken]
         if self.name.startswith(b"bz"):
             pairs = zip(words[1::2], words[::2], strict=True)
-            return encode_command([b"ZADD", replies.text_of(key), *(word for pair in pairs for word in pair)])
-        return encode_command([b"LPUSH" if self._is_from_left() else b"RPUSH", replies.text_of(key), *reversed(words)])
+            return [b"ZADD", replies.text_of(key), *(word for pair in pairs for word in pair)]
+        return [b"LPUSH" if self._is_from_left() else b"RPUSH", replies.text_of(key), *reversed(words)]
 
     def _is_from_left(self) -> bool:
         if self.name != b"blmpop":
             return self.name == b"blpop"
         return self.arguments[3 + int(self.arguments[2])].upper() == b"LEFT"
+
+
+def despite_maxmemory(command: list[bytes]) -> list[bytes]:
+    """A command of `Taking.giving_back` as a script, which may write while the memory is full."""
+    name, key, *words = command
+    return [b"EVAL", _DESPITE_MAXMEMORY, b"1", key, name, *words]
 
 
 def taking_of(command: Command) -> Taking | None:

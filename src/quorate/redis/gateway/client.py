@@ -13,9 +13,10 @@ from quorate.errors import RequestFailed, RequestTimeout
 from quorate.gateways.ports import Invoker
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import Place, is_nothing
+from quorate.redis.gateway.blocking_invoker import BlockingInvoker
 from quorate.redis.gateway.connection import NO_WORK_LEFT, OUTPUT_BYTES_MAX, TOO_LARGE, Connection
 from quorate.redis.gateway.express import PLAIN_ANSWERS, Express
-from quorate.redis.gateway.large import FallbackInvoker
+from quorate.redis.gateway.failures import describe_failure
 from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.pause import Pause
 from quorate.redis.gateway.refusals import Refusals
@@ -24,8 +25,8 @@ from quorate.redis.gateway.session import Session
 from quorate.redis.gateway.users import User
 from quorate.redis.gateway.waiting_room import WaitingRoom
 
-_HALF_CLOSED_SECONDS: Final = 0.2
-"""How long the first try of a blocking command may take once its client sends no more. It may still read, or it may
+HALF_CLOSED_SECONDS: Final = 0.2
+"""How long after the end of its input a client still gets the reply to a blocking command. It may still read, or it may
 have given up while the cluster paused: then what is popped has to go back."""
 BUFFERED_BYTES_MAX: Final = 512 * 1024
 """How much a client may send while an operation of it is in progress. After that, nothing more is read until the
@@ -81,8 +82,8 @@ class Client(asyncio.Protocol):
         "_after_reply",
         "_answer_seconds",
         "_connection",
+        "_ended_at",
         "_express",
-        "_has_ended",
         "_is_read_paused",
         "_is_trying",
         "_is_write_paused",
@@ -102,8 +103,8 @@ class Client(asyncio.Protocol):
     def __init__(self, server: Server) -> None:
         self._server = server
         self._answer_seconds = server.limits.answer_seconds
-        self._has_ended = False
-        """Whether the client sends no more. It may still read."""
+        self._ended_at: float | None = None
+        """Since when the client sends no more. It may still read."""
         self._is_read_paused = False
         self._is_write_paused = False
         self._on_answer = self._receive_answer
@@ -147,11 +148,11 @@ class Client(asyncio.Protocol):
         connection.receive_data(data)
         if not connection.is_waiting:
             self._advance()
-        elif connection.buffered_bytes > BUFFERED_BYTES_MAX:
+        elif self._is_far_ahead():
             self._pause_reading()
 
     def eof_received(self) -> bool:
-        self._has_ended = True
+        self._ended_at = self._server.roster.clock()
         if self._place is not None:
             self._transport.abort()  # it waits for something to take, and is not there to take it
             return True
@@ -182,6 +183,10 @@ class Client(asyncio.Protocol):
             self.abort()
         else:
             self._advance()
+
+    @property
+    def _has_ended(self) -> bool:
+        return self._ended_at is not None
 
     @property
     def is_blocked(self) -> bool:
@@ -308,6 +313,8 @@ class Client(asyncio.Protocol):
         if self._transport.is_closing():  # nobody is left to be told
             if result is not None and (operation := self._connection.give_back(result)):
                 self._submit(operation, is_undoing=True)
+            elif self._connection.gives_back and (result is None or result.startswith(b"-")):
+                self._server.refusals.count("a popped element could not be given back", self.session.address)
             return
         if result is not None:
             if result.endswith((TOO_LARGE, NO_WORK_LEFT)) and (operation := self._connection.go_on(result)):
@@ -391,7 +398,14 @@ class Client(asyncio.Protocol):
         if not self._connection.is_blocking:
             return carrier
         large = self._server.carrier_of(own, operation, is_generous=True)
-        return carrier if large is carrier else FallbackInvoker(carrier, large)
+        return BlockingInvoker(carrier, large, self._give_up if self._connection.is_popping else None)
+
+    def _give_up(self) -> None:
+        """The cluster has not answered a pop in time. Close, so that what it may still pop goes back."""
+        if not self._transport.is_closing():
+            late = RequestTimeout("the cluster did not answer in time; `quorate status` says more")
+            self._transport.write(self.session.audible(describe_failure(late)))
+            self._transport.close()
 
     def _settle(self) -> None:
         """Close if the client can get nothing more. Read on if there is room again."""
@@ -401,15 +415,23 @@ class Client(asyncio.Protocol):
             connection.complaint = ""
         if (connection.is_closing or self._has_ended) and not (connection.is_waiting or self._is_write_paused):
             self._transport.close()
-        elif self._has_ended and connection.is_blocking and self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(_HALF_CLOSED_SECONDS, self._transport.close)
+        elif self._ended_at is not None and connection.is_blocking and self._timer is None:
+            if (left := self._ended_at + HALF_CLOSED_SECONDS - self._server.roster.clock()) > 0:
+                self._timer = asyncio.get_running_loop().call_later(left, self._transport.close)
+            else:
+                self._transport.close()
         elif self._is_read_paused and self._can_read():
             self._is_read_paused = False
             self._transport.resume_reading()
 
+    def _is_far_ahead(self) -> bool:
+        """A blocked client may send as much as the longest command: its close is seen only behind what it has sent."""
+        more = self._server.limits.scan.command_bytes if self._connection.is_blocking else 0
+        return self._connection.buffered_bytes > max(BUFFERED_BYTES_MAX, more)
+
     def _can_read(self) -> bool:
         connection = self._connection
-        is_far_ahead = connection.is_waiting and connection.buffered_bytes > BUFFERED_BYTES_MAX
+        is_far_ahead = connection.is_waiting and self._is_far_ahead()
         return not (is_far_ahead or self._is_write_paused or connection.is_closing or self._transport.is_closing())
 
     def _pause_reading(self) -> None:

@@ -30,7 +30,7 @@ from quorate.redis.engine.operation import (
 )
 from quorate.redis.engine.work import POSTPONED
 from quorate.redis.gateway import replies
-from quorate.redis.gateway.blocking import BLOCKING, Place, Taking, is_nothing, taking_of
+from quorate.redis.gateway.blocking import BLOCKING, Place, Taking, despite_maxmemory, is_nothing, taking_of
 from quorate.redis.gateway.commands import (
     AUTH_INSIDE_MULTI,
     BEFORE_AUTH,
@@ -104,6 +104,7 @@ class Connection:
         "_transaction",
         "_unanswered",
         "complaint",
+        "gives_back",
         "is_closing",
         "is_generous",
         "is_reading",
@@ -132,6 +133,8 @@ class Connection:
         """Turns the result of the operation into what the client gets. None: the result is the replies."""
         self._taking: Taking | None = None
         """The command in progress, if it waits until there is something for it."""
+        self.gives_back: list[bytes] = []
+        """The command that puts back what was taken for a client that is gone, once it is sent."""
         self.waits_since = 0
         """Since when the client waits, in microseconds since 1970."""
         self.waits_for: Place | None = None
@@ -156,6 +159,11 @@ class Connection:
     def is_blocking(self) -> bool:
         """Whether the command in progress waits until there is something for it."""
         return self._taking is not None
+
+    @property
+    def is_popping(self) -> bool:
+        """Whether it also takes what it gets."""
+        return self._taking is not None and self._taking.is_pop
 
     @property
     def is_ordinary(self) -> bool:
@@ -215,13 +223,13 @@ class Connection:
         nothing was executed. Returns the operation that executes the rest, with room for large replies if that was
         lacking. None: that would not help."""
         lacks_room = result.endswith(TOO_LARGE)
-        has_all_room = self.is_generous or not self._limits.are_pieces_known
-        if (lacks_room and has_all_room) or self._finish is not None or self._taking is not None:
+        if (lacks_room and not self._limits.are_pieces_known) or self._finish is not None or self._taking is not None:
             return None
+        gets_more_room = lacks_room and not self.is_generous
         commands, start = split_commands(self._unanswered), 0
         for number in range(len(commands)):
             end = replies.end_of_reply(result, start)
-            if result[start:end] == (TOO_LARGE if lacks_room else NO_WORK_LEFT) and (lacks_room or number):
+            if result[start:end] == (TOO_LARGE if lacks_room else NO_WORK_LEFT) and (gets_more_room or number):
                 if number:
                     self._unanswered = b"".join(commands[:number])
                     self.receive_result(result[:start])
@@ -253,9 +261,14 @@ class Connection:
 
     def give_back(self, result: bytes) -> bytes | None:
         """The operation that puts back what a command has taken for a client that is gone. None: it has taken
-        nothing."""
-        command = None if self._taking is None else self._taking.giving_back(result)
-        return None if command is None else encode_pipeline(self.session, command)
+        nothing, or *result* is that of putting it back, and nothing more can be done."""
+        if self._taking is not None and not self.gives_back:
+            self.gives_back = self._taking.giving_back(result)
+        elif self.gives_back and result.startswith(b"-OOM") and self.gives_back[0] != b"EVAL":
+            self.gives_back = despite_maxmemory(self.gives_back)
+        else:
+            return None
+        return encode_pipeline(self.session, encode_command(self.gives_back)) if self.gives_back else None
 
     def receive_failure(self, failure: RequestFailed) -> None:
         """The operation in progress has failed. Each of its commands gets an error, so that the client can tell which

@@ -12,7 +12,7 @@ from typing import Final
 
 from quorate.errors import RequestFailed, RequestRefused, RequestTimeout
 from quorate.gateways.ports import Invoker
-from quorate.redis.engine.errors import CommandError, ReplyTooLarge
+from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.pieces import (
     GONE,
     NO_ROOM,
@@ -40,7 +40,6 @@ RENEW_SECONDS: Final = 15.0
 """So often a fetch is ordered, so that the replicas keep the reply while a slow link carries it."""
 _REPLY_LOST: Final = "the command was executed, but its large reply could not be fetched"
 _NOT_EXECUTED: Final = tuple(f"-{text}\r\n".encode() for text in (GONE, NO_ROOM))
-_TOO_LARGE: Final = ReplyTooLarge().reply
 
 
 class LargeInvoker:
@@ -125,27 +124,3 @@ async def _results_of(answers: Iterator[asyncio.Future[bytes]]) -> AsyncIterator
     finally:
         for answer in waiting:
             answer.cancel()
-
-
-class FallbackInvoker:
-    """Sends a blocking command in one message, and again through *large* if its reply had no room. Satisfies `Invoker`.
-
-    Both tries share one future. Otherwise the waiting room would send the command between them, and it would pop twice.
-    """
-
-    def __init__(self, invoker: Invoker, large: Invoker) -> None:
-        self._invoker = invoker
-        self._large = large
-
-    def submit(
-        self, operation: bytes, timeout: float | None = None, *, only_reads: bool = False
-    ) -> asyncio.Future[bytes]:
-        """See `Invoker.submit`. Each try may take *timeout* seconds."""
-        first = self._invoker.submit(operation, timeout, only_reads=only_reads)
-
-        async def run() -> bytes:
-            if (result := await first) != _TOO_LARGE:
-                return result
-            return await self._large.submit(operation, timeout, only_reads=only_reads)
-
-        return asyncio.ensure_future(run())
