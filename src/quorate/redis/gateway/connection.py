@@ -18,7 +18,7 @@ from functools import partial
 from typing import Final
 
 from quorate.errors import PermissionDenied, RequestFailed
-from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError, no_permission_for, wrong_arity
+from quorate.redis.engine.errors import REPLY_TOO_LARGE, CommandError, no_permission_for
 from quorate.redis.engine.operation import (
     Restricted,
     Sourced,
@@ -42,7 +42,15 @@ from quorate.redis.gateway.commands import (
 from quorate.redis.gateway.failures import describe_failure
 from quorate.redis.gateway.forms import ATTACKS, COUNTING, SPECIAL_NAMES, UNQUEUED, check_form, concerns_others
 from quorate.redis.gateway.limits import ScanLimits
-from quorate.redis.gateway.listening import SUBSCRIBING, UNSUBSCRIBING, WHILE_LISTENING, subscribe, with_receivers
+from quorate.redis.gateway.listening import (
+    SUBSCRIBING,
+    UNSUBSCRIBING,
+    WHILE_LISTENING,
+    not_while_listening,
+    pong,
+    subscribe,
+    with_receivers,
+)
 from quorate.redis.gateway.operations import (
     decode_versions,
     encode_pipeline,
@@ -375,9 +383,9 @@ class Connection:
         elif session.queue is not None and name not in UNQUEUED:
             self._reply(enqueue(session.queue, command, self._limits.command_bytes))
         elif session.is_listening and name not in WHILE_LISTENING:
-            self._reply(_not_while_listening(name))
+            self._reply(not_while_listening(name))
         elif session.is_listening and name == b"ping":
-            self._reply(_pong(command.arguments()))
+            self._reply(pong(command.arguments()))
         elif name == b"client" and turns_on(command.arguments()):
             return self._track(command)
         elif known := SESSION_COMMANDS.get(name):
@@ -590,17 +598,3 @@ class Connection:
         if output:
             self._output.append(output)
             self._output_bytes += len(output)
-
-
-def _pong(arguments: list[bytes]) -> bytes:
-    """The reply to PING for a subscriber, who can tell it from a message."""
-    if len(arguments) > 2:
-        return wrong_arity("ping").reply
-    return replies.array([replies.bulk(b"pong"), replies.bulk(b"".join(arguments[1:]))])
-
-
-def _not_while_listening(name: bytes) -> bytes:
-    return replies.error(
-        b"ERR Can't execute '%b': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
-        b"context" % name
-    )

@@ -228,3 +228,18 @@ def with_receiver_count(command: bytes, reply: bytes, audiences: list[Audience])
         return reply
     _, channel, _ = map(replies.text_of, replies.split_array(command) or ())
     return replies.integer(sum(each.receivers(name == "spublish", channel) for each in audiences))
+
+
+def pong(arguments: list[bytes]) -> bytes:
+    """The reply to PING for a subscriber, who can tell it from a message."""
+    if len(arguments) > 2:
+        return wrong_arity("ping").reply
+    return replies.array([replies.bulk(b"pong"), replies.bulk(b"".join(arguments[1:]))])
+
+
+def not_while_listening(name: bytes) -> bytes:
+    """The error for a command that is not in `WHILE_LISTENING`."""
+    return replies.error(
+        b"ERR Can't execute '%b': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
+        b"context" % name
+    )
