@@ -125,3 +125,12 @@ def test_those_who_have_not_endorsed_are_no_quorum(count):
     needed, quorums = endorsements_needed(configuration_of(count)), quorums_of(count)
     assert needed > quorums.faults
     assert count - needed < quorums.quorum
+
+
+@pytest.mark.parametrize(("host", "is_taken"), [("localhost", True), ("127.1", True), ("127.0.0.2", False)])
+def test_no_replica_moves_to_the_address_of_another_however_it_is_written(host, is_taken):
+    first = replace(FIRST, replicas=tuple(replace(one, host="127.0.0.1") for one in FIRST.replicas))
+    moving = replace(named_replicas(first)[0], host=host, port=first.replicas[1].port)
+    step = next_step(first, first.settings, Wish(moving=(moving,)), KEYS)
+    with pytest.raises(ConfigurationError, match="is the address of replica-1") if is_taken else nullcontext():
+        asyncio.run(refusals.refuse_taken_addresses(step))

@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final
 
 from quorate.cli.output import own_name
 from quorate.cli.standing import Standing
-from quorate.config import Settings
+from quorate.config import Member, Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.messages.members import Membership
 from quorate.monitor.links import can_form_quorums
+from quorate.net.addresses import addresses_of
 from quorate.services import registry
+
+_LOOKUP_SECONDS: Final = 3.0
 
 
 def another_change() -> RequestFailed:
@@ -36,6 +42,23 @@ def refuse_harm(standing: Standing, step: Membership) -> None:
     _refuse_lower_limits(standing, step.settings)
     _refuse_end_of_recovery(standing, step)
     refuse_dead_links(standing, step)
+
+
+async def refuse_taken_addresses(step: Membership) -> None:
+    """Raise ConfigurationError if a replica moves to where another listens. Replicas compare only the spelling."""
+    for moving in (step.replicas[at] for at in step.moved):
+        others = [one for one in step.replicas if one != moving and one.port == moving.port]
+        wanted, *taken = await asyncio.gather(*map(_addresses_if_known, (moving, *others)))
+        for other, addresses in zip(others, taken, strict=True):
+            if wanted & addresses:
+                raise ConfigurationError(f"{moving.host}:{moving.port} is the address of {other.name}: name another")
+
+
+async def _addresses_if_known(member: Member) -> set[tuple[str, int]]:
+    with suppress(OSError, UnicodeError):  # TimeoutError is an OSError
+        async with asyncio.timeout(_LOOKUP_SECONDS):
+            return set(await addresses_of(member.host, member.port))
+    return set()
 
 
 def refuse_outdated_clients(standing: Standing) -> None:
