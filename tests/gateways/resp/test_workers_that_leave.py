@@ -87,3 +87,53 @@ def test_a_blocked_worker_is_seen_to_leave_behind_a_long_pipeline(gateway):
     until(lambda: not other.info()["blocked_clients"])
     other.rpush("jobs", "job")
     assert other.lpop("jobs") == b"job"
+
+
+def leave_while_paused(gateway, command, meanwhile=lambda: None):
+    gateway.invoker.is_holding = True
+    with connect(gateway, command) as worker:
+        worker.shutdown(socket.SHUT_WR)
+        assert not worker.recv(1)
+    meanwhile()
+    resume(gateway)
+
+
+def test_a_job_waits_for_memory_if_scripts_are_denied(gateway):
+    other, submit, refused = redis.Redis(port=gateway.port), gateway.invoker.submit, []
+    other.rpush("jobs", "a", "b")
+    other.config_set("maxmemory", 1)
+
+    def without_scripts(operation, timeout=None, *, only_reads=False):
+        if b"EVAL" in operation:
+            refused.append(operation)
+        return submit(operation.replace(b"EVAL", b"NONE"), timeout, only_reads=only_reads)
+
+    gateway.invoker.submit = without_scripts
+    leave_while_paused(gateway, b"BLPOP jobs 0\r\n")
+    until(lambda: refused)
+    other.config_set("maxmemory", 0)
+    until(lambda: other.lrange("jobs", 0, -1) == [b"a", b"b"])
+
+
+@pytest.mark.parametrize("side", ["LEFT", "RIGHT", "MIN"])
+def test_more_jobs_go_back_than_one_operation_could_push(gateway, side):
+    other, jobs = redis.Redis(port=gateway.port), [b"%05d" % at for at in range(5000)]
+    other.zadd("jobs", dict.fromkeys(jobs, 1)) if side == "MIN" else other.rpush("jobs", *jobs)
+    before = len(gateway.invoker.operations)
+    leave_while_paused(gateway, f"{'BZMPOP' if side == 'MIN' else 'BLMPOP'} 0 1 jobs {side} COUNT 4500\r\n".encode())
+    until(lambda: (other.zrange if side == "MIN" else other.lrange)("jobs", 0, -1) == jobs)
+    assert max(operation.count(b"\r\n0") for operation in gateway.invoker.operations[before:]) <= 2000
+
+
+def test_a_job_that_goes_back_keeps_a_score_that_it_got_meanwhile(gateway):
+    other = redis.Redis(port=gateway.port)
+    other.zadd("due", {"job": 1, "next": 2})
+    with connect(gateway, b"") as producer:
+
+        def postpone():
+            producer.sendall(b"ZADD due 999 job\r\n")
+            until(lambda: any(b"999" in operation for operation in gateway.invoker.operations))
+
+        leave_while_paused(gateway, b"BZMPOP 0 1 due MIN COUNT 2\r\n", postpone)
+    until(lambda: other.zcard("due") == 2)
+    assert other.zscore("due", "job") == 999

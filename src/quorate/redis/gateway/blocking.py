@@ -26,8 +26,8 @@ _TIMEOUT_PLACES: Final = {
     **dict.fromkeys((b"blmove", b"blpop", b"brpop", b"brpoplpush", b"bzpopmax", b"bzpopmin"), -1),
 }
 BLOCKING: Final = frozenset(_TIMEOUT_PLACES) | _READING
-_DESPITE_MAXMEMORY: Final = b"""#!lua flags=allow-oom
-for i = 2, #ARGV, 1000 do redis.call(ARGV[1], KEYS[1], unpack(ARGV, i, math.min(i + 999, #ARGV))) end"""
+_WORDS_AT_ONCE: Final = 2000
+"""So many go back with one command, which has to fit the budget of work and the stack of Lua."""
 
 
 class Place(NamedTuple):
@@ -107,8 +107,8 @@ class Taking(NamedTuple):
         """The keys that it takes something from."""
         return self.arguments[1:2] if self.name in _MOVING else keys_of(COMMANDS[self.name.decode()], self.arguments)
 
-    def giving_back(self, reply: bytes) -> list[bytes]:
-        """The command that puts back what was taken, at the same place. Empty: nothing was taken."""
+    def giving_back(self, reply: bytes) -> list[list[bytes]]:
+        """The commands that put back what was taken, at the same place. Empty: nothing was taken."""
         parts = replies.split_array(reply) if reply.startswith(b"*") else None
         if parts is None or self.name in _MOVING | _READING:
             return []
@@ -119,20 +119,16 @@ class Taking(NamedTuple):
             taken = [part for pair in taken for part in replies.split_array(pair) or ()]
         words = [replies.text_of(part) for part in taken]
         if self.name.startswith(b"bz"):
-            pairs = zip(words[1::2], words[::2], strict=True)
-            return [b"ZADD", replies.text_of(key), *(word for pair in pairs for word in pair)]
-        return [b"LPUSH" if self._is_from_left() else b"RPUSH", replies.text_of(key), *reversed(words)]
+            head = [b"ZADD", replies.text_of(key), b"NX"]  # a score that was set meanwhile is newer
+            words = [word for pair in zip(words[1::2], words[::2], strict=True) for word in pair]
+        else:
+            head, words = [b"LPUSH" if self._is_from_left() else b"RPUSH", replies.text_of(key)], words[::-1]
+        return [head + words[at : at + _WORDS_AT_ONCE] for at in range(0, len(words), _WORDS_AT_ONCE)]
 
     def _is_from_left(self) -> bool:
         if self.name != b"blmpop":
             return self.name == b"blpop"
         return self.arguments[3 + int(self.arguments[2])].upper() == b"LEFT"
-
-
-def despite_maxmemory(command: list[bytes]) -> list[bytes]:
-    """A command of `Taking.giving_back` as a script, which may write while the memory is full."""
-    name, key, *words = command
-    return [b"EVAL", _DESPITE_MAXMEMORY, b"1", key, name, *words]
 
 
 def taking_of(command: Command) -> Taking | None:

@@ -6,18 +6,22 @@ import asyncio
 import socket
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from time import perf_counter
 from typing import Final, Protocol, cast
 
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.gateways.ports import Invoker
+from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.blocking import Place, is_nothing
 from quorate.redis.gateway.blocking_invoker import BlockingInvoker
 from quorate.redis.gateway.connection import NO_WORK_LEFT, OUTPUT_BYTES_MAX, TOO_LARGE, Connection
 from quorate.redis.gateway.express import PLAIN_ANSWERS, Express
 from quorate.redis.gateway.failures import describe_failure
+from quorate.redis.gateway.giving_back import give_back
 from quorate.redis.gateway.limits import GatewayLimits
+from quorate.redis.gateway.operations import encode_pipeline
 from quorate.redis.gateway.pause import Pause
 from quorate.redis.gateway.refusals import Refusals
 from quorate.redis.gateway.roster import Roster
@@ -311,10 +315,9 @@ class Client(asyncio.Protocol):
     def _conclude(self, result: bytes | None, failure: RequestFailed | None) -> None:
         self._is_trying = False
         if self._transport.is_closing():  # nobody is left to be told
-            if result is not None and (operation := self._connection.give_back(result)):
-                self._submit(operation, is_undoing=True)
-            elif self._connection.gives_back and (result is None or result.startswith(b"-")):
-                self._server.refusals.count("a popped element could not be given back", self.session.address)
+            if result is not None and (commands := self._connection.giving_back(result)):
+                lost = "a popped element could not be given back"
+                give_back(commands, self._send_back, partial(self._server.refusals.count, lost, self.session.address))
             return
         if result is not None:
             if result.endswith((TOO_LARGE, NO_WORK_LEFT)) and (operation := self._connection.go_on(result)):
@@ -335,6 +338,14 @@ class Client(asyncio.Protocol):
             for action in actions:
                 action()
         self._advance()
+
+    def _send_back(self, command: list[bytes]) -> asyncio.Future[bytes]:
+        """Submit a command that gives something back. No rule of the user forbids that."""
+        operation = encode_pipeline(self.session, encode_command(command))
+        carrier = self._server.carrier_of(self.session.user.invoker, operation, is_generous=False)
+        if self._server.pause.holds(False):
+            return self._server.pause.submit(carrier, operation, False, lambda: True)
+        return carrier.submit(operation, None)
 
     def _wait(self, place: Place) -> None:
         """The service had nothing to take. Wait until there is something, but not longer than the client wants."""
@@ -374,15 +385,14 @@ class Client(asyncio.Protocol):
                 break
         self._settle()
 
-    def _submit(self, operation: bytes, *, is_undoing: bool = False) -> asyncio.Future[bytes] | None:
-        """Submit *operation*. None: it failed at once, and the client was told. No rule forbids the gateway to undo
-        what it has done for a client that is gone."""
+    def _submit(self, operation: bytes) -> asyncio.Future[bytes] | None:
+        """Submit *operation*. None: it failed at once, and the client was told."""
         self.session.asked_at = perf_counter()
         only_reads, invoker = self._connection.is_reading, self._carrier_of(operation)
         try:
             if self._server.pause.holds(only_reads):
                 answer = self._server.pause.submit(
-                    invoker, operation, only_reads, lambda: is_undoing or not self._connection.refusal_by_now()
+                    invoker, operation, only_reads, lambda: not self._connection.refusal_by_now()
                 )
             else:
                 answer = invoker.submit(operation, self._answer_seconds, only_reads=only_reads)

@@ -30,7 +30,7 @@ from quorate.redis.engine.operation import (
 )
 from quorate.redis.engine.work import POSTPONED
 from quorate.redis.gateway import replies
-from quorate.redis.gateway.blocking import BLOCKING, Place, Taking, despite_maxmemory, is_nothing, taking_of
+from quorate.redis.gateway.blocking import BLOCKING, Place, Taking, is_nothing, taking_of
 from quorate.redis.gateway.commands import (
     AUTH_INSIDE_MULTI,
     BEFORE_AUTH,
@@ -112,7 +112,6 @@ class Connection:
         "_transaction",
         "_unanswered",
         "complaint",
-        "gives_back",
         "is_closing",
         "is_generous",
         "is_reading",
@@ -141,8 +140,6 @@ class Connection:
         """Turns the result of the operation into what the client gets. None: the result is the replies."""
         self._taking: Taking | None = None
         """The command in progress, if it waits until there is something for it."""
-        self.gives_back: list[bytes] = []
-        """The command that puts back what was taken for a client that is gone, once it is sent."""
         self.waits_since = 0
         """Since when the client waits, in microseconds since 1970."""
         self.waits_for: Place | None = None
@@ -267,16 +264,9 @@ class Connection:
         """The operation of a command that may have to wait until others were served."""
         return self._sourced(encode_waiting(self.session, self._unanswered, line, self.waits_since, following))
 
-    def give_back(self, result: bytes) -> bytes | None:
-        """The operation that puts back what a command has taken for a client that is gone. None: it has taken
-        nothing, or *result* is that of putting it back, and nothing more can be done."""
-        if self._taking is not None and not self.gives_back:
-            self.gives_back = self._taking.giving_back(result)
-        elif self.gives_back and result.startswith(b"-OOM") and self.gives_back[0] != b"EVAL":
-            self.gives_back = despite_maxmemory(self.gives_back)
-        else:
-            return None
-        return encode_pipeline(self.session, encode_command(self.gives_back)) if self.gives_back else None
+    def giving_back(self, result: bytes) -> list[list[bytes]]:
+        """The commands that put back what a command has taken for a client that is gone."""
+        return [] if self._taking is None else self._taking.giving_back(result)
 
     def receive_failure(self, failure: RequestFailed) -> None:
         """The operation in progress has failed. Each of its commands gets an error, so that the client can tell which
