@@ -100,6 +100,23 @@ class RequestRefused(RequestFailed):
     those three reasons."""
 
 
+class RequestNotSent(RequestRefused):
+    """The client has no room for the operation: it is too large, or too many wait already.
+
+    Executed: No.
+
+    Safe to retry: Yes."""
+
+
+class OperationTooLarge(RequestNotSent):
+    """The operation does not fit into a request, perhaps since `request_bytes_max` was lowered while it waited."""
+
+    def __init__(self, text: str, bytes_max: int = 0) -> None:
+        super().__init__(text)
+        self.bytes_max = bytes_max
+        """The size of the largest operation that fits now."""
+
+
 class PermissionDenied(RequestRefused):
     """The client may not do this: its key is unknown or revoked, it may only read, it is no administrator, or the
     access table has no room.

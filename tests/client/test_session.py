@@ -337,11 +337,10 @@ class TestCertificates:
 
         assert bench.reply(63, Outcome.EXECUTED, b"1", view=9) == []
 
-    @pytest.mark.parametrize("results", [(), (b"1", b"2", b"3")])
-    def test_no_results_or_more_than_operations(self, bench: Bench, results: tuple[bytes, ...]) -> None:
+    def test_more_results_than_operations(self, bench: Bench) -> None:
         bench.open(b"a", b"b")
 
-        assert "outcome unknown" in str(failure(bench.certificate(Outcome.EXECUTED, *results)))
+        assert "outcome unknown" in str(failure(bench.certificate(Outcome.EXECUTED, b"1", b"2", b"3")))
 
     def test_exec_3_a_full_reply_has_the_first_results(self, bench: Bench) -> None:
         bench.open(b"a", b"b")
@@ -948,11 +947,15 @@ def test_exec_3_a_request_that_no_longer_fits_is_cut_and_keeps_its_timestamp(ben
     bench.open(*map(bytes, sizes))
     whole = bench.request
     bench.session.follow(configuration_of(4, 2000), bench.now)
-    if not fitting:
-        assert "outcome unknown" in str(failure(bench.settle()))
-        return
     assert bench.settle() == []
     assert bench.request == replace(whole, operations=whole.operations[:fitting])
     assert len(bench.sent[-1].frame) <= 2000
     results = (b"ok",) * (len(sizes) if was_executed else fitting)
     assert bench.certificate(Outcome.EXECUTED, *results) == [Completed(results)]
+
+
+def test_an_administrators_request_that_no_longer_fits_does_not_become_an_opening(bench):
+    bench.session.administer((bytes(3000),), bench.now)
+    bench.settle()
+    bench.session.follow(configuration_of(4, 2000), bench.now)
+    assert "outcome unknown" in str(failure(bench.settle()))

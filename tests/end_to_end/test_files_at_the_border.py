@@ -74,7 +74,7 @@ def test_a_change_stops_no_replica_whose_files_are_damaged(start_cluster, tmp_pa
     for path in (*tmp_path.glob("*.py"), *cluster.directory.glob("replica-*/*")):
         if path.is_file() and path.name not in IN_USE:
             path.unlink() if damage == "removed" else path.write_text("= not what it was")
-    done("settings", client, "operation_work_ms=700", "reply_bytes_max=1000000", "--wait", 30)
+    done("settings", client, "operation_work_ms=700", "reply_bytes_max=1500000", "--wait", 30)
 
     if service == "tally":  # its service stays, and has to know the new limit
         with quorate.connect_sync(client) as connected, pytest.raises(quorate.OperationFailed):

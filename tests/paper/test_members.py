@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import asdict, replace
 
 from core.group import configuration_of, key_pair
+from quorate import native
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.chain import follow
 from quorate.auth.newcomer import authenticator_of
@@ -22,7 +23,7 @@ from quorate.member_folders import enter
 from quorate.messages.access import Accepted, Refused
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.members import Transition, decode_members, encode_members
-from quorate.messages.protocol import Checkpoint, Commit, NewConfiguration, Prepare, PrePrepare
+from quorate.messages.protocol import Checkpoint, Commit, NewConfiguration, Prepare, PrePrepare, Reply, Request
 from quorate.messages.reads import Read, ReadReply
 from samples import long_except
 
@@ -40,11 +41,11 @@ def stranger(number):
 class Scene(ChangingWorld):
     """Nothing goes wrong but what a test does."""
 
-    def __init__(self, *changes, requests=30, status_interval_ms=20, **others):
+    def __init__(self, *changes, requests=30, status_interval_ms=20, rules="python", **others):
         calm = draw_plan(1, "calm", reads=True, defaults=False)
         settings = Settings(checkpoint_interval=4, view_change_timeout_ms=200, status_interval_ms=status_interval_ms)
         settings, clients = replace(settings, **others), (ClientPlan(requests=requests),)
-        calm = replace(calm, network=NetworkPlan(delay=1000, spread=500), faults=(), safety=60_000_000)
+        calm = replace(calm, network=NetworkPlan(delay=1000, spread=500), faults=(), safety=60_000_000, rules=rules)
         super().__init__(replace(calm, settings=settings, clients=clients, changes=changes), events_max=300_000)
         self.reaches = lambda sender, receiver, message: True
         """The message None is the chain."""
@@ -212,6 +213,22 @@ def test_no_setting_takes_a_value_after_which_it_could_not_be_changed_back(name)
     for value in (10**18, 10**30, *([LIVE_RANGES[name][0] - 1] if name in LIVE_RANGES else [])):
         with pytest.raises(ConfigurationError, match=name):
             next_step(FIRST, FIRST.settings, Wish(settings={name: value}), KEYS)
+
+
+@pytest.mark.parametrize("rules", ["python", "compiled"] if native.is_used else ["python"])
+def test_exec_3_after_a_change_an_empty_request_takes_the_place_of_the_whole(rules):
+    scene = Scene(MemberChange(20_000, settings={"request_bytes_max": 65536}), rules=rules)
+    scene.until(lambda: all(scene.core(at).configuration.number for at in range(4)))
+    scene.until(lambda: not scene.core(0).is_changing_members and scene.clients[0].is_done)
+    client = scene.clients[0].authenticator
+    session, timestamp = scene.clients[0]._answered
+    for operations in ((), (b"whole",)):
+        scene.said.clear()
+        frame = client.seal(Request(client.client_id, session, timestamp + 1, operations), True)
+        for replica in range(4):
+            scene.transmit(scene.clients[0].address, replica, frame)
+        scene.wait(0.1)
+        assert {at: one.results for at, _, one in scene.said if isinstance(one, Reply)} == dict.fromkeys(range(4), ())
 
 
 def test_member_4_no_window_of_a_replica_that_lags_reaches_beyond_the_border():

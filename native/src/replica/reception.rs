@@ -276,7 +276,7 @@ impl Replica {
 
     fn is_acceptable_request(&self, request: &super::batch::Request) -> bool {
         request.frame.len() <= self.python.settings.request_bytes_max
-            && (request.session == 0 || request.operations > 0)
+            && (request.session == 0 || request.operations > 0 || self.python.settings.takes_empty_requests)
     }
 
     /// The same for a batch that was put together here.

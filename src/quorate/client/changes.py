@@ -26,12 +26,12 @@ LIVE_RANGES: Final = {
     "status_interval_ms": (10, 10_000),
     "clock_skew_ms": (100, _DAY_MS),
     "request_bytes_max": (64 << 10, _LARGEST),
-    "reply_bytes_max": (256 << 10, _LARGEST),
+    "reply_bytes_max": (1 << 20, _LARGEST),
     "client_requests_per_second": (100, _LARGEST),
     "client_bytes_per_second": (64 << 10, _LARGEST),
 }
 """The lowest and highest value that a live change may give a setting. With a value outside its range the cluster might
-be unable to order the change that undoes it.
+be unable to order the change that undoes it, or to send the chunks of a large Redis reply that it has cut already.
 
 The client checks this, and only for the settings that it changes. Replicas could not agree on which those are: before
 the first change, each has the settings of its own `cluster.toml`."""

@@ -10,7 +10,7 @@ from quorate import native
 from quorate.client.request_sizes import OPERATION_HEADER_BYTES, request_overhead_bytes
 from quorate.client.waiting import ClientLimits, Receiver, Waiting, deadline_after, fail_all
 from quorate.config import ClusterConfiguration
-from quorate.errors import RequestRefused
+from quorate.errors import OperationTooLarge, RequestNotSent
 from quorate.messages.protocol import OPERATIONS_MAX
 
 
@@ -120,7 +120,7 @@ def append_if_it_fits(queue: OperationQueue, waiting: Waiting) -> None:
     if len(waiting.operation) + OPERATION_HEADER_BYTES <= queue.limits[1]:
         queue.append(waiting)
     else:
-        fail_all([waiting], RequestRefused(_why_no_room(queue, waiting.operation)))
+        fail_all([waiting], _refusal_of(queue, waiting.operation))
 
 
 def offer(queue: OperationQueue, submitted: Iterable[Waiting]) -> None:
@@ -129,13 +129,14 @@ def offer(queue: OperationQueue, submitted: Iterable[Waiting]) -> None:
         if queue.has_room(len(waiting.operation)):
             queue.append(waiting)
         else:
-            fail_all([waiting], RequestRefused(_why_no_room(queue, waiting.operation)))
+            fail_all([waiting], _refusal_of(queue, waiting.operation))
 
 
-def _why_no_room(queue: OperationQueue, operation: bytes) -> str:
+def _refusal_of(queue: OperationQueue, operation: bytes) -> RequestNotSent:
     _, message_bytes_max, waiting_max, _ = queue.limits
     if len(operation) + OPERATION_HEADER_BYTES > message_bytes_max:
         room = message_bytes_max - OPERATION_HEADER_BYTES
-        return f"the operation has {len(operation)} bytes; request_bytes_max leaves room for {room}: divide it"
+        why = f"the operation has {len(operation)} bytes; request_bytes_max leaves room for {room}: divide it"
+        return OperationTooLarge(why, room)
     what = f"{len(queue)} operations" if len(queue) == waiting_max else f"{queue.bytes} bytes of operations"
-    return f"{what} wait already: wait for some of them before you submit more"
+    return RequestNotSent(f"{what} wait already: wait for some of them before you submit more")

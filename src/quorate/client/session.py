@@ -266,11 +266,13 @@ class Session:
             self._send_to_next_group(sent, now)
 
     def _send_to_next_group(self, sent: Outstanding, now: int) -> None:
-        """A request that has become too large is cut, and keeps its timestamp. So only one of the two is executed
-        (REQ-2), and the number of results says which operations are left (EXEC-3)."""
+        """Send the present request to the new replicas. If it has become too large, cut it, if need be to nothing.
+        It keeps its timestamp, so either the whole or the cut one is executed (REQ-2). The number of results tells
+        which operations are left (EXEC-3)."""
         request, frame = sent.request, self._authenticator.seal(sent.request, True)
         if len(frame) > self._configuration.settings.request_bytes_max:
-            if not (operations := first_that_fit(self._configuration, request.operations)):
+            operations = first_that_fit(self._configuration, request.operations)
+            if not operations and sent.step is Step.ACCESS:  # it would become an opening
                 self._outstanding = None
                 self._fail("request_bytes_max was lowered while the request was on its way: outcome unknown")
                 return
@@ -501,7 +503,7 @@ class Session:
 
     def _on_executed(self, ballot: Ballot, now: int) -> None:
         assert self._operations is not None
-        if not 0 < len(ballot.results) <= len(self._operations):
+        if len(ballot.results) > len(self._operations):
             self._on_unexpected(ballot, now)
             return
         self._last_used = now

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from copy import copy
 from typing import Final, NamedTuple, Protocol
 
 from quorate.errors import RequestFailed, RequestTimeout
@@ -79,7 +80,7 @@ def fail_all(waiting: Iterable[Waiting], error: RequestFailed) -> None:
     """Tell all who still wait. Each gets an error of its own, as each raises it in another place."""
     for one in waiting:
         if not one.future.done():
-            one.future.set_exception(type(error)(*error.args))
+            one.future.set_exception(copy(error))
 
 
 def time_out(waiting: Iterable[Waiting], now: int, why: Callable[[], str]) -> None:

@@ -121,14 +121,18 @@ def accept_request(core: Core, message: Request, frame: bytes) -> Reason:
     """REQ-1: a request is queued if
 
     - it is not larger than the cluster's limit;
-    - it has operations, or opens a session;
+    - it has operations, or opens a session, or may have been cut to nothing (EXEC-3);
     - it may wait (`may_wait`).
     """
     if len(frame) > core.settings.request_bytes_max:
         return "larger than request_bytes_max"
-    if message.session and not message.operations:
+    if _lacks_operations(core, message):
         return "neither operations of a session nor the opening of one"
     return may_wait(core, message, frame)
+
+
+def _lacks_operations(core: Core, request: Request) -> bool:
+    return bool(request.session) and not request.operations and not core.takes_empty_requests
 
 
 def may_wait(core: Core, message: Request, frame: bytes) -> Reason:
@@ -190,7 +194,7 @@ def accept_batch(core: Core, digest: bytes, batch: OpenBatch | Slim) -> Reason:
     if batch.size > core.settings.batch_bytes_max + 64 * len(batch.frames) + 1024:
         return "larger than batch_bytes_max"
     for request, frame in zip(batch.requests, batch.frames, strict=True):
-        if len(frame) > core.settings.request_bytes_max or (request.session and not request.operations):
+        if len(frame) > core.settings.request_bytes_max or _lacks_operations(core, request):
             return "a request in the batch is not acceptable"
     return None
 

@@ -88,6 +88,9 @@ class Core:
         """See `new_view.compute_new_view`."""
         self.configured_format: Final = configuration.state_format
         """No version that lacks this format reads the cluster's configuration. A restored state may be older."""
+        self.takes_empty_requests: Final = configuration.number > 0
+        """Whether a client may cut a request to nothing (EXEC-3). Only a change gives it cause, and before the first
+        one some replicas may be of a version that refuses such a request."""
         self.service: Final = service
         self.auth: Final = authenticator
         self.tracing: Final = tracing

@@ -53,9 +53,9 @@ class LargeResults:
         self._repeats[key] = (repeats + 1, now + pause)
         return repeats + 1
 
-    def take_over(self, earlier: LargeResults, reply_bytes_max: int) -> None:
-        """Begin with the results of the configuration before, but for those that no reply may carry now (EXEC-3)."""
-        self._kept = {key: one for key, one in earlier._kept.items() if results_bytes(one[1]) <= 2 * reply_bytes_max}
+    def take_over(self, earlier: LargeResults, bytes_max: int) -> None:
+        """Begin with the results of the configuration before, but for those that no link would carry."""
+        self._kept = {key: one for key, one in earlier._kept.items() if results_bytes(one[1]) <= bytes_max}
         self._bytes = sum(results_bytes(results) for _, results in self._kept.values())
 
     def _drop(self, key: tuple[bytes, int]) -> None:

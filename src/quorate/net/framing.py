@@ -196,7 +196,15 @@ def frame_bytes_max_of(configuration: ClusterConfiguration) -> int:
             f"a frame of this cluster may need {size} bytes, above the limit of {FRAME_BYTES_LIMIT}: "
             "lower checkpoint_interval, batch_bytes_max or reply_bytes_max, or use fewer replicas"
         )
-    return max(size, _reply_bytes(configuration) + configuration.settings.reply_bytes_max)
+    return max(size, _reply_bytes(configuration) - configuration.settings.reply_bytes_max + results_max(configuration))
+
+
+def results_max(configuration: ClusterConfiguration) -> int:
+    """The most bytes of the results in one reply (EXEC-3). Earlier configurations count too: a client may still lack
+    the reply to a request that was executed before `reply_bytes_max` was lowered."""
+    earlier = (int(one.settings.get("reply_bytes_max", 0)) for one in configuration.memberships())
+    first = configuration.first() or configuration
+    return 2 * max(configuration.settings.reply_bytes_max, first.settings.reply_bytes_max, *earlier)
 
 
 def client_frame_bytes_max_of(configuration: ClusterConfiguration) -> int:

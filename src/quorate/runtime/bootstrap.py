@@ -18,6 +18,7 @@ from quorate.core.replay import Replay
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folder import HasLeft, ReplicaFolder
 from quorate.member_folders import enter
+from quorate.net.framing import results_max
 from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen
 from quorate.net.tls import Credentials, credentials_of
 from quorate.runtime.assembly import Assembly, Fittings
@@ -127,7 +128,7 @@ async def _successor_of(
         drop_state(ended.found.service)
         assembly = await keep_trying(partial(Assembly, folder, fittings), ended.telemetry, end)
     core = assembly.replica.core
-    core.large_results.take_over(ended.replica.core.large_results, core.settings.reply_bytes_max)
+    core.large_results.take_over(ended.replica.core.large_results, results_max(core.configuration))
     return assembly
 
 
