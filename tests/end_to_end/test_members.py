@@ -8,12 +8,15 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
 import pytest
 from click.testing import CliRunner
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 import quorate
 from end_to_end.conftest import eventually, is_alive, run_quorate
@@ -35,6 +38,7 @@ pytestmark = pytest.mark.processes
 
 PATIENT = "view_change_timeout_ms=600000", "view_change_timeout_max_ms=600000"
 """With these nothing works that takes a retransmission."""
+ONE_TRY = {"socket_timeout": 100, "retry": Retry(NoBackoff(), 0)}
 TALLY = """
 import quorate
 
@@ -95,25 +99,29 @@ def test_a_running_gateway_learns_of_members_and_limits(start_cluster):
     assert (redis.info()["replicas"], redis.wait(3, 0)) == (5, 3)
 
 
-@pytest.mark.parametrize("setting", long_except(["clock_skew_ms", "operation_work_ms"], ["operation_work_ms"]))
+LOWEST_REPLY = f"reply_bytes_max={LIVE_RANGES['reply_bytes_max'][0]}"
+
+
+@pytest.mark.parametrize("setting", long_except(["clock_skew_ms=3000", LOWEST_REPLY], [LOWEST_REPLY]))
 def test_a_large_result_that_is_on_its_way_at_the_border_arrives(start_cluster, tmp_path, setting):
     async def pop():
         async with quorate.connect(tmp_path / "slow") as client:
-            await client.invoke(redis_operation([b"RPUSH", b"jobs", large]), 30)
             popping = asyncio.ensure_future(client.invoke(redis_operation([b"LPOP", b"jobs"]), 60))
             while cluster.redis().llen("jobs"):
                 await asyncio.sleep(0)
-            done("settings", cluster.directory, f"{setting}=3000")  # meanwhile this client reads nothing
+            done("settings", cluster.directory, setting)  # meanwhile this client reads nothing
             client.follow(load_configuration(cluster.directory / "client"))
             return await popping
 
-    cluster, large = start_cluster().wait_until_up(), bytes(100_000)
+    cluster, large = start_cluster().wait_until_up(), bytes(14 << 20)
+    cluster.redis().rpush("jobs", large)
     done("client", "add", cluster.directory, "slow", "--out", tmp_path / "slow")
     assert large in asyncio.run(pop())
 
 
-@pytest.mark.parametrize("state", long_except(["opening", "sent", "executed"], ["executed"]))
-def test_only_a_call_that_is_too_large_itself_fails_when_the_limit_is_lowered(start_cluster, monkeypatch, state):
+@pytest.mark.parametrize("state", long_except(["opening", "sent", "executed"], ["sent"]))
+@pytest.mark.parametrize("place", [0, 10])
+def test_only_a_call_that_is_too_large_itself_fails_when_the_limit_is_lowered(start_cluster, monkeypatch, state, place):
     def append(size):
         return asyncio.ensure_future(client.invoke(redis_operation([b"APPEND", b"text", bytes(size)]), 60))
 
@@ -121,7 +129,7 @@ def test_only_a_call_that_is_too_large_itself_fails_when_the_limit_is_lowered(st
         nonlocal client
         async with quorate.connect(shutil.copytree(cluster.directory / "client", asleep)) as client:
             await append(1)
-            calls = [append(20_000) for _ in range(10)] + [append(100_000)]
+            calls = [append(100_000 if at == place else 20_000) for at in range(11)]
             while state == "executed" and cluster.redis().strlen("text") == 1:
                 await asyncio.sleep(0)
             done("settings", cluster.directory, "request_bytes_max=65536")  # meanwhile this client does nothing
@@ -132,10 +140,56 @@ def test_only_a_call_that_is_too_large_itself_fails_when_the_limit_is_lowered(st
     monkeypatch.setattr("quorate.client.session.IDLE_MICROSECONDS", 0 if state == "opening" else 10**9)
     cluster, client = start_cluster().wait_until_up(), None
     asleep = cluster.directory.parent / "asleep"
-    *small, large = asyncio.run(call())
+    small = asyncio.run(call())
+    large = small.pop(place)
     assert all(isinstance(one, bytes) for one in small), small
     assert isinstance(large, bytes) if state == "executed" else "divide it" in str(large)
     assert cluster.redis().strlen("text") == 200_001 + 100_000 * (state == "executed")
+
+
+@pytest.mark.timeout(400)
+@pytest.mark.parametrize("rounds", long_except([1, 8], [1]))
+def test_no_command_fails_and_no_job_is_lost_while_the_size_limits_go_down_and_up(start_cluster, rounds):
+    """Jobs travel in one message or in pieces, in both directions. Some workers leave, so that theirs go back."""
+
+    def churn(size):
+        redis, job = cluster.redis(**ONE_TRY), bytes(size)
+        while not is_over.is_set():
+            assert redis.rpush(f"jobs {size}", job) == 1
+            assert redis.blpop([f"jobs {size}"], 60)[1] == job
+
+    def leave():
+        redis = cluster.redis(**ONE_TRY)
+        while not is_over.is_set():
+            redis.rpush("left", bytes(900_000))
+            with socket.create_connection(("127.0.0.1", cluster.redis_port)) as worker:
+                worker.sendall(b"CLIENT ID\r\nBLPOP left 0\r\n")
+                replies = worker.makefile("rb")
+                redis.client_kill_filter(_id=replies.readline()[1:-2].decode())
+                has_job = replies.read()
+            if not has_job:
+                assert redis.blpop(["left"], 60)
+
+    cluster, is_over = start_cluster().wait_until_up(), threading.Event()
+    with ThreadPoolExecutor() as pool:
+        running = [pool.submit(leave), *(pool.submit(churn, size) for size in (10, 200_000, 6 << 20))]
+        try:
+            for _ in range(rounds):
+                for requests, replies in ((64 << 10, 16 << 20), (2 << 20, 4 << 20), (64 << 10, 1 << 20)):
+                    done("settings", cluster.directory, f"request_bytes_max={requests}", f"reply_bytes_max={replies}")
+        finally:
+            is_over.set()
+        for one in running:
+            one.result()
+
+
+def read_many_streams(redis):
+    """Their newest ids have more than a megabyte together."""
+    newest, filling = f"{10**19}-{10**19}", redis.pipeline(transaction=False)
+    for key in range(26_000):
+        filling.xadd(key, {"a": 1}, newest)
+    filling.execute()
+    return redis.xread({**dict.fromkeys(range(26_000), newest), "k": 0}, block=20_000)
 
 
 WAITS = {  # the limit that is lowered, how a client waits, and what wakes it
@@ -146,7 +200,7 @@ WAITS = {  # the limit that is lowered, how a client waits, and what wakes it
     ),
     "ids": (
         "reply_bytes_max",
-        lambda redis: redis.xread(dict.fromkeys([*range(90_000), "k"], 0), block=20_000),
+        read_many_streams,
         "XADD k * v v",
     ),
 }

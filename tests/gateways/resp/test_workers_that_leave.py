@@ -1,13 +1,15 @@
 """A job stays in its queue, or goes back there, however the worker that asked for it has left."""
 
+import asyncio
 import socket
 import time
 
 import pytest
 import redis
 
-from quorate.errors import RequestTimeout
+from quorate.errors import OperationTooLarge, RequestFailed, RequestNotSent, RequestTimeout
 from quorate.redis.gateway import GatewayLimits, ScanLimits, client
+from quorate.redis.tools import redis_operation
 
 
 def until(condition):
@@ -137,3 +139,101 @@ def test_a_job_that_goes_back_keeps_a_score_that_it_got_meanwhile(gateway):
         leave_while_paused(gateway, b"BZMPOP 0 1 due MIN COUNT 2\r\n", postpone)
     until(lambda: other.zcard("due") == 2)
     assert other.zscore("due", "job") == 999
+
+
+def before_operations(gateway, trouble):
+    """Have *trouble* called with each operation that is submitted from now on. It may raise."""
+    submit = gateway.invoker.submit
+
+    def troubled(operation, timeout=None, *, only_reads=False):
+        try:
+            trouble(operation, timeout)
+        except RequestFailed as failure:
+            failed = asyncio.get_running_loop().create_future()
+            failed.set_exception(failure)
+            return failed
+        return submit(operation, timeout, only_reads=only_reads)
+
+    gateway.invoker.submit = troubled
+
+
+@pytest.mark.parametrize("size", [10, 200_000, 3 << 20])
+@pytest.mark.parametrize("trouble", ["lowered limit", "full queue"])
+def test_a_job_goes_back_though_the_client_could_not_send_it_at_first(gateway, size, trouble):
+    other, job, refused = redis.Redis(port=gateway.port), b"J" * size, []
+    other.rpush("jobs", job)
+
+    def refuse(operation, timeout):
+        if trouble == "lowered limit" and len(operation) > 64_000:
+            raise OperationTooLarge("request_bytes_max was lowered", 64_000)
+        if trouble == "full queue" and job[:10] in operation and not refused:
+            refused.append(operation)
+            raise RequestNotSent("too many wait")
+
+    leave_while_paused(gateway, b"BLPOP jobs 0\r\n", lambda: before_operations(gateway, refuse))
+    until(lambda: other.llen("jobs"))
+    assert other.lrange("jobs", 0, -1) == [job]
+
+
+def test_jobs_go_back_that_exceed_a_lowered_proto_max_bulk_len_together(gateway):
+    other, jobs = redis.Redis(port=gateway.port), [bytes([at]) * 300_000 for at in range(20)]
+    other.rpush("jobs", *jobs)
+    other.config_set("proto-max-bulk-len", "1mb")
+    leave_while_paused(gateway, b"BLMPOP 0 1 jobs LEFT COUNT 20\r\n")
+    until(lambda: other.llen("jobs") == 20)
+    assert other.lrange("jobs", 0, -1) == jobs
+
+
+def test_a_job_that_waited_for_client_pause_has_no_time_out(gateway):
+    other, timeouts = redis.Redis(port=gateway.port), []
+    other.rpush("jobs", "job")
+
+    def pause():
+        gateway.call(lambda: gateway.server.pause.begin(0.2, False))
+        before_operations(gateway, lambda operation, timeout: b"LPUSH" in operation and timeouts.append(timeout))
+
+    leave_while_paused(gateway, b"BLPOP jobs 0\r\n", pause)
+    until(lambda: timeouts)
+    assert timeouts == [None]
+
+
+def test_a_gateway_that_stops_gives_its_jobs_back_first(gateway):
+    other = redis.Redis(port=gateway.port)
+    other.rpush("jobs", "job")
+    other.connection_pool.disconnect()
+
+    async def stop():
+        gateway.server.close()
+        asyncio.get_running_loop().call_later(0.1, gateway.invoker.release)
+        asyncio.get_running_loop().call_later(0.2, gateway.invoker.release)
+        await gateway.server.wait_closed()
+        return gateway.invoker._execute(redis_operation([b"LLEN", b"jobs"])), len(gateway.invoker._held)
+
+    gateway.invoker.is_holding = True
+    with connect(gateway, b"BLPOP jobs 0\r\n") as worker:
+        worker.shutdown(socket.SHUT_WR)
+        assert not worker.recv(1)
+    assert asyncio.run_coroutine_threadsafe(stop(), gateway._loop).result() == (b":1\r\n", 0)
+
+
+def test_the_log_names_the_key_of_a_job_that_cannot_go_back(gateway, caplog):
+    other = redis.Redis(port=gateway.port)
+    other.rpush("jobs", "job")
+    with connect(gateway, b"") as writer:
+
+        def overwrite():
+            writer.sendall(b"SET jobs text\r\n")
+            until(lambda: any(b"text" in operation for operation in gateway.invoker.operations))
+
+        leave_while_paused(gateway, b"BLPOP jobs 0\r\n", overwrite)
+    until(lambda: "pop-not-undone" in caplog.messages)
+    assert (caplog.records[-1].fields["key"], caplog.records[-1].fields["why"][:9]) == ("jobs", "WRONGTYPE")
+
+
+def test_a_client_that_has_sent_all_its_input_is_served_while_the_cluster_keeps_answering(gateway, monkeypatch):
+    """As in `cat commands | nc`. The replies take far longer together than a worker that has left is given."""
+    monkeypatch.setattr(client, "HALF_CLOSED_SECONDS", 1.0)
+    before_operations(gateway, lambda operation, timeout: time.sleep(0.03))
+    with connect(gateway, b"RPUSH jobs job\r\nBLPOP jobs 0\r\n" * 25) as script:
+        script.shutdown(socket.SHUT_WR)
+        assert script.makefile("rb").read().count(b"job\r\n") == 25

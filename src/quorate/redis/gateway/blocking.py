@@ -6,6 +6,7 @@ The service never waits. It answers that there is nothing. Then the gateway wait
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from quorate.redis.engine.catalogue import COMMANDS, command_for
@@ -28,6 +29,8 @@ _TIMEOUT_PLACES: Final = {
 BLOCKING: Final = frozenset(_TIMEOUT_PLACES) | _READING
 _WORDS_AT_ONCE: Final = 2000
 """So many go back with one command, which has to fit the budget of work and the stack of Lua."""
+_BYTES_AT_ONCE: Final = 512 << 10
+"""Nor more bytes, unless one element has them. So it fits the lowest proto-max-bulk-len."""
 
 
 class Place(NamedTuple):
@@ -120,15 +123,27 @@ class Taking(NamedTuple):
         words = [replies.text_of(part) for part in taken]
         if self.name.startswith(b"bz"):
             head = [b"ZADD", replies.text_of(key), b"NX"]  # a score that was set meanwhile is newer
-            words = [word for pair in zip(words[1::2], words[::2], strict=True) for word in pair]
-        else:
-            head, words = [b"LPUSH" if self._is_from_left() else b"RPUSH", replies.text_of(key)], words[::-1]
-        return [head + words[at : at + _WORDS_AT_ONCE] for at in range(0, len(words), _WORDS_AT_ONCE)]
+            return _in_commands(head, zip(words[1::2], words[::2], strict=True))
+        return _in_commands([b"LPUSH" if self._is_from_left() else b"RPUSH", replies.text_of(key)], zip(words[::-1]))
 
     def _is_from_left(self) -> bool:
         if self.name != b"blmpop":
             return self.name == b"blpop"
         return self.arguments[3 + int(self.arguments[2])].upper() == b"LEFT"
+
+
+def _in_commands(head: list[bytes], elements: Iterable[tuple[bytes, ...]]) -> list[list[bytes]]:
+    """Commands that begin with *head* and have the words of all elements between them."""
+    commands: list[list[bytes]] = []
+    room = 0
+    for words in elements:
+        size = sum(map(len, words))
+        if not commands or size > room or len(commands[-1]) >= len(head) + _WORDS_AT_ONCE:
+            commands.append(list(head))
+            room = _BYTES_AT_ONCE
+        commands[-1] += words
+        room -= size
+    return commands
 
 
 def taking_of(command: Command) -> Taking | None:

@@ -1,15 +1,12 @@
-"""Has one try of a blocking command executed, so that what it pops is never left without a receiver."""
+"""Sends one try of a blocking command, and waits for its reply however large or late that is."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from typing import Final
 
 from quorate.gateways.ports import Invoker
-from quorate.redis.engine.errors import ReplyTooLarge
-
-_TOO_LARGE: Final = ReplyTooLarge().reply
+from quorate.redis.gateway.connection import TOO_LARGE
 
 
 class BlockingInvoker:
@@ -35,7 +32,7 @@ class BlockingInvoker:
             first.add_done_callback(lambda _: timer.cancel())
 
         async def with_room() -> bytes:
-            if (result := await first) != _TOO_LARGE:
+            if (result := await first) != TOO_LARGE:
                 return result
             return await self._large.submit(operation, limit, only_reads=only_reads)
 

@@ -6,7 +6,6 @@ import asyncio
 import socket
 from collections.abc import Callable
 from contextlib import suppress
-from functools import partial
 from time import perf_counter
 from typing import Final, Protocol, cast
 
@@ -19,7 +18,7 @@ from quorate.redis.gateway.blocking_invoker import BlockingInvoker
 from quorate.redis.gateway.connection import NO_WORK_LEFT, OUTPUT_BYTES_MAX, TOO_LARGE, Connection
 from quorate.redis.gateway.express import PLAIN_ANSWERS, Express
 from quorate.redis.gateway.failures import describe_failure
-from quorate.redis.gateway.giving_back import give_back
+from quorate.redis.gateway.giving_back import GivingBack
 from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.operations import encode_pipeline
 from quorate.redis.gateway.pause import Pause
@@ -30,8 +29,8 @@ from quorate.redis.gateway.users import User
 from quorate.redis.gateway.waiting_room import WaitingRoom
 
 HALF_CLOSED_SECONDS: Final = 0.2
-"""How long after the end of its input a client still gets the reply to a blocking command. It may still read, or it may
-have given up while the cluster paused: then what is popped has to go back."""
+"""How long a client whose input has ended waits for a reply before it counts as gone, so that nothing is popped for
+it. A script that still reads looks the same as a worker that has given up while the cluster paused."""
 BUFFERED_BYTES_MAX: Final = 512 * 1024
 """How much a client may send while an operation of it is in progress. After that, nothing more is read until the
 operation is answered."""
@@ -53,6 +52,7 @@ _TOO_MANY_CLIENTS: Final = replies.error(b"ERR max number of clients reached")
 class Server(Protocol):
     """What a client needs of the server that accepted it."""
 
+    giving_back: GivingBack
     limits: GatewayLimits
     pause: Pause
     refusals: Refusals
@@ -84,6 +84,7 @@ class Client(asyncio.Protocol):
 
     __slots__ = (
         "_after_reply",
+        "_answer",
         "_answer_seconds",
         "_connection",
         "_ended_at",
@@ -108,7 +109,9 @@ class Client(asyncio.Protocol):
         self._server = server
         self._answer_seconds = server.limits.answer_seconds
         self._ended_at: float | None = None
-        """Since when the client sends no more. It may still read."""
+        """Since when the client sends no more, or its last prompt reply after that. It may still read."""
+        self._answer: asyncio.Future[bytes] | None = None
+        """The result of the operation in progress, unless the express has sent it."""
         self._is_read_paused = False
         self._is_write_paused = False
         self._on_answer = self._receive_answer
@@ -174,6 +177,8 @@ class Client(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._connection.abandon()
+        if self._answer is not None and self._connection.is_popping:
+            self._server.giving_back.expect(self._answer)
         self._leave()
         self._server.roster.close(self.session)
         self._server.dismiss(self.session)
@@ -306,7 +311,7 @@ class Client(asyncio.Protocol):
 
     def _receive_answer(self, answer: asyncio.Future[bytes]) -> None:
         """The operation in progress has a result, or has failed."""
-        failure = _failure_of(answer)
+        self._answer, failure = None, _failure_of(answer)
         self._conclude(answer.result() if failure is None else None, failure)
         self._plain_answers += 1
         if self._plain_answers == PLAIN_ANSWERS:
@@ -316,9 +321,10 @@ class Client(asyncio.Protocol):
         self._is_trying = False
         if self._transport.is_closing():  # nobody is left to be told
             if result is not None and (commands := self._connection.giving_back(result)):
-                lost = "a popped element could not be given back"
-                give_back(commands, self._send_back, partial(self._server.refusals.count, lost, self.session.address))
+                self._server.giving_back.begin(commands, self._send_back)
             return
+        if self._ended_at is not None and (now := self._server.roster.clock()) < self._ended_at + HALF_CLOSED_SECONDS:
+            self._ended_at = now
         if result is not None:
             if result.endswith((TOO_LARGE, NO_WORK_LEFT)) and (operation := self._connection.go_on(result)):
                 if self._submit(operation) is None:
@@ -343,9 +349,7 @@ class Client(asyncio.Protocol):
         """Submit a command that gives something back. No rule of the user forbids that."""
         operation = encode_pipeline(self.session, encode_command(command))
         carrier = self._server.carrier_of(self.session.user.invoker, operation, is_generous=False)
-        if self._server.pause.holds(False):
-            return self._server.pause.submit(carrier, operation, False, lambda: True)
-        return carrier.submit(operation, None)
+        return self._server.pause.submit(carrier, operation, None, False, lambda: True)
 
     def _wait(self, place: Place) -> None:
         """The service had nothing to take. Wait until there is something, but not longer than the client wants."""
@@ -390,17 +394,16 @@ class Client(asyncio.Protocol):
         self.session.asked_at = perf_counter()
         only_reads, invoker = self._connection.is_reading, self._carrier_of(operation)
         try:
-            if self._server.pause.holds(only_reads):
-                answer = self._server.pause.submit(
-                    invoker, operation, only_reads, lambda: not self._connection.refusal_by_now()
-                )
-            else:
-                answer = invoker.submit(operation, self._answer_seconds, only_reads=only_reads)
+            answer = self._server.pause.submit(invoker, operation, self._answer_seconds, only_reads, self._is_allowed)
         except RequestFailed as failure:
             self._connection.receive_failure(failure)
             return None
         answer.add_done_callback(self._on_answer)
+        self._answer = answer
         return answer
+
+    def _is_allowed(self) -> bool:
+        return not self._connection.refusal_by_now()
 
     def _carrier_of(self, operation: bytes) -> Invoker:
         own = self.session.user.invoker
@@ -425,7 +428,7 @@ class Client(asyncio.Protocol):
             connection.complaint = ""
         if (connection.is_closing or self._has_ended) and not (connection.is_waiting or self._is_write_paused):
             self._transport.close()
-        elif self._ended_at is not None and connection.is_blocking and self._timer is None:
+        elif self._ended_at is not None and connection.is_popping and self._timer is None:
             if (left := self._ended_at + HALF_CLOSED_SECONDS - self._server.roster.clock()) > 0:
                 self._timer = asyncio.get_running_loop().call_later(left, self._transport.close)
             else:

@@ -3,51 +3,94 @@
 from __future__ import annotations
 
 import asyncio
+import logging
+from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
-from quorate.errors import RequestFailed
+from quorate.errors import RequestFailed, RequestNotSent
 
 Send = Callable[[list[bytes]], Awaitable[bytes]]
 
 _DESPITE_MAXMEMORY: Final = b"#!lua flags=allow-oom\nreturn redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))"
 _PAUSE_SECONDS: Final = 1.0
 _ATTEMPTS: Final = 3600
-_tasks: Final[set[asyncio.Task[None]]] = set()
-"""The event loop holds only weak references."""
+_SHOWN_BYTES: Final = 200
 
 
-def give_back(commands: list[list[bytes]], send: Send, when_lost: Callable[[], None]) -> None:
-    """Have the commands of `Taking.giving_back` executed, in order and in the background. The first is sent at once,
-    before what other clients send next."""
+class GivingBack:
+    """All that a gateway has to give back."""
 
-    async def run(answer: Awaitable[bytes] | None) -> None:
-        for command in commands:
-            if not await _insist(command, send, answer):
-                when_lost()
-            answer = None
+    def __init__(self) -> None:
+        self._open: set[asyncio.Future[Any]] = set()
+        """The pops that are on their way for clients that are gone, and the tasks that undo them."""
 
-    first = None
-    with suppress(RequestFailed):  # it was not sent, so the task does that
-        first = send(commands[0])
-    task = asyncio.create_task(run(first))
-    _tasks.add(task)
-    task.add_done_callback(_tasks.discard)
+    def expect(self, pop: asyncio.Future[Any]) -> None:
+        """Let `finish` wait for a pop whose client is gone."""
+        self._open.add(pop)
+        pop.add_done_callback(self._open.discard)
+
+    def begin(self, commands: list[list[bytes]], send: Send) -> None:
+        """Have the commands of `Taking.giving_back` executed, in order and in the background. The first is sent at
+        once, so that it comes before what other clients send next."""
+        first = None
+        with suppress(RequestFailed):  # it was not sent, so the task does that
+            first = send(commands[0])
+        self.expect(asyncio.create_task(_give_back(deque(commands), send, first)))
+
+    async def finish(self, seconds: float) -> None:
+        """Wait until everything is back. After so many seconds the rest is given up."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                while self._open:
+                    await asyncio.wait(self._open)
+        for late in self._open:
+            late.cancel()
+        await asyncio.gather(*self._open, return_exceptions=True)
 
 
-async def _insist(command: list[bytes], send: Send, answer: Awaitable[bytes] | None) -> bool:
-    """Whether the command was executed; *answer* is given if it is on its way. A refusal may pass, as other workers
-    free memory. After a failure the outcome may be unknown, and a repetition could make two jobs of one."""
-    name, key, *words = command
-    with suppress(RequestFailed):
-        for _ in range(_ATTEMPTS):
-            result, answer = await (answer or send(command)), None
-            if result.startswith(b"-OOM"):
-                result = await send([b"EVAL", _DESPITE_MAXMEMORY, b"1", key, name, *words])
-            if not result.startswith(b"-"):
-                return True
-            if result.startswith(b"-WRONGTYPE"):
-                break
+async def _give_back(commands: deque[list[bytes]], send: Send, first: Awaitable[bytes] | None) -> None:
+    """Send one command after the other. *first* is the reply to the first, if that is sent already."""
+    key = commands[0][1]
+    try:
+        while commands:
+            if why := await _insist(commands.popleft(), send, first):
+                logging.getLogger("quorate").error("pop-not-undone", extra=_about(key, why))
+            first = None
+    except asyncio.CancelledError:
+        logging.getLogger("quorate").error("pop-not-undone", extra=_about(key, "the gateway stops"))
+        raise
+
+
+async def _insist(command: list[bytes], send: Send, sent: Awaitable[bytes] | None) -> str:
+    """Repeat a command while it is certain that it was not executed. Otherwise a repetition could make two jobs of one.
+    Returns why it has failed. Empty: it has not."""
+    why = ""
+    for attempt in range(_ATTEMPTS):
+        if attempt == 1:
+            logging.getLogger("quorate").warning("pop-undone-later", extra=_about(command[1], why))
+        if attempt:
             await asyncio.sleep(_PAUSE_SECONDS)
-    return False
+        try:
+            why = await _refusal_of(command, send, None if attempt else sent)
+        except RequestNotSent as failure:
+            why = str(failure)
+        except RequestFailed as failure:
+            return str(failure) or type(failure).__name__
+        if not why or why.startswith("WRONGTYPE"):
+            break
+    return why
+
+
+async def _refusal_of(command: list[bytes], send: Send, sent: Awaitable[bytes] | None) -> str:
+    """The error with which the replicas answer a command. Empty: they have executed it."""
+    name, key, *words = command
+    reply = await (sent or send(command))
+    if reply.startswith(b"-OOM"):
+        reply = await send([b"EVAL", _DESPITE_MAXMEMORY, b"1", key, name, *words])
+    return reply[1:].decode(errors="backslashreplace").strip() if reply.startswith(b"-") else ""
+
+
+def _about(key: bytes, why: str) -> dict[str, dict[str, str]]:
+    return {"fields": {"key": key[:_SHOWN_BYTES].decode(errors="backslashreplace"), "why": why}}

@@ -10,7 +10,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Final
 
-from quorate.errors import RequestFailed, RequestRefused, RequestTimeout
+from quorate.errors import OperationTooLarge, PermissionDenied, RequestFailed, RequestNotSent, RequestTimeout
 from quorate.gateways.ports import Invoker
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.pieces import (
@@ -30,6 +30,8 @@ from quorate.redis.engine.pieces import (
 
 AROUND_A_PIECE: Final = 128
 """More than a piece needs besides its bytes."""
+ALWAYS_FITS: Final = 48 << 10
+"""An operation of this size fits into one message however far `request_bytes_max` is lowered."""
 _AT_ONCE: Final = 2
 """So many large operations are in progress at a time. The replicas keep the pieces of a few."""
 _IN_FLIGHT: Final = 4
@@ -37,7 +39,7 @@ _ATTEMPTS: Final = 12
 _PAUSE_SECONDS: Final = 0.5
 """Each pause between attempts is so much longer than the last, which makes half a minute in all."""
 RENEW_SECONDS: Final = 15.0
-"""So often a fetch is ordered, so that the replicas keep the reply while a slow link carries it."""
+"""The replicas drop a reply a minute after the last ordered fetch. On a slow link one fetch is ordered this often."""
 _REPLY_LOST: Final = "the command was executed, but its large reply could not be fetched"
 _NOT_EXECUTED: Final = tuple(f"-{text}\r\n".encode() for text in (GONE, NO_ROOM))
 
@@ -49,7 +51,6 @@ class LargeInvoker:
         self._invoker = invoker
         self._message_bytes = message_bytes
         """The largest operation that travels in one message."""
-        self._piece_bytes = min(PIECE_BYTES, message_bytes - AROUND_A_PIECE)
         self._turns = asyncio.Semaphore(_AT_ONCE)
 
     def submit(
@@ -91,24 +92,61 @@ class LargeInvoker:
             yield self._send(Fetch(kept.name, number), timeout, only_reads=not renews)
 
     async def _execute(self, operation: bytes, timeout: float | None) -> bytes:
-        if len(operation) <= self._message_bytes - AROUND_A_PIECE:
+        """The result. If `request_bytes_max` is lowered meanwhile, the operation is cut anew."""
+        message_bytes = self._message_bytes
+        while True:
+            try:
+                return await self._execute_in(message_bytes - AROUND_A_PIECE, operation, timeout)
+            except OperationTooLarge as error:
+                if error.bytes_max >= message_bytes:
+                    raise
+                message_bytes = error.bytes_max
+
+    async def _execute_in(self, room: int, operation: bytes, timeout: float | None) -> bytes:
+        """The result, by messages that have *room* for so many bytes of the operation."""
+        if len(operation) <= room:
             return await self._send(Generous(operation), timeout)
-        name = secrets.token_bytes(12)
+        name, size = secrets.token_bytes(12), min(PIECE_BYTES, room)
         try:
-            async for refusal in _results_of(self._send(piece, timeout) for piece in self._cut(name, operation)):
+            async for refusal in _results_of(self._send(piece, timeout) for piece in _cut(name, operation, size)):
                 if refusal:
                     return refusal
-        except RequestTimeout as error:
-            raise RequestRefused(f"the operation could not be sent and was not executed: {error}") from error
-        return await self._send(Whole(name, -(-len(operation) // self._piece_bytes)), timeout)
-
-    def _cut(self, name: bytes, operation: bytes) -> Iterator[Piece]:
-        view, size = memoryview(operation), self._piece_bytes
-        for number, start in enumerate(range(0, len(operation), size)):
-            yield Piece(name, len(operation), number, bytes(view[start : start + size]))
+        except (PermissionDenied, RequestNotSent):
+            raise
+        except RequestFailed as error:
+            raise RequestNotSent(f"the operation could not be sent and was not executed: {error}") from error
+        return await self._send(Whole(name, -(-len(operation) // size)), timeout)
 
     def _send(self, part: Part, timeout: float | None, *, only_reads: bool = False) -> asyncio.Future[bytes]:
         return self._invoker.submit(encode_part(part), timeout, only_reads=only_reads)
+
+
+class WholeOrInPieces:
+    """Sends an operation in one message, and through *large* if `request_bytes_max` is lowered below its size before it
+    is executed. Satisfies `Invoker`."""
+
+    def __init__(self, invoker: Invoker, large: LargeInvoker) -> None:
+        self._invoker = invoker
+        self._large = large
+
+    def submit(
+        self, operation: bytes, timeout: float | None = None, *, only_reads: bool = False
+    ) -> asyncio.Future[bytes]:
+        """See `Invoker.submit`."""
+        whole = self._invoker.submit(operation, timeout, only_reads=only_reads)
+
+        async def or_in_pieces() -> bytes:
+            with suppress(OperationTooLarge):
+                return await whole
+            return await self._large.submit(operation, timeout, only_reads=only_reads)
+
+        return asyncio.ensure_future(or_in_pieces())
+
+
+def _cut(name: bytes, operation: bytes, size: int) -> Iterator[Piece]:
+    view = memoryview(operation)
+    for number, start in enumerate(range(0, len(operation), size)):
+        yield Piece(name, len(operation), number, bytes(view[start : start + size]))
 
 
 async def _results_of(answers: Iterator[asyncio.Future[bytes]]) -> AsyncIterator[bytes]:

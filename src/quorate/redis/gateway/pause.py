@@ -12,9 +12,8 @@ from quorate.gateways.ports import Invoker
 class Pause:
     """Whether the clients of this gateway are paused, and until when."""
 
-    def __init__(self, clock: Callable[[], float], answer_seconds: float | None) -> None:
+    def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._answer_seconds = answer_seconds
         self._ends_at = 0.0
         self._is_for_reads = False
         self._is_over = asyncio.Event()
@@ -37,20 +36,29 @@ class Pause:
         return self._ends_at > 0.0 and (self._is_for_reads or not only_reads) and self._clock() < self._ends_at
 
     def submit(
-        self, invoker: Invoker, operation: bytes, only_reads: bool, is_allowed: Callable[[], bool]
+        self,
+        invoker: Invoker,
+        operation: bytes,
+        timeout: float | None,
+        only_reads: bool,
+        is_allowed: Callable[[], bool],
     ) -> asyncio.Future[bytes]:
-        """Submit an operation when the pause is over, if the rules of its user still allow it then."""
-        return asyncio.ensure_future(self._submit_later(invoker, operation, only_reads, is_allowed))
+        """Submit an operation at once; or when the pause is over, if the rules of its user still allow it then."""
+        if not self.holds(only_reads):
+            return invoker.submit(operation, timeout, only_reads=only_reads)
 
-    async def _submit_later(
-        self, invoker: Invoker, operation: bytes, only_reads: bool, is_allowed: Callable[[], bool]
-    ) -> bytes:
+        async def submit_later() -> bytes:
+            await self._wait(only_reads)
+            if not is_allowed():
+                raise PermissionDenied("the rules of the user have changed during the pause")
+            return await invoker.submit(operation, timeout, only_reads=only_reads)
+
+        return asyncio.ensure_future(submit_later())
+
+    async def _wait(self, only_reads: bool) -> None:
         while self.holds(only_reads):
             try:
                 async with asyncio.timeout(self._ends_at - self._clock()):
                     await self._is_over.wait()
             except TimeoutError:
                 continue
-        if not is_allowed():
-            raise PermissionDenied("the rules of the user have changed during the pause")
-        return await invoker.submit(operation, self._answer_seconds, only_reads=only_reads)

@@ -79,7 +79,7 @@ class Roster:
         self.users = users
         self.cluster = cluster
         self.settings = settings or GatewaySettings()
-        self.pause = pause or Pause(clock, None)
+        self.pause = pause or Pause(clock)
         self.journal = Journal(clock, map(str.encode, KNOWN))
         self.opened_at = clock()
         self._started_at = int(time.time())

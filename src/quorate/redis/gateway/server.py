@@ -18,7 +18,8 @@ from quorate.redis.engine.operation import Change
 from quorate.redis.gateway.client import Client
 from quorate.redis.gateway.express import Express, express_for
 from quorate.redis.gateway.feed import Feed
-from quorate.redis.gateway.large import LargeInvoker
+from quorate.redis.gateway.giving_back import GivingBack
+from quorate.redis.gateway.large import ALWAYS_FITS, LargeInvoker, WholeOrInPieces
 from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.pause import Pause
 from quorate.redis.gateway.refusals import Refusals
@@ -73,7 +74,8 @@ class RespServer:
         self.limits = limits
         self.settings = GatewaySettings(_affordable_clients(limits.clients))
         self.settings.when_changed = self._apply_settings
-        self.pause = Pause(clock, limits.answer_seconds)
+        self.pause = Pause(clock)
+        self.giving_back = GivingBack()
         self.roster = Roster(clock, users, cluster, self.settings, self.pause)
         self.refusals = Refusals(clock)
         self.waiting_room = WaitingRoom(lambda: self.limits, self.roster.lines, self.roster.line_of)
@@ -149,13 +151,15 @@ class RespServer:
             client.stop()
 
     async def wait_closed(self) -> None:
-        """Wait until every client has its last reply, but no longer than `drain_seconds`."""
+        """Wait until every client has its last reply, and then until all is back that was popped for clients that have
+        left. Neither takes longer than `drain_seconds`."""
         try:
             await asyncio.wait_for(self._are_all_gone.wait(), self.limits.drain_seconds)
         except TimeoutError:
             for client in list(self._clients.values()):
                 client.abort()
             await self._are_all_gone.wait()
+        await self.giving_back.finish(self.limits.drain_seconds)
 
     def follow(self, cluster: ClusterFacts, message_bytes: int) -> None:
         """The members or settings of the cluster have changed. See `GatewayLimits.message_bytes`."""
@@ -167,12 +171,12 @@ class RespServer:
     def carrier_of(self, invoker: Invoker, operation: bytes, *, is_generous: bool) -> Invoker:
         """What has an operation executed: the user's client, or one that sends pieces if the operation is too large for
         one message, or if its reply may be."""
-        is_small = len(operation) <= self.limits.message_bytes and not is_generous
-        if is_small or not self.limits.scan.are_pieces_known:
+        is_whole = len(operation) <= self.limits.message_bytes and not is_generous
+        if (is_whole and len(operation) <= ALWAYS_FITS) or not self.limits.scan.are_pieces_known:
             return invoker
         if invoker not in self._large:
             self._large[invoker] = LargeInvoker(invoker, self.limits.message_bytes)
-        return self._large[invoker]
+        return WholeOrInPieces(invoker, self._large[invoker]) if is_whole else self._large[invoker]
 
     def has_room(self, address: str) -> bool:
         """Whether another client may come: not if there are too many, or if the gateway is stopping."""

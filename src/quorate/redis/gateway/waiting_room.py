@@ -128,8 +128,8 @@ class WaitingRoom:
         return True
 
     async def _ask(self, invoker: Invoker, question: bytes) -> bytes | None:
-        """The answer. None: there is none, so try the command. If this client may not ask, that tells it why. If the
-        question or its answer is too large for a message, the line polls: commands travel in pieces."""
+        """The answer to a line's question. None: the command has to be tried without one. Either the user may not ask,
+        and the command's error will say why. Or question or answer is too large for a message, and the line polls."""
         while len(question) <= self._limits().message_bytes:
             try:
                 return await invoker.submit(question, self._limits().answer_seconds, only_reads=True)
