@@ -6,6 +6,7 @@ import errno
 import socket
 import subprocess
 import sys
+from contextlib import ExitStack
 
 import pytest
 
@@ -53,6 +54,15 @@ def test_what_somebody_listens_on_cannot_be_held() -> None:
 def test_a_taken_port_is_told() -> None:
     with socket.create_server((LOOPBACK, 0)) as taken:
         assert why_not_free(LOOPBACK, taken.getsockname()[1]) == "it is taken by another program"
+
+
+@pytest.mark.parametrize("host", ["localhost", "127.1", "0.0.0.0"])
+def test_a_probe_that_is_kept_takes_the_port_however_its_host_is_written(host):
+    (port,) = free_ports(1)
+    with ExitStack() as probes:
+        assert why_not_free(LOOPBACK, port, probes) is None
+        assert why_not_free(host, port) == addresses.TAKEN
+    assert why_not_free(LOOPBACK, port) is None
 
 
 def test_an_address_of_another_machine_is_told() -> None:

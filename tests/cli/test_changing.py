@@ -89,7 +89,7 @@ def test_no_group_that_cannot_recover_begins_with_a_replica_that_is_down(leaving
     fields = {"settings": FIRST.settings, "outdated_clients": [], "report": {"dead_links": []}}
     standing = SimpleNamespace(configuration=FIRST, working=KEYS[:3], **fields)
     with nullcontext() if leaving == 3 else pytest.raises(ConfigurationError, match="first mend or remove replica-3"):
-        refusals.refuse_harm(standing, next_step(FIRST, FIRST.settings, Wish((KEYS[leaving],)), KEYS[:3]))
+        asyncio.run(refusals.refuse_harm(standing, next_step(FIRST, FIRST.settings, Wish((KEYS[leaving],)), KEYS[:3])))
 
 
 def test_the_way_out_takes_no_namesake_and_no_key_that_has_left(tmp_path, monkeypatch):

@@ -12,6 +12,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
+from itertools import product
 
 import pytest
 from click.testing import CliRunner
@@ -711,3 +712,37 @@ def test_silence_is_not_taken_for_an_answer(start_cluster, monkeypatch):
     for command in (("member", "cancel"), ("member", "list"), ("settings",)):
         result = CliRunner().invoke(cli, [*command, str(directory)])
         assert (result.exit_code, "too few replicas answer" in result.output) == (1, True), result.output
+
+
+def test_a_replica_moves_only_where_it_can_listen_however_that_is_written(start_cluster):
+    cluster = start_cluster().wait_until_up()
+    directory, ports = (
+        cluster.directory,
+        [one.port for one in load_configuration(cluster.directory / "client").replicas],
+    )
+    for host, port in product(
+        ("localhost", "127.1", "0.0.0.0", "[::]", "[::ffff:127.0.0.1]"), (ports[2], cluster.redis_port)
+    ):
+        refused = CliRunner().invoke(cli, ["member", "move", str(directory), "1", f"{host}:{port}"])
+        assert refused.exit_code == 2, (host, port, refused.output)
+    done("member", "move", directory, 1, f"localhost:{ports[1]}")
+    done("member", "replace", directory, 0)
+    assert names(directory) == ["replica-4", "replica-1", "replica-2", "replica-3"]
+    assert cluster.status()["healthy"]
+
+
+@pytest.mark.parametrize("wrong", long_except(["taken", "unusable", "moved again"], ["moved again"]))
+def test_up_starts_without_a_replica_that_was_moved_to_a_wrong_address(start_cluster, wrong):
+    cluster = start_cluster().wait_until_up()
+    directory, client = cluster.directory, cluster.directory / "client"
+    cluster.redis().set("key", "kept")
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        host = "[::ffff:127.0.0.1]" if wrong == "unusable" else "127.0.0.1"
+        done("member", "move", client, 1, f"{host}:{taken.getsockname()[1]}", "--timeout", 3)
+        if wrong == "moved again":
+            done("member", "move", client, 1, f"127.0.0.1:{free_ports(1)[0]}", "--timeout", 3)
+        cluster.end()
+        again = start_cluster(directory=directory).wait_until_up()
+        assert again.redis().get("key") == b"kept"
+        done("member", "replace", directory, 1)
+        assert again.status()["healthy"]

@@ -12,13 +12,7 @@ from quorate.cli.init import describe_group
 from quorate.cli.kept_wishes import Kept, WishFile
 from quorate.cli.newcomers import is_folder_of
 from quorate.cli.output import own_name, print_json, say
-from quorate.cli.refusals import (
-    another_change,
-    refuse_harm,
-    refuse_old_format,
-    refuse_outdated_clients,
-    refuse_taken_addresses,
-)
+from quorate.cli.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
 from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, describe, in_time, standing_of
 from quorate.cli.versions import pin_version
 from quorate.cli.watching import LOOK_SECONDS, Options, Watcher
@@ -155,8 +149,7 @@ class Change:
         """The steps of a wish. Raises an error if one would do harm, or a newcomer does not answer."""
         steps = _steps_of(standing, wish)
         for step in steps if standing.change is None else ():
-            refuse_harm(standing, step)
-            await refuse_taken_addresses(step)
+            await refuse_harm(standing, step)
         for member in wish.joining if steps and not self.starts_newcomers else ():
             if member not in standing.configuration.replicas:
                 await self._watcher.await_newcomer(standing.configuration, member)

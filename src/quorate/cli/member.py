@@ -216,7 +216,7 @@ def move(options: Options, replica: str, address: str) -> None:
 
     def make_wish(standing: Standing) -> Wish:
         present = find_replica(standing, replica)
-        newcomers.need_free_port(options.directory, present, host, port)
+        newcomers.need_usable_address(options.directory, present, host, port)
         return Wish(moving=(msgspec.structs.replace(present, host=host, port=port),))
 
     Change(options, ["move", replica, address]).run(make_wish)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import count
@@ -15,30 +16,35 @@ from quorate.client.changes import has_left, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
 from quorate.folder import CLIENT_FOLDER, KEY_FILE, MEMBER_FILE, REPLICA_FILE, load_member
-from quorate.local.addresses import free_ports, why_not_free
+from quorate.local.addresses import TAKEN, free_ports, is_elsewhere, is_wildcard, why_not_free
 from quorate.member_folders import create_member, destroy_key, mark_left
 from quorate.runtime.lifetime import is_running
 
 
 def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted: int) -> tuple[Member, ...]:
     """Make the folders of so many replicas beside the others. Raises ConfigurationError if they run elsewhere."""
-    host, *others = {member.host for member in configuration.replicas}
-    ports = _ports(configuration, wanted)
+    host = _shared_host(configuration)
     beside = [directory / configuration.name_of(at) for at in range(configuration.replica_count)]
-    if others or not any((folder / REPLICA_FILE).exists() for folder in beside) or why_not_free(host, ports[0]):
+    if host is None or is_elsewhere(host) or not any((folder / REPLICA_FILE).exists() for folder in beside):
         raise ConfigurationError(
             f"the replicas do not all run from {directory}, on this machine: make the new one's folder on its own "
             f"machine with `quorate member prepare`, start it, and name its {MEMBER_FILE} here"
         )
     passphrase = choose_passphrase() if is_encrypted(directory / CLIENT_FOLDER / KEY_FILE) else None
     made = []
-    for port, name in zip(ports, _unused_names(directory, configuration), strict=False):
+    for port, name in zip(_ports(configuration, host, wanted), _unused_names(directory, configuration), strict=False):
         certify = certifier(configuration, directory, None, name, host)
         made.append(
             create_member(directory / name, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
         )
         copy_monitors(directory, directory / name)
     return tuple(made)
+
+
+def _shared_host(configuration: ClusterConfiguration) -> str | None:
+    """The machine of all replicas, as most of them name it. None: they are on several."""
+    hosts = Counter(member.host for member in configuration.replicas)
+    return hosts.most_common(1)[0][0] if len(hosts) == 1 or not any(map(is_elsewhere, hosts)) else None
 
 
 def _unused_names(directory: Path, configuration: ClusterConfiguration) -> Iterator[str]:
@@ -51,24 +57,32 @@ def _unused_names(directory: Path, configuration: ClusterConfiguration) -> Itera
 
 def is_made_beside(configuration: ClusterConfiguration, member: Member) -> bool:
     """Whether a newcomer is one of `make_newcomers`. These are started only once their change is accepted."""
-    is_beside = all(one.host == member.host for one in configuration.replicas)
-    return is_beside and member.name.removeprefix("replica-").isdecimal()
+    return member.name.removeprefix("replica-").isdecimal() and member.host == _shared_host(configuration)
 
 
-def _ports(configuration: ClusterConfiguration, wanted: int) -> list[int]:
+def _ports(configuration: ClusterConfiguration, host: str, wanted: int) -> list[int]:
     """Free ports. Those of replicas that have left come first: a client that has slept since then looks there."""
-    used, host = {member.port for member in configuration.replicas}, configuration.replicas[0].host
+    used = {member.port for member in configuration.replicas}
     known = dict.fromkeys(member.port for member in configuration.former_replicas())
     former = [port for port in known if port not in used and why_not_free(host, port) is None]
     used.update(former)
     return [*former, *(port for port in free_ports(wanted + len(used)) if port not in used)][:wanted]
 
 
-def need_free_port(directory: Path, member: Member, host: str, port: int) -> None:
-    """Raise ConfigurationError if a replica of this machine could not listen at its new address."""
-    is_here = (directory / member.name / REPLICA_FILE).exists() and is_running(directory / member.name)
-    if is_here and host == member.host and port != member.port and (reason := why_not_free(host, port)):
-        raise ConfigurationError(f"{member.name} cannot listen on {host}:{port}: {reason}; name another port")
+def need_usable_address(directory: Path, member: Member, host: str, port: int) -> None:
+    """Raise ConfigurationError if nobody could connect to a replica's new address, or if the replica stays on this
+    machine and could not listen there."""
+    if host != member.host and is_wildcard(host):
+        raise ConfigurationError(
+            f"nobody can connect to {host}: name the replica's machine. `listen_host` in its {REPLICA_FILE} says what "
+            "it binds"
+        )
+    folder = directory / member.name
+    if not (folder / REPLICA_FILE).exists() or not (is_running(folder) or is_running(directory)) or is_elsewhere(host):
+        return
+    reason = why_not_free(host, port)
+    if reason and not (reason == TAKEN and port == member.port):  # by the replica itself
+        raise ConfigurationError(f"{member.name} cannot listen on {host}:{port}: {reason}; name another address")
 
 
 def is_folder_of(folder: Path, member: Member) -> bool:

@@ -17,7 +17,7 @@ from quorate.cli.newcomers import is_made_beside
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import iso_time, print_json, print_table, printable, say
 from quorate.cli.passphrase import passphrase_option
-from quorate.cli.refusals import refuse_harm, refuse_taken_addresses
+from quorate.cli.refusals import refuse_harm
 from quorate.cli.standing import Standing, describe, in_time, standing_of
 from quorate.cli.versions import carry_out, pending_version, refuse_unless_staged
 from quorate.cli.watching import Options, Watcher, change_options
@@ -172,8 +172,7 @@ async def _check_change(watcher: Watcher, standing: Standing, membership: Member
     """Check again all that the proposer's command has checked: that may have been days ago."""
     configuration = standing.configuration
     check_proposed(configuration, standing.settings, membership, standing.working)
-    refuse_harm(standing, membership)
-    await refuse_taken_addresses(membership)
+    await refuse_harm(standing, membership)
     present = {member.public_key for member in configuration.replicas}
     for member in membership.replicas:
         if member.public_key not in present and not is_made_beside(configuration, member):

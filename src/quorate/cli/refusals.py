@@ -36,12 +36,13 @@ def refuse_old_format(standing: Standing) -> None:
         )
 
 
-def refuse_harm(standing: Standing, step: Membership) -> None:
-    """Raise an error if a step would stop running clients, or needs replicas or links that are down."""
+async def refuse_harm(standing: Standing, step: Membership) -> None:
+    """Raise an error if a step would stop running clients, or needs replicas, links or addresses that it lacks."""
     refuse_outdated_clients(standing)
     _refuse_lower_limits(standing, step.settings)
     _refuse_end_of_recovery(standing, step)
     refuse_dead_links(standing, step)
+    await refuse_taken_addresses(step)
 
 
 async def refuse_taken_addresses(step: Membership) -> None:

@@ -64,8 +64,11 @@ class Supervisor:
         log_level: str,
         is_laboratory: bool = False,
         metrics: Sequence[str] = (),
+        left_out: Mapping[str, str] | None = None,
     ) -> None:
-        """*metrics* has an address for each replica and then one for the gateway, or none at all."""
+        """*metrics* has an address for each replica and then one for the gateway, or none at all. *left_out* says by
+        public key why a replica is not started."""
+        self._left_out = left_out or {}
         self._metrics = metrics
         self._cluster = cluster
         self._service = cluster.configuration.service
@@ -106,7 +109,7 @@ class Supervisor:
         finally:
             work.cancel()
             await asyncio.wait([work])
-            await self._children.stop()
+            await self._children.stop(first=self._gateway)  # it needs the replicas for what is in progress
             say("all processes have stopped")
 
     async def _work(self) -> None:
@@ -126,7 +129,11 @@ class Supervisor:
         os.environ |= environment_for(self._service)  # else each replica would start twice
         here = self._cluster.replicas_here()
         for replica_id, member in enumerate(named_replicas(self._cluster.configuration)):
-            if replica_id in here:
+            if why := self._left_out.get(member.public_key):
+                del here[replica_id]
+                say(f"{member.name} is not started: {why}")
+                say(f"`{own_name()} member move` gives it another address, or `member replace` a successor")
+            elif replica_id in here:
                 await self._start_replica(member, f"replica {replica_id}", self._metrics_option(replica_id))
             else:
                 say(f"{member.name} is not started: its folder is not in {self._cluster.path}")
@@ -174,7 +181,7 @@ class Supervisor:
         """Start a newcomer, if its folder is here and no other process runs it."""
         folder = self._cluster.path / member.name
         is_newcomers = is_here(folder) and (folder / MEMBER_FILE).exists() and is_folder_of(folder, member)
-        if not is_newcomers or is_running(folder):
+        if not is_newcomers or is_running(folder) or member.public_key in self._left_out:
             return
         address = [f"{LOOPBACK}:{free_ports(1)[0]}"] if self._metrics else []
         child = await self._start_replica(member, member.name, ["--metrics", *address] if address else [])

@@ -15,6 +15,7 @@ from quorate.auth.files import is_empty
 from quorate.backup.restore import UNFINISHED_FILE
 from quorate.cli.check import warnings_of
 from quorate.cli.init import describe_group
+from quorate.cli.listening import replicas_that_cannot_listen
 from quorate.cli.metrics import Address
 from quorate.cli.native_notice import tell_if_native_is_missing
 from quorate.cli.options import log_level_option
@@ -151,9 +152,11 @@ def up(
     kept = durability or ("memory" if lab else DEFAULT_DURABILITY)  # what a traitor keeps is nothing to begin from
     cluster = found or _make_cluster(directory, Wanted(replicas, replicated, kept, lab, tls))
     with hold_folder(directory):
-        cluster = _prepare(cluster, fresh, listener)
+        _need_stopped(cluster)
+        left_out = replicas_that_cannot_listen(cluster, listener)
+        cluster = _prepare(cluster, fresh)
         addresses = [] if no_metrics or lab else _metrics_addresses(first, cluster.configuration, listener)
-        sys.exit(uvloop.run(_run(cluster, listener, log_level, lab, addresses)))
+        sys.exit(uvloop.run(_run(cluster, listener, log_level, lab, addresses, left_out)))
 
 
 def _metrics_addresses(
@@ -251,28 +254,16 @@ def _listener(gateway: Gateway, address: str | None) -> Listener:
     return Listener(gateway, host, port)
 
 
-def _prepare(cluster: ClusterFolder, fresh: bool, listener: Listener | None) -> ClusterFolder:
-    """Check that nothing of the cluster runs. If its state was only in memory and is gone, start a new history."""
+def _need_stopped(cluster: ClusterFolder) -> None:
     for replica_id, folder in cluster.replicas_here().items():
-        member = cluster.configuration.replicas[replica_id]
         if is_running(folder):
             raise ConfigurationError(
                 f"replica {replica_id} of {cluster.path} runs already: stop it, or choose another --dir"
             )
-        if listener and (listener.host, listener.port) == (member.host, member.port):
-            raise ConfigurationError(
-                f"{listener.gateway.option} {listener}: replica {replica_id} listens there; name another port"
-            )
-        reason = why_not_free(member.host, member.port)
-        if reason is not None:
-            remedy = (
-                "free it, or have a new cluster made with another --dir"
-                if reason == TAKEN
-                else "on the machine that has this address, start `quorate replica` with the replica's folder"
-            )
-            raise ConfigurationError(
-                f"replica {replica_id} cannot listen on {member.host}:{member.port}: {reason}; {remedy}"
-            )
+
+
+def _prepare(cluster: ClusterFolder, fresh: bool) -> ClusterFolder:
+    """If the cluster's state was only in memory and is gone, start a new history."""
     why = "--fresh asks for it" if fresh else _why_empty(cluster)
     if why is None:
         write_down(cluster.client(), cluster.configuration)
@@ -330,9 +321,16 @@ def _was_in_memory(cluster: ClusterFolder) -> bool:
     )
 
 
-async def _run(cluster: ClusterFolder, listener: Listener | None, log_level: str, lab: bool, metrics: list[str]) -> int:
+async def _run(
+    cluster: ClusterFolder,
+    listener: Listener | None,
+    log_level: str,
+    lab: bool,
+    metrics: list[str],
+    left_out: dict[str, str],
+) -> int:
     """Start everything, wait for the end, and stop everything. Returns the exit code."""
-    supervisor = Supervisor(cluster, listener, log_level, lab, metrics)
+    supervisor = Supervisor(cluster, listener, log_level, lab, metrics, left_out)
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         loop.add_signal_handler(number, supervisor.ask_to_stop)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import errno
+import ipaddress
 import random
 import socket
-from contextlib import closing
+from contextlib import ExitStack, closing
 from typing import Final
 
 from quorate.errors import ConfigurationError
@@ -16,6 +17,7 @@ TAKEN: Final = "it is taken by another program"
 """What `why_not_free` says of a port that somebody listens on."""
 DENIED: Final = "this user may not listen there"
 """What it says of a port that only the administrator may use, which on most machines are those below 1024."""
+_NOT_HERE: Final = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 _LOW: Final = 20_000
 _HIGH: Final = 32_000
 """Below the range that the system takes the ports of outgoing connections from, so that they are free next time too."""
@@ -50,20 +52,54 @@ def hold(port: int) -> bool:
     return True
 
 
-def why_not_free(host: str, port: int) -> str | None:
-    """Why nothing can listen there; None when it can."""
+def why_not_free(host: str, port: int, probes: ExitStack | None = None) -> str | None:
+    """Why nothing can listen there; None when it can. With *probes* the port stays taken until that stack is closed,
+    which shows whether several servers can listen side by side."""
     try:
-        family, kind, protocol, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
+        with ExitStack() as own:
+            _listen(host, port, probes or own)
     except socket.gaierror as error:
         return f"{host} is not known ({error.strerror})"
-    with closing(socket.socket(family, kind, protocol)) as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    except OSError as error:
+        return {errno.EADDRINUSE: TAKEN, errno.EACCES: DENIED}.get(error.errno or 0, str(error.strerror))
+    return None
+
+
+def is_elsewhere(host: str) -> bool:
+    """Whether a host is another machine, or a name that this one does not know."""
+    try:
+        with ExitStack() as probes:
+            _listen(host, 0, probes)
+    except OSError as error:
+        return isinstance(error, socket.gaierror) or error.errno in _NOT_HERE
+    return False
+
+
+def is_wildcard(host: str) -> bool:
+    """Whether it is 0.0.0.0 or ::, in any spelling. A server may listen there, but no other machine can connect."""
+    try:
+        return ipaddress.ip_address(host if ":" in host else socket.inet_aton(host)).is_unspecified
+    except (OSError, ValueError):
+        return False
+
+
+def _listen(host: str, port: int, probes: ExitStack) -> None:
+    """Listen as a server does, at each address of the host that this machine has. Raises OSError."""
+    found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    places = dict.fromkeys((family, address) for family, _, _, _, address in found)
+    missing = 0
+    for family, address in places:
         try:
+            probe = probes.enter_context(socket.socket(family))
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if family == socket.AF_INET6:
+                probe.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
             probe.bind(address)
             probe.listen(1)
         except OSError as error:
-            return {errno.EADDRINUSE: TAKEN, errno.EACCES: DENIED}.get(error.errno or 0, str(error.strerror))
-    return None
+            missing += 1
+            if error.errno not in _NOT_HERE or missing == len(places):
+                raise
 
 
 def parse_address(text: str, option: str) -> tuple[str, int]:

@@ -6,6 +6,7 @@ import asyncio
 import signal
 from asyncio.subprocess import DEVNULL, Process, create_subprocess_exec
 from collections.abc import Callable, Coroutine, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from quorate.local.parent import environment_of_child
@@ -104,9 +105,13 @@ class Children:
         if not self._is_stopping:
             when_ended(child)
 
-    async def stop(self) -> None:
-        """Ask all to stop, the last one first, and kill those that do not."""
+    async def stop(self, first: Child | None = None) -> None:
+        """Ask all to stop, the last one first, and kill those that do not. The others wait for the end of *first*."""
         self._is_stopping = True
+        if first is not None and first.is_running:
+            _send(first, signal.SIGTERM)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(first.process.wait(), STOP_SECONDS)
         running = [child for child in reversed(self._children) if child.is_running]
         for child in running:
             _send(child, signal.SIGTERM)

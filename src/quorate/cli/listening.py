@@ -1,0 +1,60 @@
+"""Whether the replicas that `quorate up` is about to start can listen at their addresses, all at the same time."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from pathlib import Path
+
+from quorate.cli.output import own_name
+from quorate.cli.supervisor import Listener
+from quorate.config import Member
+from quorate.core.quorum import quorums_of
+from quorate.errors import ConfigurationError
+from quorate.folder import CLUSTER_FILE, ClusterFolder, load_configuration, load_replica_settings
+from quorate.local.addresses import TAKEN, why_not_free
+
+
+def replicas_that_cannot_listen(cluster: ClusterFolder, gateway: Listener | None) -> dict[str, str]:
+    """By public key why each of them cannot.
+
+    A change of members may have given a replica a wrong address, and only a running cluster can correct that. So a
+    cluster that has changed starts without them if the others are a quorum. Otherwise it raises ConfigurationError."""
+    configuration = cluster.configuration
+    unable: dict[str, str] = {}
+    spare = configuration.replica_count - quorums_of(configuration.replica_count).quorum if configuration.number else 0
+    with ExitStack() as probes:
+        if gateway is not None:
+            why_not_free(gateway.host, gateway.port, probes)
+        for replica_id, folder in cluster.replicas_here().items():
+            member = configuration.replicas[replica_id]
+            if gateway and (gateway.host, gateway.port) == (member.host, member.port):
+                raise ConfigurationError(
+                    f"{gateway.gateway.option} {gateway}: replica {replica_id} listens there; name another port"
+                )
+            if why := _why_not_at_former_address(cluster, folder, member) or _why_not_at(folder, member, probes):
+                if len(unable) == spare:
+                    raise ConfigurationError(f"replica {replica_id} {why}; {_remedy_for(why)}")
+                unable[member.public_key] = f"it {why}"
+    return unable
+
+
+def _why_not_at(folder: Path, member: Member, probes: ExitStack) -> str | None:
+    host = load_replica_settings(folder).listen_host or member.host
+    reason = why_not_free(host, member.port, probes)
+    return reason and f"cannot listen on {host}:{member.port}: {reason}"
+
+
+def _remedy_for(why: str) -> str:
+    if TAKEN in why:
+        return "free it, or have a new cluster made with another --dir"
+    return "on the machine that has this address, start `quorate replica` with the replica's folder"
+
+
+def _why_not_at_former_address(cluster: ClusterFolder, folder: Path, member: Member) -> str | None:
+    """A replica that was moved while it was down starts at the address that its own folder names."""
+    for known in load_configuration(folder).replicas:
+        if known.public_key == member.public_key and (known.host, known.port) != (member.host, member.port):
+            with ExitStack() as probes:
+                if why := _why_not_at(folder, known, probes):
+                    return f"{why}; `{own_name()} join {folder} {cluster.client() / CLUSTER_FILE}` tells it of its move"
+    return None
