@@ -225,8 +225,8 @@ class Pieces:
     def _make_room(
         self, transfers: list[Transfer], client: bytes, size: int, room: int, *, spares_own: bool = False
     ) -> None:
-        """Forget transfers until there is room for one more of this size. Gateways that share a key would drop each
-        other's replies again and again, unless *spares_own*."""
+        """Forget transfers until there is room for one more of this size. With *spares_own* none of this client's goes:
+        gateways that share a key would otherwise drop each other's replies again and again."""
         while True:
             others = [transfer for transfer in transfers if not transfer.is_pinned]
             taken = _room_taken(others)
