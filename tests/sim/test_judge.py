@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.ports import Context
+from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.checkers import Attempt, Judge
+from quorate.lab.sim.profiles import draw_plan
 from quorate.messages.protocol import Checkpoint, Commit, Message, Prepare, PrePrepare, ViewChange
 from quorate.messages.records import (
     BatchRecord,
@@ -223,3 +225,8 @@ def test_a_replica_that_stops_by_itself_is_a_verdict(judge: Judge) -> None:
     judge.see_failure(1, ValueError("boom"))
     assert rules(judge) == ["no failure"]
     assert "boom" in judge.verdicts[0].text
+
+
+def test_a_replica_that_crashed_right_after_its_view_change_counts_as_in_that_view():
+    """It sent the message, and had not yet told the judge. The one that followed it seemed to run ahead."""
+    assert list(world_of(draw_plan(84100084, "mixed")).run().verdicts) == []

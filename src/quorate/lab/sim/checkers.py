@@ -21,7 +21,7 @@ from quorate.lab.sim.revocations import Revocations
 from quorate.lab.sim.rot import Rotten
 from quorate.lab.sim.timeliness import Timeliness
 from quorate.lab.sim.votes import Votes
-from quorate.messages.protocol import Checkpoint, Message
+from quorate.messages.protocol import Checkpoint, Message, ViewChange
 from quorate.messages.reads import ReadReply
 from quorate.messages.records import Record
 
@@ -184,6 +184,8 @@ class Judge:
         """A correct replica has sent a message. Messages of others that it passes on do not count."""
         if isinstance(message, ReadReply):
             self.revocations.see_answer(replica, message.client)
+        if isinstance(message, ViewChange) and message.replica == replica:  # it may crash before it traces that
+            self._views[replica] = max(message.view, self._views.get(replica, 0))
         is_excused = replica in self.rotten.replicas and isinstance(message, Checkpoint)
         if getattr(message, "replica", None) == replica and not is_excused:
             self._votes.see_sent(replica, message)
