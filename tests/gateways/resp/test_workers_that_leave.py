@@ -237,3 +237,22 @@ def test_a_client_that_has_sent_all_its_input_is_served_while_the_cluster_keeps_
     with connect(gateway, b"RPUSH jobs job\r\nBLPOP jobs 0\r\n" * 25) as script:
         script.shutdown(socket.SHUT_WR)
         assert script.makefile("rb").read().count(b"job\r\n") == 25
+
+
+@pytest.mark.parametrize("queue", QUEUES)
+@pytest.mark.parametrize("end", ["close", "half-close"])
+def test_a_prompt_job_goes_to_a_worker_that_still_reads_and_otherwise_back(gateway, monkeypatch, queue, end):
+    (push, wait, count), other = QUEUES[queue], redis.Redis(port=gateway.port)
+    monkeypatch.setattr(client, "HALF_CLOSED_SECONDS", 30)
+    other.execute_command(push)
+    gateway.invoker.is_holding = True
+    with connect(gateway, wait + b"PING\r\n") as worker:
+        worker.close() if end == "close" else worker.shutdown(socket.SHUT_WR)
+        until(lambda: gateway.call(lambda: any(one._has_ended for one in gateway.server._clients.values())))
+        resume(gateway)
+        said = b"" if end == "close" else worker.makefile("rb").read()
+    if end == "close":
+        until(lambda: other.execute_command(*count.split()) == 1)
+    else:
+        assert (said[:1], b"\r\njob\r\n" in said, said[-7:]) == (b"*", True, b"+PONG\r\n")
+        assert other.execute_command(*count.split()) == 0

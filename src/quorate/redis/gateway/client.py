@@ -22,6 +22,7 @@ from quorate.redis.gateway.giving_back import GivingBack
 from quorate.redis.gateway.limits import GatewayLimits
 from quorate.redis.gateway.operations import encode_pipeline
 from quorate.redis.gateway.pause import Pause
+from quorate.redis.gateway.presence import acknowledges
 from quorate.redis.gateway.refusals import Refusals
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.session import Session
@@ -30,7 +31,7 @@ from quorate.redis.gateway.waiting_room import WaitingRoom
 
 HALF_CLOSED_SECONDS: Final = 0.2
 """How long a client whose input has ended waits for a reply before it counts as gone, so that nothing is popped for
-it. A script that still reads looks the same as a worker that has given up while the cluster paused."""
+it. Behind a proxy, a script that still reads looks the same as a worker that has given up while the cluster paused."""
 BUFFERED_BYTES_MAX: Final = 512 * 1024
 """How much a client may send while an operation of it is in progress. After that, nothing more is read until the
 operation is answered."""
@@ -89,6 +90,7 @@ class Client(asyncio.Protocol):
         "_connection",
         "_ended_at",
         "_express",
+        "_is_handing_over",
         "_is_read_paused",
         "_is_trying",
         "_is_write_paused",
@@ -112,6 +114,8 @@ class Client(asyncio.Protocol):
         """Since when the client sends no more, or its last prompt reply after that. It may still read."""
         self._answer: asyncio.Future[bytes] | None = None
         """The result of the operation in progress, unless the express has sent it."""
+        self._is_handing_over = False
+        """Whether the reply to a pop is held back until it is known that the client still reads."""
         self._is_read_paused = False
         self._is_write_paused = False
         self._on_answer = self._receive_answer
@@ -319,10 +323,15 @@ class Client(asyncio.Protocol):
 
     def _conclude(self, result: bytes | None, failure: RequestFailed | None) -> None:
         self._is_trying = False
+        may_be_gone = self._has_ended or self._transport.is_closing()
+        undoing = self._connection.giving_back(result) if may_be_gone and result is not None else []
         if self._transport.is_closing():  # nobody is left to be told
-            if result is not None and (commands := self._connection.giving_back(result)):
-                self._server.giving_back.begin(commands, self._send_back)
+            if undoing:
+                self._server.giving_back.begin(undoing, self._send_back)
             return
+        if undoing:
+            self._is_handing_over = True
+            self._server.giving_back.expect(asyncio.create_task(self._hand_over(undoing)))
         if self._ended_at is not None and (now := self._server.roster.clock()) < self._ended_at + HALF_CLOSED_SECONDS:
             self._ended_at = now
         if result is not None:
@@ -344,6 +353,20 @@ class Client(asyncio.Protocol):
             for action in actions:
                 action()
         self._advance()
+
+    async def _hand_over(self, undoing: list[list[bytes]]) -> None:
+        """Write the reply to a pop if the client acknowledges its first byte. Otherwise give back what was popped: the
+        client cannot have got it."""
+        output = self._connection.take_output()
+        if not self._transport.is_closing():
+            self._transport.write(output[:1])
+        if await acknowledges(self._transport):
+            self._is_handing_over = False
+            self._transport.write(output[1:])
+            self._advance()
+        else:
+            self.abort()
+            self._server.giving_back.begin(undoing, self._send_back)
 
     def _send_back(self, command: list[bytes]) -> asyncio.Future[bytes]:
         """Submit a command that gives something back. No rule of the user forbids that."""
@@ -377,6 +400,8 @@ class Client(asyncio.Protocol):
 
     def _advance(self) -> None:
         """Write replies and submit the next operation, as long as the client reads its replies."""
+        if self._is_handing_over:
+            return
         connection = self._connection
         while not self._is_write_paused:
             operation = connection.next_operation()

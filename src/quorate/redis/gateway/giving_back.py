@@ -27,7 +27,7 @@ class GivingBack:
         """The pops that are on their way for clients that are gone, and the tasks that undo them."""
 
     def expect(self, pop: asyncio.Future[Any]) -> None:
-        """Let `finish` wait for a pop whose client is gone."""
+        """Let `finish` wait for a pop whose client is gone, or may be."""
         self._open.add(pop)
         pop.add_done_callback(self._open.discard)
 

@@ -1,0 +1,32 @@
+"""Finds out whether a client whose input has ended still reads.
+
+TCP reports a close and a half-close alike. Only a write tells them apart: a socket that is closed answers it with a
+reset, and one that still reads acknowledges it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import socket
+import termios
+from contextlib import suppress
+from typing import Final
+
+_PATIENCE_SECONDS: Final = 5.0
+_LOOK_SECONDS: Final = 0.002
+
+
+async def acknowledges(transport: asyncio.Transport) -> bool:
+    """Whether the client acknowledges all that was written to it, within a few seconds."""
+    connected: socket.socket = transport.get_extra_info("socket")
+    with suppress(OSError):  # TimeoutError is one
+        async with asyncio.timeout(_PATIENCE_SECONDS):
+            while True:
+                await asyncio.sleep(_LOOK_SECONDS)
+                if transport.is_closing() or connected.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+                    break
+                unacknowledged = fcntl.ioctl(connected.fileno(), termios.TIOCOUTQ, bytes(4))
+                if not (transport.get_write_buffer_size() or any(unacknowledged)):
+                    return True
+    return False
