@@ -1,12 +1,16 @@
 """All replicas end with `quorate up`, so a defect in watching them must not end it."""
 
 import asyncio
+from contextlib import nullcontext
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from quorate.cli import supervisor
 from quorate.config import Settings
 from quorate.folder import create_cluster
+from quorate.monitor.health import NoAnswer
 
 
 def test_a_failure_to_watch_is_told_once_and_ends_nothing(tmp_path, monkeypatch, capsys):
@@ -25,3 +29,26 @@ def test_a_failure_to_watch_is_told_once_and_ends_nothing(tmp_path, monkeypatch,
         asyncio.run(watch())
     told = [line.rpartition(": ")[2] for line in capsys.readouterr().out.splitlines()]
     assert told == ["KeyError('oslo')", "OSError('full')"]
+
+
+@pytest.mark.parametrize("has_changed", [True, False])
+def test_after_a_change_the_start_does_not_wait_for_ever_for_one_replica(monkeypatch, capsys, has_changed):
+    """A wrong move may leave it with an address that it can bind and nobody can reach."""
+    clock = iter(range(0, 1000, 5))
+
+    async def look(client):
+        return SimpleNamespace(answers=[NoAnswer("unreachable")], report={"faults_left": 0})
+
+    async def start():
+        configuration = SimpleNamespace(number=int(has_changed), service="redis", replica_count=4)
+        one = supervisor.Supervisor(
+            SimpleNamespace(configuration=configuration, replica=lambda at: Path("a")), None, ""
+        )
+        one._look, one._own_members, one._describe_waiting = look, lambda: {0: None}, str
+        await one._await_replicas(None)
+
+    monkeypatch.setattr(supervisor, "time", SimpleNamespace(monotonic=lambda: next(clock)))
+    monkeypatch.setattr(supervisor, "_POLL_SECONDS", 0)
+    with nullcontext() if has_changed else pytest.raises(RuntimeError, match="StopIteration"):
+        asyncio.run(start())
+    assert ("going on" in capsys.readouterr().out) == has_changed

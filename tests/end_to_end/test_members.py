@@ -463,6 +463,7 @@ def test_a_proposal_from_before_a_restore_is_listed_as_overtaken(start_cluster, 
     done("restore", tmp_path / "backup", directory, "--replace")
     start_cluster(directory=directory).wait_until_up()
     assert "overtaken" in done("proposal", "list", directory)
+    assert "propose it again" in done("proposal", "approve", tmp_path / "second", 1, code=1)
 
 
 def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_path, monkeypatch):
@@ -731,16 +732,16 @@ def test_a_replica_moves_only_where_it_can_listen_however_that_is_written(start_
     assert cluster.status()["healthy"]
 
 
-@pytest.mark.parametrize("wrong", long_except(["taken", "unusable", "moved again"], ["moved again"]))
+@pytest.mark.parametrize("wrong", long_except(["taken", "unusable", "unreachable", "moved again"], ["moved again"]))
 def test_up_starts_without_a_replica_that_was_moved_to_a_wrong_address(start_cluster, wrong):
     cluster = start_cluster().wait_until_up()
     directory, client = cluster.directory, cluster.directory / "client"
     cluster.redis().set("key", "kept")
     with socket.create_server(("127.0.0.1", 0)) as taken:
-        host = "[::ffff:127.0.0.1]" if wrong == "unusable" else "127.0.0.1"
+        host = {"unusable": "[::ffff:127.0.0.1]", "unreachable": "127.255.255.255"}.get(wrong, "127.0.0.1")
         done("member", "move", client, 1, f"{host}:{taken.getsockname()[1]}", "--timeout", 3)
         if wrong == "moved again":
-            done("member", "move", client, 1, f"127.0.0.1:{free_ports(1)[0]}", "--timeout", 3)
+            assert " join " in done("member", "move", client, 1, f"127.0.0.1:{free_ports(1)[0]}", "--timeout", 3)
         cluster.end()
         again = start_cluster(directory=directory).wait_until_up()
         assert again.redis().get("key") == b"kept"

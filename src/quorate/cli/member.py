@@ -217,6 +217,9 @@ def move(options: Options, replica: str, address: str) -> None:
     def make_wish(standing: Standing) -> Wish:
         present = find_replica(standing, replica)
         newcomers.need_usable_address(options.directory, present, host, port)
+        if present.public_key not in standing.working:
+            remedy = f"if it cannot listen at its old address, run `{own_name()} join FOLDER cluster.toml` afterwards"
+            click.echo(printable(f"{present.name} does not work: {remedy}"), err=options.as_json)
         return Wish(moving=(msgspec.structs.replace(present, host=host, port=port),))
 
     Change(options, ["move", replica, address]).run(make_wish)

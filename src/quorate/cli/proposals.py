@@ -25,7 +25,7 @@ from quorate.client.administration import Administration
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import check_proposed
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings, settings_in
-from quorate.errors import AwaitsApproval, ConfigurationError
+from quorate.errors import AwaitsApproval, ConfigurationError, RequestFailed
 from quorate.messages.access import (
     AccessOperation,
     AccessRow,
@@ -171,6 +171,8 @@ def approve(options: Options, number: int) -> None:
 async def _check_change(watcher: Watcher, standing: Standing, membership: Membership) -> None:
     """Check again all that the proposer's command has checked: that may have been days ago."""
     configuration = standing.configuration
+    if membership.previous != configuration.identity():
+        raise RequestFailed("nothing was changed: the proposal is overtaken; withdraw it, and propose it again")
     check_proposed(configuration, standing.settings, membership, standing.working)
     await refuse_harm(standing, membership)
     present = {member.public_key for member in configuration.replicas}

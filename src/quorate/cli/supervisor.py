@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import shlex
 import time
@@ -33,6 +34,8 @@ from quorate.services.registry import Gateway, describe, gateway_name
 
 PROGRESS_SECONDS: Final = 10.0
 """How often the start says which replicas it waits for."""
+STRAGGLER_SECONDS: Final = 15.0
+"""After a change of members, the start waits for the last replicas as long again as a quorum took, and this long."""
 REPLICA_COMMAND: Final = "replica"
 LAB_COMMAND: Final = "lab-replica"
 _POLL_SECONDS: Final = 0.1
@@ -197,7 +200,10 @@ class Supervisor:
 
     async def _await_replicas(self, client: AsyncClient) -> None:
         """Report each replica that is up: it answers, and is connected to the others here. There is no time limit,
-        since a replica reads a large state from its disk first. If a replica exits, the start has failed."""
+        since a replica reads a large state from its disk first. If a replica exits, the start has failed.
+
+        A change may have given a replica an address that nobody reaches. So then a quorum is enough in the end."""
+        patience = math.inf
         up: set[str] = set()
         began = said = time.monotonic()
         while True:
@@ -216,6 +222,11 @@ class Supervisor:
             waiting, now = {replica_id for replica_id, name in names.items() if name not in up}, time.monotonic()
             if not waiting:
                 return
+            if self._cluster.configuration.number and standing.report["faults_left"] >= 0:
+                patience = min(patience, 2 * now - began + STRAGGLER_SECONDS)
+                if now >= patience:
+                    say(f"going on with a quorum: `{own_name()} status` says which replica or link is missing")
+                    return
             if now >= said + PROGRESS_SECONDS:
                 said = now
                 say(f"waiting for {self._describe_waiting(waiting)} since {now - began:.0f} seconds")
