@@ -463,7 +463,7 @@ def test_a_proposal_from_before_a_restore_is_listed_as_overtaken(start_cluster, 
     done("restore", tmp_path / "backup", directory, "--replace")
     start_cluster(directory=directory).wait_until_up()
     assert "overtaken" in done("proposal", "list", directory)
-    assert "propose it again" in done("proposal", "approve", tmp_path / "second", 1, code=1)
+    assert "propose it again" in done("proposal", "approve", directory, 1, code=1)
 
 
 def test_no_change_shuts_out_a_client_of_an_earlier_version(start_cluster, tmp_path, monkeypatch):
