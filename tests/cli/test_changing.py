@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from core.group import configuration_of, key_pair
 from monitor.answers import answers_of
-from quorate.cli import changing, founding, refusals, watching
+from quorate.cli import changing, founding, newcomers, refusals, watching
 from quorate.cli.newcomers import retire
 from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
 from quorate.config import Member
@@ -134,3 +134,11 @@ def test_no_replica_moves_to_the_address_of_another_however_it_is_written(host, 
     step = next_step(first, first.settings, Wish(moving=(moving,)), KEYS)
     with pytest.raises(ConfigurationError, match="is the address of replica-1") if is_taken else nullcontext():
         asyncio.run(refusals.refuse_taken_addresses(step))
+
+
+@pytest.mark.parametrize(("elsewhere", "host"), [(0, "127.0.0.1"), (1, "127.0.0.1"), (2, None)])
+def test_newcomers_are_made_on_this_machine_if_most_replicas_are_here(monkeypatch, elsewhere, host):
+    hosts = ["far"] * elsewhere + ["localhost", "127.0.0.1", "127.0.0.1", "127.0.0.1"][: 4 - elsewhere]
+    replicas = tuple(replace(one, host=at) for one, at in zip(FIRST.replicas, hosts, strict=True))
+    monkeypatch.setattr(newcomers, "is_elsewhere", "far".__eq__)
+    assert newcomers._shared_host(replace(FIRST, replicas=replicas)) == host

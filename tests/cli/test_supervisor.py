@@ -31,16 +31,16 @@ def test_a_failure_to_watch_is_told_once_and_ends_nothing(tmp_path, monkeypatch,
     assert told == ["KeyError('oslo')", "OSError('full')"]
 
 
-@pytest.mark.parametrize("has_changed", [True, False])
-def test_after_a_change_the_start_does_not_wait_for_ever_for_one_replica(monkeypatch, capsys, has_changed):
+@pytest.mark.parametrize("has_quorum", [True, False])
+def test_the_start_does_not_wait_for_ever_for_one_replica(monkeypatch, capsys, has_quorum):
     """A wrong move may leave it with an address that it can bind and nobody can reach."""
     clock = iter(range(0, 1000, 5))
 
     async def look(client):
-        return SimpleNamespace(answers=[NoAnswer("unreachable")], report={"faults_left": 0})
+        return SimpleNamespace(answers=[NoAnswer("unreachable")], report={"faults_left": 0 if has_quorum else -1})
 
     async def start():
-        configuration = SimpleNamespace(number=int(has_changed), service="redis", replica_count=4)
+        configuration = SimpleNamespace(number=0, service="redis", replica_count=4)
         one = supervisor.Supervisor(
             SimpleNamespace(configuration=configuration, replica=lambda at: Path("a")), None, ""
         )
@@ -49,6 +49,6 @@ def test_after_a_change_the_start_does_not_wait_for_ever_for_one_replica(monkeyp
 
     monkeypatch.setattr(supervisor, "time", SimpleNamespace(monotonic=lambda: next(clock)))
     monkeypatch.setattr(supervisor, "_POLL_SECONDS", 0)
-    with nullcontext() if has_changed else pytest.raises(RuntimeError, match="StopIteration"):
+    with nullcontext() if has_quorum else pytest.raises(RuntimeError, match="StopIteration"):
         asyncio.run(start())
-    assert ("going on" in capsys.readouterr().out) == has_changed
+    assert ("going on" in capsys.readouterr().out) == has_quorum

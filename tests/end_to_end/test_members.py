@@ -722,7 +722,7 @@ def test_a_replica_moves_only_where_it_can_listen_however_that_is_written(start_
         [one.port for one in load_configuration(cluster.directory / "client").replicas],
     )
     for host, port in product(
-        ("localhost", "127.1", "0.0.0.0", "[::]", "[::ffff:127.0.0.1]"), (ports[2], cluster.redis_port)
+        ("localhost", "127.1", "0.0.0.0", "[::]", "224.0.0.1", "[::ffff:127.0.0.1]"), (ports[2], cluster.redis_port)
     ):
         refused = CliRunner().invoke(cli, ["member", "move", str(directory), "1", f"{host}:{port}"])
         assert refused.exit_code == 2, (host, port, refused.output)
@@ -747,3 +747,21 @@ def test_up_starts_without_a_replica_that_was_moved_to_a_wrong_address(start_clu
         assert again.redis().get("key") == b"kept"
         done("member", "replace", directory, 1)
         assert again.status()["healthy"]
+
+
+@pytest.mark.parametrize("anew", long_except(["restore", "fresh", "memory"], ["memory"]))
+def test_a_wrong_address_that_a_new_chain_inherits_stops_no_start(start_cluster, tmp_path, anew):
+    cluster = start_cluster("--durability", "memory" if anew == "memory" else "sync").wait_until_up()
+    directory = cluster.directory
+    done("member", "move", directory / "client", 0, f"[::ffff:127.0.0.1]:{free_ports(1)[0]}", "--timeout", 3)
+    if anew == "restore":
+        done("backup", directory, tmp_path / "backup")
+    cluster.end()
+    if anew == "restore":
+        done("restore", tmp_path / "backup", directory, "--replace")
+    else:
+        start_cluster(*["--fresh"] * (anew == "fresh"), directory=directory).wait_until_up().end()
+    again = start_cluster(directory=directory).wait_until_up()
+    assert again.redis().incr("count") == 1
+    done("member", "replace", directory, 0)
+    assert again.status()["healthy"]

@@ -17,11 +17,12 @@ from quorate.local.addresses import TAKEN, why_not_free
 def replicas_that_cannot_listen(cluster: ClusterFolder, gateway: Listener | None) -> dict[str, str]:
     """By public key why each of them cannot.
 
-    A change of members may have given a replica a wrong address, and only a running cluster can correct that. So a
-    cluster that has changed starts without them if the others are a quorum. Otherwise it raises ConfigurationError."""
+    A change of members may have given a replica a wrong address, and only a running cluster can correct that. So the
+    cluster starts without them. Raises ConfigurationError if the others are no quorum, or if a port is taken before the
+    first change: then it is the other program that has to go."""
     configuration = cluster.configuration
-    unable: dict[str, str] = {}
-    spare = configuration.replica_count - quorums_of(configuration.replica_count).quorum if configuration.number else 0
+    unable: dict[int, str] = {}
+    spare = configuration.replica_count - quorums_of(configuration.replica_count).quorum
     with ExitStack() as probes:
         if gateway is not None:
             why_not_free(gateway.host, gateway.port, probes)
@@ -32,10 +33,11 @@ def replicas_that_cannot_listen(cluster: ClusterFolder, gateway: Listener | None
                     f"{gateway.gateway.option} {gateway}: replica {replica_id} listens there; name another port"
                 )
             if why := _why_not_at_former_address(cluster, folder, member) or _why_not_at(folder, member, probes):
-                if len(unable) == spare:
-                    raise ConfigurationError(f"replica {replica_id} {why}; {_remedy_for(why)}")
-                unable[member.public_key] = f"it {why}"
-    return unable
+                unable[replica_id] = why
+    for replica_id, why in unable.items():
+        if len(unable) > spare or (TAKEN in why and not configuration.number):
+            raise ConfigurationError(f"replica {replica_id} {why}; {_remedy_for(why)}")
+    return {configuration.replicas[replica_id].public_key: f"it {why}" for replica_id, why in unable.items()}
 
 
 def _why_not_at(folder: Path, member: Member, probes: ExitStack) -> str | None:

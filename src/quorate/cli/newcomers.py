@@ -16,7 +16,7 @@ from quorate.client.changes import has_left, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
 from quorate.folder import CLIENT_FOLDER, KEY_FILE, MEMBER_FILE, REPLICA_FILE, load_member
-from quorate.local.addresses import TAKEN, free_ports, is_elsewhere, is_wildcard, why_not_free
+from quorate.local.addresses import TAKEN, free_ports, is_elsewhere, names_no_machine, why_not_free
 from quorate.member_folders import create_member, destroy_key, mark_left
 from quorate.runtime.lifetime import is_running
 
@@ -42,9 +42,11 @@ def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted:
 
 
 def _shared_host(configuration: ClusterConfiguration) -> str | None:
-    """The machine of all replicas, as most of them name it. None: they are on several."""
+    """The host of all replicas; or else this machine, by its usual name, if most are here. None: neither."""
     hosts = Counter(member.host for member in configuration.replicas)
-    return hosts.most_common(1)[0][0] if len(hosts) == 1 or not any(map(is_elsewhere, hosts)) else None
+    if len(hosts) > 1:
+        hosts = Counter({host: replicas for host, replicas in hosts.items() if not is_elsewhere(host)})
+    return hosts.most_common(1)[0][0] if 2 * hosts.total() > configuration.replica_count else None
 
 
 def _unused_names(directory: Path, configuration: ClusterConfiguration) -> Iterator[str]:
@@ -72,7 +74,7 @@ def _ports(configuration: ClusterConfiguration, host: str, wanted: int) -> list[
 def need_usable_address(directory: Path, member: Member, host: str, port: int) -> None:
     """Raise ConfigurationError if nobody could connect to a replica's new address, or if the replica stays on this
     machine and could not listen there."""
-    if host != member.host and is_wildcard(host):
+    if host != member.host and names_no_machine(host):
         raise ConfigurationError(
             f"nobody can connect to {host}: name the replica's machine. `listen_host` in its {REPLICA_FILE} says what "
             "it binds"

@@ -35,7 +35,7 @@ from quorate.services.registry import Gateway, describe, gateway_name
 PROGRESS_SECONDS: Final = 10.0
 """How often the start says which replicas it waits for."""
 STRAGGLER_SECONDS: Final = 15.0
-"""After a change of members, the start waits for the last replicas as long again as a quorum took, and this long."""
+"""The start waits for the last replicas as long again as a quorum took, and this long."""
 REPLICA_COMMAND: Final = "replica"
 LAB_COMMAND: Final = "lab-replica"
 _POLL_SECONDS: Final = 0.1
@@ -199,10 +199,10 @@ class Supervisor:
         return ["--metrics", self._metrics[place]] if self._metrics else []
 
     async def _await_replicas(self, client: AsyncClient) -> None:
-        """Report each replica that is up: it answers, and is connected to the others here. There is no time limit,
-        since a replica reads a large state from its disk first. If a replica exits, the start has failed.
+        """Report each replica that is up: it answers, and is connected to the others here. A quorum has no time
+        limit, since a replica reads a large state from its disk first. If a replica exits, the start has failed.
 
-        A change may have given a replica an address that nobody reaches. So then a quorum is enough in the end."""
+        A change may have given a replica an address that nobody reaches. So in the end a quorum is enough."""
         patience = math.inf
         up: set[str] = set()
         began = said = time.monotonic()
@@ -222,7 +222,7 @@ class Supervisor:
             waiting, now = {replica_id for replica_id, name in names.items() if name not in up}, time.monotonic()
             if not waiting:
                 return
-            if self._cluster.configuration.number and standing.report["faults_left"] >= 0:
+            if standing.report["faults_left"] >= 0:
                 patience = min(patience, 2 * now - began + STRAGGLER_SECONDS)
                 if now >= patience:
                     say(f"going on with a quorum: `{own_name()} status` says which replica or link is missing")

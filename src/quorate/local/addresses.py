@@ -75,12 +75,13 @@ def is_elsewhere(host: str) -> bool:
     return False
 
 
-def is_wildcard(host: str) -> bool:
-    """Whether it is 0.0.0.0 or ::, in any spelling. A server may listen there, but no other machine can connect."""
+def names_no_machine(host: str) -> bool:
+    """Whether it is a wildcard such as 0.0.0.0, or multicast. A server can bind it, but nobody else can connect."""
     try:
-        return ipaddress.ip_address(host if ":" in host else socket.inet_aton(host)).is_unspecified
+        address = ipaddress.ip_address(host if ":" in host else socket.inet_aton(host))
     except (OSError, ValueError):
         return False
+    return address.is_unspecified or address.is_multicast
 
 
 def _listen(host: str, port: int, probes: ExitStack) -> None:
