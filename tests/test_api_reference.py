@@ -56,7 +56,7 @@ def test_every_error_that_a_client_makes_is_in_the_table_of_retries() -> None:
     [
         ("batteries.py", '"""The total."""', "", "Counter.value has no docstring"),
         ("batteries.py", '"""The item itself."""', "", "Taken.item has no docstring"),
-        ("errors.py", "Executed: No.\n", "No.\n", "the docstring of PermissionDenied"),
+        ("errors.py", "Executed: No.\n", "No.\n", "the docstring of RequestNotSent"),
         ("__init__.py", '"aio",\n', '"aio", "other",\n', "quorate.other is in no section"),
     ],
 )

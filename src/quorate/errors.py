@@ -105,11 +105,15 @@ class RequestNotSent(RequestRefused):
 
     Executed: No.
 
-    Safe to retry: Yes."""
+    Safe to retry: Yes, once there is room."""
 
 
 class OperationTooLarge(RequestNotSent):
-    """The operation does not fit into a request, perhaps since `request_bytes_max` was lowered while it waited."""
+    """The operation does not fit into a request, perhaps since `request_bytes_max` was lowered while it waited.
+
+    Executed: No.
+
+    Safe to retry: Yes, but it fails again until it is divided or the limit is raised."""
 
     def __init__(self, text: str, bytes_max: int = 0) -> None:
         super().__init__(text)
