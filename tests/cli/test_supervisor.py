@@ -44,7 +44,7 @@ def test_the_start_does_not_wait_for_ever_for_one_replica(monkeypatch, capsys, h
         one = supervisor.Supervisor(
             SimpleNamespace(configuration=configuration, replica=lambda at: Path("a")), None, ""
         )
-        one._look, one._own_members, one._describe_waiting = look, lambda: {0: None}, str
+        one._look, one._running_members, one._describe_waiting = look, lambda: {0: None}, str
         await one._await_replicas(None)
 
     monkeypatch.setattr(supervisor, "time", SimpleNamespace(monotonic=lambda: next(clock)))

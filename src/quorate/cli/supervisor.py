@@ -21,7 +21,7 @@ from quorate.client.changes import named_replicas
 from quorate.config import Member
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
-from quorate.folder import LEFT, MEMBER_FILE, ClusterFolder, is_here
+from quorate.folder import LEFT, MEMBER_FILE, ClusterFolder, is_here, latest_configuration
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
@@ -195,12 +195,15 @@ class Supervisor:
         keys = enumerate(member.public_key for member in self._cluster.configuration.replicas)
         return {at: self._replicas[key] for at, key in keys if key in self._replicas}
 
+    def _running_members(self) -> dict[int, Child]:
+        return {at: child for at, child in self._own_members().items() if child.is_running}
+
     def _metrics_option(self, place: int) -> list[str]:
         return ["--metrics", self._metrics[place]] if self._metrics else []
 
     async def _await_replicas(self, client: AsyncClient) -> None:
         """Report each replica that is up: it answers, and is connected to the others here. A quorum has no time
-        limit, since a replica reads a large state from its disk first. If a replica exits, the start has failed.
+        limit, since a replica reads a large state from its disk first.
 
         A change may have given a replica an address that nobody reaches. So in the end a quorum is enough."""
         patience = math.inf
@@ -208,7 +211,7 @@ class Supervisor:
         began = said = time.monotonic()
         while True:
             standing = await self._look(client)
-            names = {replica_id: self._cluster.replica(replica_id).name for replica_id in self._own_members()}
+            names = {replica_id: self._cluster.replica(replica_id).name for replica_id in self._running_members()}
             for replica_id, name in names.items():
                 answer, are_enough_up = standing.answers[replica_id], len(up) >= self._quorums.quorum
                 if (
@@ -220,7 +223,7 @@ class Supervisor:
                     self._primary = replica_id if _role(answer) == "primary" else self._primary
                     say(f"replica {replica_id} is up: {_role(answer)}, {answer['address']}, pid {answer['pid']}")
             waiting, now = {replica_id for replica_id, name in names.items() if name not in up}, time.monotonic()
-            if not waiting:
+            if not waiting and not self._end.done():
                 return
             if standing.report["faults_left"] >= 0:
                 patience = min(patience, 2 * now - began + STRAGGLER_SECONDS)
@@ -255,7 +258,7 @@ class Supervisor:
 
     def _is_up(self, replica_id: int, answer: Answer, are_enough_up: bool) -> bool:
         """One that has left its view alone waits for the next view change, which may never come."""
-        links, own = answer.get("links"), self._own_members()
+        links, own = answer.get("links"), self._running_members()
         return (
             answer.get("pid") == own[replica_id].pid
             and (are_enough_up or len(own) < self._quorums.replica_count or answer.get("status") != CHANGING_VIEW)
@@ -301,7 +304,7 @@ class Supervisor:
             say(
                 f"  {command} attack equivocate {directory}    # the primary contradicts itself; attack --list has more"
             )
-        if self._quorums.faults and (primary := self._own_members().get(self._primary)) is not None:
+        if self._quorums.faults and (primary := self._running_members().get(self._primary)) is not None:
             meaning = f"replica {self._primary}, the primary: the next one takes over in a view change"
             say(f"  kill -9 {primary.pid}    # {meaning}")
         say("Ctrl-C stops everything.")
@@ -343,11 +346,11 @@ class Supervisor:
                 + ("has left" if child.process.returncode == LEFT else f"exited ({child.how_it_ended()})")
             )
             return
-        if self._is_starting:
-            self._give_up(child)
-            return
         total = self._quorums.replica_count
         running = sum(1 for replica in members if replica.is_running)
+        if self._is_starting and not self._can_start_without(len(members) - running):
+            self._give_up(child)
+            return
         if len(members) < total:
             rest = f"`{own_name()} status` says how those elsewhere are"
             say(f"{child.name} exited ({child.how_it_ended()}); {running} of {total} run here; {rest}")
@@ -362,6 +365,11 @@ class Supervisor:
         say(f"{child.name} exited ({child.how_it_ended()}); {running} of {total} run; {meaning}")
         if running == 0:
             self._finish(FAILED)
+
+    def _can_start_without(self, exited: int) -> bool:
+        """A change may take effect during the start, and end a replica that has moved."""
+        has_changed = latest_configuration(self._cluster.path, self._cluster.configuration).number > 0
+        return has_changed and exited + len(self._left_out) <= self._quorums.replica_count - self._quorums.quorum
 
     def _gateway_ended(self, child: Child) -> None:
         if self._is_starting:
