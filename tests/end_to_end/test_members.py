@@ -3,6 +3,7 @@
 import asyncio
 import importlib
 import json
+import os
 import shutil
 import signal
 import socket
@@ -13,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from itertools import product
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -765,3 +767,46 @@ def test_a_wrong_address_that_a_new_chain_inherits_stops_no_start(start_cluster,
     assert again.redis().incr("count") == 1
     done("member", "replace", directory, 0)
     assert again.status()["healthy"]
+
+
+@pytest.mark.parametrize("anew", long_except(["restore", "renew"], ["restore"]))
+def test_the_folder_of_a_replica_that_missed_its_removal_spoils_no_later_backup(start_cluster, tmp_path, anew):
+    cluster = start_cluster().wait_until_up()
+    directory = cluster.directory
+    done("member", "add", directory)
+    os.kill(cluster.pids()[3], signal.SIGKILL)
+    done("member", "remove", directory / "client", 3)
+    cluster.end()
+    unmarked = shutil.copytree(directory / "replica-3", tmp_path / "unmarked")
+    if anew == "restore":
+        done("backup", *sorted(directory.glob("replica-*")), tmp_path / "first")
+        done("restore", tmp_path / "first", directory, "--replace")
+    else:
+        done("init", directory, "--renew")
+    assert not (directory / "replica-3" / "private.key").exists()
+    again = start_cluster(directory=directory).wait_until_up()
+    again.redis().set("later", "yes")
+    again.end()
+    folders = sorted(directory.glob("replica-*"))
+    assert "not of the same cluster and incarnation" in done("backup", *folders, unmarked, tmp_path / "second", code=2)
+    assert "complete" in done("backup", *folders, tmp_path / "second")
+    done("restore", tmp_path / "second", directory, "--replace")
+    assert start_cluster(directory=directory).wait_until_up().redis().get("later") == b"yes"
+
+
+def test_after_a_change_up_outlasts_a_replica_that_exits_during_the_start(start_cluster):
+    """As one does that completes its move to a wrong address only then."""
+    cluster = start_cluster().wait_until_up()
+    done("settings", cluster.directory, "clock_skew_ms=6000")
+    cluster.redis().set("key", "kept")
+    cluster.end()
+    again = start_cluster(directory=cluster.directory)
+    children = Path(f"/proc/{again.process.pid}/task/{again.process.pid}/children")
+
+    def replicas():
+        return [
+            pid for pid in children.read_text().split() if b"/replica-" in Path(f"/proc/{pid}/cmdline").read_bytes()
+        ]
+
+    os.kill(int(eventually(replicas, "a replica", 60)[0]), signal.SIGKILL)
+    assert again.wait_until_up().redis().get("key") == b"kept"

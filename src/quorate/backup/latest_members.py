@@ -9,7 +9,7 @@ from quorate.auth.chain import follow
 from quorate.backup.tail import highest_signed, of_kind
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, StorageDamaged
-from quorate.folder import ReplicaFolder
+from quorate.folder import ReplicaFolder, is_here
 from quorate.messages.records import Record, RecoveryRecord, StableRecord
 from quorate.runtime.durability import owner_of, storage_of
 from quorate.runtime.lifetime import has_started
@@ -34,7 +34,7 @@ class Absent(NamedTuple):
 
 def latest_members(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> tuple[list[ReplicaFolder], list[Absent]]:
     """The members of the latest configuration of which a folder has the state: those that are in it, and the others."""
-    members = [replica for replica in replicas if replica.is_member]
+    members = _of_one_incarnation([replica for replica in replicas if replica.is_member])
     if not members:
         raise ConfigurationError("these replicas are newcomers, or have left: name the folders of members")
     numbers = [replica.configuration.number for replica in members if _has_joined(replica)]
@@ -44,6 +44,22 @@ def latest_members(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> tup
     present = {replica.replica_id for replica in chosen}
     absent = {one.replica.replica_id: one for one in _absent(members, chosen[0].configuration)}
     return chosen, [one for replica_id, one in absent.items() if replica_id not in present]
+
+
+def _of_one_incarnation(members: list[ReplicaFolder]) -> list[ReplicaFolder]:
+    """Drop the folders of replicas that left an earlier incarnation. Raises ConfigurationError if several remain:
+    nothing says which is the later one, and the numbers of configurations begin anew in each."""
+    present = {one.configuration.domain() for one in members if is_here(one.path)}
+    members = [one for one in members if not present or one.configuration.domain() in present]
+    groups: dict[bytes, list[str]] = {}
+    for one in members:
+        groups.setdefault(one.configuration.domain(), []).append(str(one.path))
+    if len(groups) > 1:
+        named = "; and ".join(", ".join(paths) for paths in groups.values())
+        raise ConfigurationError(
+            f"these folders are not of the same cluster and incarnation: {named}. Name only those that ran last"
+        )
+    return members
 
 
 def _absent(replicas: Sequence[ReplicaFolder], latest: ClusterConfiguration) -> Iterator[Absent]:

@@ -109,7 +109,7 @@ def back_up_folders(folders: Sequence[FilePath], file: BinaryIO, tell: Tell, pas
     when none of them has a whole state."""
     remarks: list[str] = []
     replicas, absent = latest_members(_load_all(folders, passphrase_of, remarks), remarks)
-    _refuse_strangers(replicas)
+    _refuse_duplicates(replicas)
     with ExitStack() as stack:
         for folder in folders:
             if (folder / LOCK_FILE).exists() or any(replica.path == folder for replica in replicas):
@@ -157,14 +157,9 @@ def _load_all(folders: Sequence[FilePath], passphrase_of: PassphraseSource, rema
     return replicas
 
 
-def _refuse_strangers(replicas: Sequence[ReplicaFolder]) -> None:
-    first = replicas[0]
+def _refuse_duplicates(replicas: Sequence[ReplicaFolder]) -> None:
     seen: dict[int, FilePath] = {}
     for replica in replicas:
-        if replica.configuration.domain() != first.configuration.domain():
-            raise ConfigurationError(
-                f"{replica.path} and {first.path} are not of the same cluster and incarnation: leave one of them out"
-            )
         if replica.replica_id in seen:
             raise ConfigurationError(
                 f"{replica.path} and {seen[replica.replica_id]} are both of replica {replica.replica_id}: "

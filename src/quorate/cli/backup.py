@@ -28,6 +28,7 @@ from quorate.backup.verification import Anchor, Summary, anchor_of, configuratio
 from quorate.cli import refounding
 from quorate.cli.init import addresses_of, describe_group
 from quorate.cli.monitors import load_requester
+from quorate.cli.newcomers import retiring_former
 from quorate.cli.options import Seconds
 from quorate.cli.output import iso_time, print_json, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
@@ -275,7 +276,8 @@ def _restore_all(
         restorer = Restorer(reader, anchor, tell, ask_passphrase, choices)
         restorer.on_batch = lambda number: tell(reader.size, f"executing batch {number:,}")
         if exists:
-            restored = restorer.into_cluster(directory, may_replace)
+            with retiring_former(directory):
+                restored = restorer.into_cluster(directory, may_replace)
         else:
             restored = restorer.into_new_folder(directory, _wanted(reader, anchor, wishes))
     if as_json:

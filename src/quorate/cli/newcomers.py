@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
 
@@ -15,7 +15,15 @@ from quorate.cli.passphrase import choose_passphrase
 from quorate.client.changes import has_left, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
-from quorate.folder import CLIENT_FOLDER, KEY_FILE, MEMBER_FILE, REPLICA_FILE, load_member
+from quorate.folder import (
+    CLIENT_FOLDER,
+    KEY_FILE,
+    MEMBER_FILE,
+    REPLICA_FILE,
+    latest_configuration,
+    load_configuration,
+    load_member,
+)
 from quorate.local.addresses import TAKEN, free_ports, is_elsewhere, names_no_machine, why_not_free
 from quorate.member_folders import create_member, destroy_key, mark_left
 from quorate.runtime.lifetime import is_running
@@ -104,3 +112,15 @@ def retire(directory: Path, member: Member) -> None:
         with suppress(OSError, ConfigurationError):
             mark_left(folder, member)
             destroy_key(folder)
+
+
+@contextmanager
+def retiring_former(directory: Path) -> Iterator[None]:
+    """Around the beginning of a new incarnation, which forgets who has left. A replica that was down when it was
+    removed has a folder that would pass for a member's."""
+    former: list[Member] = []
+    with suppress(ConfigurationError):  # the caller will say what is wrong with it
+        former = latest_configuration(directory, load_configuration(directory / CLIENT_FOLDER)).former_replicas()
+    yield
+    for member in former:
+        retire(directory, member)

@@ -11,6 +11,7 @@ from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authorit
 from quorate.auth.files import replace_file
 from quorate.auth.keyfile import read_seed
 from quorate.cli import added_clients
+from quorate.cli.newcomers import retiring_former
 from quorate.cli.output import say
 from quorate.cli.passphrase import ask_passphrase
 from quorate.config import ClusterConfiguration
@@ -54,7 +55,8 @@ def remedy_for(configuration: ClusterConfiguration) -> str:
 
 def start_new_history(cluster: ClusterFolder) -> ClusterFolder:
     """Give the members of *cluster* a new incarnation, in which nobody has voted. None of them may run."""
-    renewed = renew_incarnation(cluster)
+    with retiring_former(cluster.path):
+        renewed = renew_incarnation(cluster)
     for folder in cluster.replicas():
         forget_start(folder)
         forget_storage(folder)
