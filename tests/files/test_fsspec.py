@@ -563,7 +563,7 @@ def test_rm_spares_a_tree_that_took_the_place_of_a_checked_file(fs, files, monke
 
 @pytest.mark.parametrize("name", ["request_bytes_max", "reply_bytes_max"])
 def test_no_limit_is_lowered_under_running_clients(rig, fs, name):
-    done = CliRunner().invoke(cli, ["settings", str(rig.client), f"{name}=262144"])
+    done = CliRunner().invoke(cli, ["settings", str(rig.client), f"{name}={MIB}"])
     assert (done.exit_code, f"with a lower {name}" in done.stderr) == (2, True), done.output
     fs.pipe("/large", b"x" * 2 * MIB)
     assert fs.cat("/large") == b"x" * 2 * MIB
