@@ -24,7 +24,7 @@ def replicas_that_cannot_listen(cluster: ClusterFolder, gateway: Listener | None
     unable: dict[int, str] = {}
     spare = configuration.replica_count - quorums_of(configuration.replica_count).quorum
     with ExitStack() as probes:
-        if gateway is not None:
+        if gateway is not None and configuration.number:  # a move may have given its port to a replica
             why_not_free(gateway.host, gateway.port, probes)
         for replica_id, folder in cluster.replicas_here().items():
             member = configuration.replicas[replica_id]
