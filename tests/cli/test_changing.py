@@ -142,3 +142,13 @@ def test_newcomers_are_made_on_this_machine_if_most_replicas_are_here(monkeypatc
     replicas = tuple(replace(one, host=at) for one, at in zip(FIRST.replicas, hosts, strict=True))
     monkeypatch.setattr(newcomers, "is_elsewhere", "far".__eq__)
     assert newcomers._shared_host(replace(FIRST, replicas=replicas)) == host
+
+
+def test_a_new_incarnation_retires_a_replica_that_the_first_change_removed(tmp_path, monkeypatch):
+    """The first configuration has no names."""
+    retired, later = [], preview(FIRST, next_step(FIRST, FIRST.settings, Wish((KEYS[2],)), KEYS))
+    monkeypatch.setattr(newcomers, "load_configuration", lambda folder: later)
+    monkeypatch.setattr(newcomers, "retire", lambda directory, member: retired.append(member.name))
+    with newcomers.retiring_former(tmp_path):
+        assert not retired
+    assert retired == ["replica-2"]

@@ -12,7 +12,7 @@ from quorate.auth.keyfile import is_encrypted
 from quorate.cli.client import NO_KEY, certifier
 from quorate.cli.monitors import copy_monitors
 from quorate.cli.passphrase import choose_passphrase
-from quorate.client.changes import has_left, replica_named
+from quorate.client.changes import has_left, named_former_replicas, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
 from quorate.folder import (
@@ -120,7 +120,7 @@ def retiring_former(directory: Path) -> Iterator[None]:
     removed has a folder that would pass for a member's."""
     former: list[Member] = []
     with suppress(ConfigurationError):  # the caller will say what is wrong with it
-        former = latest_configuration(directory, load_configuration(directory / CLIENT_FOLDER)).former_replicas()
+        former = named_former_replicas(latest_configuration(directory, load_configuration(directory / CLIENT_FOLDER)))
     yield
     for member in former:
         retire(directory, member)

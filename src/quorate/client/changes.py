@@ -68,6 +68,13 @@ def named_replicas(configuration: ClusterConfiguration) -> list[Member]:
     return [structs.replace(member, name=configuration.name_of(replica_id)) for replica_id, member in replicas]
 
 
+def named_former_replicas(configuration: ClusterConfiguration) -> list[Member]:
+    """The replicas that have left, each with its name. In the first configuration that follows from its id."""
+    names = {one.public_key: one.name for one in named_replicas(configuration.first() or configuration)}
+    former = configuration.former_replicas()
+    return list(dict.fromkeys(structs.replace(one, name=one.name or names.get(one.public_key, "")) for one in former))
+
+
 def replica_named(configuration: ClusterConfiguration, word: str) -> Member | None:
     """The replica with this id or name."""
     return next((one for at, one in enumerate(named_replicas(configuration)) if word in (str(at), one.name)), None)
@@ -75,7 +82,7 @@ def replica_named(configuration: ClusterConfiguration, word: str) -> Member | No
 
 def has_left(configuration: ClusterConfiguration, name: str) -> bool:
     """Whether this is the name of a former replica, and of no present one."""
-    former = (*named_replicas(configuration.first() or configuration), *configuration.former_replicas())
+    former = named_former_replicas(configuration)
     return replica_named(configuration, name) is None and any(one.name == name for one in former)
 
 
