@@ -30,7 +30,8 @@ MAY_IMPORT: dict[str, set[str]] = {
     "objects": {"core", "errors", "nesting"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
     "auth": {"config", "core", "errors", "folder_sync", "messages", "native"},
-    "folder": {"auth", "config", "errors", "messages"},
+    "cluster_file": {"config"},
+    "folder": {"auth", "cluster_file", "config", "errors", "messages"},
     "member_folders": {"auth", "config", "errors", "folder", "folder_sync", "messages"},
     "net": {"auth", "config", "core", "errors", "messages", "native"},
     "state": {"errors", "messages", "native"},
