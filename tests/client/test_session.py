@@ -7,8 +7,10 @@ from msgspec.structs import replace
 
 from quorate.auth.authenticator import SIGNED_BYTES, ClientAuthenticator
 from quorate.auth.keys import KeyPair
+from quorate.client.changes import LIVE_RANGES
 from quorate.client.openings import CHANCE_BITS, OPENING_TICKS, Openings, opening_timestamp
 from quorate.client.pacing import Pacing
+from quorate.client.request_sizes import first_that_fit
 from quorate.client.session import (
     IDLE_MICROSECONDS,
     SIGNED_AFTERWARDS,
@@ -25,7 +27,9 @@ from quorate.core.quorum import designated_of
 from quorate.errors import PermissionDenied, RequestRefused
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.digests import reply_digest
-from quorate.messages.protocol import OPERATIONS_MAX, Outcome, Reply, Request
+from quorate.messages.protocol import OPERATIONS_MAX, REPLICAS_MAX, Outcome, Reply, Request
+from quorate.redis.engine.pieces import PIECE_BYTES
+from quorate.redis.gateway.large import ALWAYS_FITS
 
 WALL = 1_700_000_000_000_000
 SESSION = 5 * 1024
@@ -337,10 +341,11 @@ class TestCertificates:
 
         assert bench.reply(63, Outcome.EXECUTED, b"1", view=9) == []
 
-    def test_more_results_than_operations(self, bench: Bench) -> None:
+    @pytest.mark.parametrize("results", [(), (b"1", b"2", b"3")])
+    def test_no_results_or_more_than_operations(self, bench: Bench, results: tuple[bytes, ...]) -> None:
         bench.open(b"a", b"b")
 
-        assert "outcome unknown" in str(failure(bench.certificate(Outcome.EXECUTED, b"1", b"2", b"3")))
+        assert "outcome unknown" in str(failure(bench.certificate(Outcome.EXECUTED, *results)))
 
     def test_exec_3_a_full_reply_has_the_first_results(self, bench: Bench) -> None:
         bench.open(b"a", b"b")
@@ -952,6 +957,12 @@ def test_exec_3_a_request_that_no_longer_fits_is_cut_and_keeps_its_timestamp(ben
     assert len(bench.sent[-1].frame) <= 2000
     results = (b"ok",) * (len(sizes) if was_executed else fitting)
     assert bench.certificate(Outcome.EXECUTED, *results) == [Completed(results)]
+
+
+def test_the_lowest_live_limits_have_room_for_what_the_redis_gateway_relies_on():
+    operations = (bytes(ALWAYS_FITS),)
+    assert first_that_fit(configuration_of(REPLICAS_MAX, LIVE_RANGES["request_bytes_max"][0]), operations) == operations
+    assert LIVE_RANGES["reply_bytes_max"][0] >= PIECE_BYTES
 
 
 def test_an_administrators_request_that_no_longer_fits_does_not_become_an_opening(bench):

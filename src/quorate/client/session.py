@@ -371,7 +371,10 @@ class Session:
             self._unreliable.discard(outstanding.designated)
         self._outstanding = None
         self._pacing.answered(outstanding.began, len(outstanding.frame), now, size)
-        _RULES.get((outstanding.step, ballot.outcome), Session._on_unexpected)(self, ballot, now)
+        rule = _RULES.get((outstanding.step, ballot.outcome), Session._on_unexpected)
+        if rule is Session._on_executed and outstanding.request.operations and not ballot.results:
+            rule = Session._on_unexpected  # EXEC-3: a reply always has room for the first result
+        rule(self, ballot, now)
 
     # --------------------------------------------------------------------------------------------- sending
 
