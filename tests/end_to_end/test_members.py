@@ -447,7 +447,7 @@ def test_a_command_whose_proposal_was_carried_out_proposes_anew(start_cluster, t
     done("proposal", "require", directory, 2)
     assert "proposal 1 has 1" in done("member", "replace", directory, 0, code=5)
     assert "proposal 1 has 1" in done("member", "replace", directory, 0, code=5)
-    done("proposal", "approve", second, 1)
+    assert "afterwards: " in done("proposal", "approve", second, 1)
     assert "replica-4 leaves" in done("member", "replace", directory, 0, code=5)
     shutil.rmtree(directory / "replica-5")  # so does one whose newcomer is lost
     assert "proposal 3 has 1" in done("member", "replace", directory, 0, code=5)

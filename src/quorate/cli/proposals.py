@@ -11,6 +11,7 @@ import click
 
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
+from quorate.cli.init import describe_group
 from quorate.cli.kept_wishes import forget_proposal
 from quorate.cli.monitors import load_requester
 from quorate.cli.newcomers import is_made_beside
@@ -203,6 +204,9 @@ async def _approve(options: Options, number: int) -> None:
         standing = await standing_of(client, options.timeout)
         for line in _Describer(standing.configuration, standing.settings, clients).lines(operation):
             click.echo(printable(line), err=options.as_json)
+        if isinstance(operation, ChangeMembers):
+            count = len(decode_members(operation.membership, Membership).replicas)
+            watcher.tell(f"afterwards: {describe_group(count)}")
         await check(standing)
         if watcher.confirm("Approve?"):  # the answer may come much later
             await _open_proposal(client, number, options.timeout)
