@@ -123,11 +123,13 @@ class ClusterFolder(NamedTuple):
         return [self.replica(replica_id) for replica_id in range(self.configuration.replica_count)]
 
     def replicas_here(self) -> dict[int, Path]:
-        """By id the folders of the replicas, without those that a change of members may have put elsewhere."""
+        """By id the folders of the replicas. After a change of members some may be elsewhere, and a folder with the
+        name of one may be that of its predecessor."""
+        former = {member.public_key for member in self.configuration.former_replicas()}
         return {
             replica_id: folder
             for replica_id, folder in enumerate(self.replicas())
-            if not self.configuration.number or is_here(folder)
+            if not self.configuration.number or (is_here(folder) and public_key_of(folder) not in former)
         }
 
     def client(self) -> Path:
@@ -487,8 +489,27 @@ def load_key(path: Path, passphrase_of: PassphraseSource | None = None) -> KeyPa
 
 
 def is_here(folder: Path) -> bool:
-    """Whether the folder of a replica is on this machine, and the replica has not left its cluster."""
-    return folder.exists() and not (folder / LEFT_FILE).exists()
+    """Whether the folder of a replica is on this machine, and the replica has not left its cluster.
+
+    One that crashed between writing `left` and replacing its `cluster.toml` has not: a quorum may still need it."""
+    if not (folder / LEFT_FILE).exists():
+        return folder.exists()
+    try:
+        members = {member.public_key for member in load_configuration(folder).replicas}
+    except ConfigurationError:
+        return False
+    return (folder / KEY_FILE).exists() and public_key_of(folder) in members
+
+
+def public_key_of(folder: Path) -> str | None:
+    """The public key of the replica that a folder belongs to, found without a passphrase. None: no file says it."""
+    with suppress(ConfigurationError):
+        for path in (folder / LEFT_FILE, folder / MEMBER_FILE):
+            if path.exists():
+                return load_member(path).public_key
+        own = load_configuration(folder)  # `quorate init` has made the folder, and named it after the replica
+        return next((one.public_key for at, one in enumerate(own.replicas) if own.name_of(at) == folder.name), None)
+    return None
 
 
 def _remedy_for_missing(path: Path) -> str:

@@ -22,7 +22,7 @@ from quorate.folder import (
     REPLICA_FILE,
     latest_configuration,
     load_configuration,
-    load_member,
+    public_key_of,
 )
 from quorate.local.addresses import TAKEN, free_ports, is_elsewhere, names_no_machine, why_not_free
 from quorate.member_folders import create_member, destroy_key, mark_left
@@ -97,12 +97,7 @@ def need_usable_address(directory: Path, member: Member, host: str, port: int) -
 
 def is_folder_of(folder: Path, member: Member) -> bool:
     """Whether a folder with a replica's name is that replica's. A newcomer may take the name of one that leaves."""
-    if not (folder / MEMBER_FILE).exists():  # `quorate init` has made it
-        return (folder / REPLICA_FILE).exists()
-    try:
-        return (folder / REPLICA_FILE).exists() and load_member(folder).public_key == member.public_key
-    except ConfigurationError:
-        return False
+    return (folder / REPLICA_FILE).exists() and public_key_of(folder) == member.public_key
 
 
 def retire(directory: Path, member: Member) -> None:
@@ -116,8 +111,10 @@ def retire(directory: Path, member: Member) -> None:
 
 @contextmanager
 def retiring_former(directory: Path) -> Iterator[None]:
-    """Around the beginning of a new incarnation, which forgets who has left. A replica that was down when it was
-    removed has a folder that would pass for a member's."""
+    """Retire the former replicas in *directory* once the block has begun a new incarnation.
+
+    A new incarnation forgets who has left. The folder of a replica that missed its own removal would then look like
+    a member's."""
     former: list[Member] = []
     with suppress(ConfigurationError):  # the caller will say what is wrong with it
         former = named_former_replicas(latest_configuration(directory, load_configuration(directory / CLIENT_FOLDER)))

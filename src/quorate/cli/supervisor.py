@@ -12,12 +12,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from quorate.cli.newcomers import is_folder_of
+from quorate.cli.newcomers import is_folder_of, retire
 from quorate.cli.output import own_name, printable, say
 from quorate.cli.standing import Standing, standing_of
 from quorate.cli.versions import switch
 from quorate.client.aio import AsyncClient, connect
-from quorate.client.changes import named_replicas
+from quorate.client.changes import named_former_replicas, named_replicas
 from quorate.config import Member
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
@@ -35,7 +35,7 @@ from quorate.services.registry import Gateway, describe, gateway_name
 PROGRESS_SECONDS: Final = 10.0
 """How often the start says which replicas it waits for."""
 STRAGGLER_SECONDS: Final = 15.0
-"""The start waits for the last replicas as long again as a quorum took, and this long."""
+"""Once a quorum is up, the others get this long, plus the time that the quorum needed."""
 REPLICA_COMMAND: Final = "replica"
 LAB_COMMAND: Final = "lab-replica"
 _POLL_SECONDS: Final = 0.1
@@ -83,6 +83,8 @@ class Supervisor:
         """By its public key each replica that was started. A name may be used again."""
         self._newcomers: dict[Member, int] = {}
         """By newcomer the sequence number at which its change was accepted."""
+        self._retired_in = 0
+        """The latest configuration whose former replicas were retired."""
         self._gateway: Child | None = None
         self._end: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._is_starting = True
@@ -135,7 +137,7 @@ class Supervisor:
             if why := self._left_out.get(member.public_key):
                 del here[replica_id]
                 say(f"{member.name} is not started: {why}")
-                say(f"`{own_name()} member move` gives it another address, or `member replace` a successor")
+                say(f"`{own_name()} member move` gives it another address; `member replace` replaces it")
             elif replica_id in here:
                 await self._start_replica(member, f"replica {replica_id}", self._metrics_option(replica_id))
             else:
@@ -178,7 +180,16 @@ class Supervisor:
                 say(f"{member.name} does not join: the change of members is cancelled")
                 if (child := self._replicas.pop(member.public_key, None)) is not None:
                     child.end()
+        self._retire_former(standing)
         return standing
+
+    def _retire_former(self, standing: Standing) -> None:
+        """MEMBER-12 for the former replicas that were stopped before they had destroyed their keys."""
+        if standing.configuration.number > self._retired_in and standing.report["faults_left"] >= 0:
+            self._retired_in = standing.configuration.number
+            for member in named_former_replicas(standing.configuration):
+                if member.public_key not in self._replicas:
+                    retire(self._cluster.path, member)
 
     async def _start_newcomer(self, member: Member) -> None:
         """Start a newcomer, if its folder is here and no other process runs it."""

@@ -1,0 +1,99 @@
+"""All processes die at the border of a change of members, when only some have written the next configuration down."""
+
+import fcntl
+import os
+import signal
+from contextlib import ExitStack, suppress
+from itertools import product
+from pathlib import Path
+
+import pytest
+
+from end_to_end.conftest import eventually, is_alive
+from end_to_end.test_members import done, names
+from quorate.folder import KEY_FILE, LEFT_FILE, load_configuration
+from quorate.local.addresses import free_ports
+from samples import long_except
+
+pytestmark = pytest.mark.processes
+
+CHANGES = {
+    "two to one": (2, "remove", ["replica-0"]),
+    "one of two is replaced": (2, "replace", ["replica-0", "replica-2"]),
+    "one of four is replaced, one is down": (4, "replace", ["replica-0", "replica-4", "replica-2", "replica-3"]),
+}
+"""In each the old quorum needs the one that leaves, which is replica 1."""
+CASES = [f"{change}: {written}" for change, written in product(CHANGES, ("nobody", "the leaver", "the others"))]
+
+
+def hold_back(folder, locks):
+    """Whoever is about to replace the `cluster.toml` of this folder waits."""
+    descriptor = os.open(folder, os.O_RDONLY)
+    locks.callback(os.close, descriptor)
+    fcntl.flock(descriptor, fcntl.LOCK_EX)
+
+
+def cut_power(cluster, *commands):
+    up = cluster.process.pid
+    children = Path(f"/proc/{up}/task/{up}/children").read_text().split()
+    pids = [*(command.pid for command in commands), up, *map(int, children)]
+    for number, pid in product((signal.SIGSTOP, signal.SIGKILL), pids):
+        with suppress(ProcessLookupError):
+            os.kill(pid, number)
+    eventually(lambda: not any(map(is_alive, pids)), "the end of all processes")
+
+
+@pytest.mark.parametrize("case", long_except(CASES, ["two to one: nobody", "one of two is replaced: the leaver"]))
+def test_up_completes_the_change(start_cluster, helpers, case):
+    change, written = case.split(": ")
+    count, verb, expected = CHANGES[change]
+    cluster = start_cluster("--replicas", str(count)).wait_until_up()
+    directory, leaver = cluster.directory, cluster.directory / "replica-1"
+    done("settings", directory, "clock_skew_ms=6000")  # before its first change `up` starts every folder
+    cluster.redis().set("key", "kept")
+    writers = {"nobody": [], "the leaver": [leaver.name], "the others": expected}[written]
+    with ExitStack() as locks:
+        for folder in (directory / name for name in {"client", leaver.name, *expected} - {*writers}):
+            if folder.exists():
+                hold_back(folder, locks)
+        command = helpers.quorate_in_background("member", verb, str(directory), "1")
+        if verb == "replace":
+            cluster.line(r"^replica-\d is started")
+            if (newcomer := f"replica-{count}") not in writers:
+                hold_back(directory / newcomer, locks)
+        if count == 4:
+            cluster.kill_replica(3)
+        eventually((leaver / LEFT_FILE).exists, "the border", 60)
+        if writers:
+            eventually(lambda: load_configuration(directory / writers[0]).number == 2, "the next configuration")
+        cut_power(cluster, command)
+    if count == 4:
+        (directory / "replica-3").rename(directory.parent / "away")
+    again = start_cluster(directory=directory).wait_until_up()
+    assert again.redis().get("key") == b"kept"
+    assert again.redis().set("key", "changed")
+    assert names(directory) == expected
+    eventually(lambda: not (leaver / KEY_FILE).exists(), "the end of the leaver's key")
+    done("member", verb, directory, 1)
+    assert names(directory) == expected
+
+
+@pytest.mark.parametrize("has_marked", long_except([False, True], [False]))
+def test_up_does_not_take_a_leaver_for_its_namesake(start_cluster, helpers, tmp_path, has_marked):
+    cluster = start_cluster().wait_until_up()
+    directory, successor = cluster.directory, tmp_path / "elsewhere" / "replica-1"
+    leaver, address = directory / successor.name, f"127.0.0.1:{free_ports(1)[0]}"
+    cluster.redis().set("key", "kept")
+    done("member", "prepare", successor, "--address", address, "--cluster", directory / "client")
+    helpers.quorate_in_background("replica", str(successor))
+    with ExitStack() as locks:
+        hold_back(leaver, locks)
+        if not has_marked:
+            cluster.kill_replica(1)
+        done("member", "replace", directory / "client", 1, successor / "member.toml", "--timeout", 3)
+        eventually(lambda: (leaver / LEFT_FILE).exists() == has_marked, "the border")
+        cut_power(cluster)
+    again = start_cluster(directory=directory).wait_until_up()
+    assert again.redis().get("key") == b"kept"
+    assert not (leaver / KEY_FILE).exists()
+    assert (successor / KEY_FILE).exists()
