@@ -93,19 +93,18 @@ class RequestRefused(RequestFailed):
     """The client or the replicas refused the request.
 
     Executed: Possibly, at most once, if the replicas closed the session or revoked the client while the request was on
-    its way. Yes, if the message says that they no longer have its result. Not if the client itself refused: the
-    operation is too large, too many wait already, or it is closed.
+    its way. Yes, if the message says that they no longer have its result. Not if it is a `RequestNotSent` or a
+    `PermissionDenied`, or the client was closed before the call.
 
-    Safe to retry: Only if the operation is idempotent, or the message says that the client itself refused for one of
-    those three reasons."""
+    Safe to retry: Only if the operation is idempotent, or was not executed."""
 
 
 class RequestNotSent(RequestRefused):
-    """The client has no room for the operation: it is too large, or too many wait already.
+    """The client has not sent the operation: it is too large, too many wait already, or its chunks were not stored.
 
     Executed: No.
 
-    Safe to retry: Yes, once there is room."""
+    Safe to retry: Yes."""
 
 
 class OperationTooLarge(RequestNotSent):

@@ -15,7 +15,7 @@ from quorate.local.addresses import TAKEN, why_not_free
 
 
 def replicas_that_cannot_listen(cluster: ClusterFolder, gateway: Listener | None) -> dict[str, str]:
-    """By public key why each of them cannot.
+    """The replicas to leave out, as a map from public key to reason.
 
     A change of members may have given a replica a wrong address, and only a running cluster can correct that. So the
     cluster starts without them. Raises ConfigurationError if the others are no quorum, or if a port is taken before the

@@ -129,7 +129,8 @@ def up(
 
     By default the service is Redis, and its gateway speaks the Redis protocol.
 
-    Runs until Ctrl-C or SIGTERM, which stops everything. A process that ends is reported and not started again.
+    Waits for all replicas, and goes on with a quorum if some cannot be reached. Runs until Ctrl-C or SIGTERM, which
+    stops the gateway and then the replicas. A process that ends is reported and not started again.
 
     \b
     Example:  quorate up --replicas 7 --redis 127.0.0.1:6380

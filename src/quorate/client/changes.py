@@ -69,7 +69,7 @@ def named_replicas(configuration: ClusterConfiguration) -> list[Member]:
 
 
 def named_former_replicas(configuration: ClusterConfiguration) -> list[Member]:
-    """The replicas that have left, each with its name. In the first configuration that follows from its id."""
+    """The replicas that have left, with their names. One that `quorate init` made is named after its first id."""
     names = {one.public_key: one.name for one in named_replicas(configuration.first() or configuration)}
     former = configuration.former_replicas()
     return list(dict.fromkeys(structs.replace(one, name=one.name or names.get(one.public_key, "")) for one in former))

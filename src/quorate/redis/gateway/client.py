@@ -111,7 +111,7 @@ class Client(asyncio.Protocol):
         self._server = server
         self._answer_seconds = server.limits.answer_seconds
         self._ended_at: float | None = None
-        """Since when the client sends no more, or its last prompt reply after that. It may still read."""
+        """When the client closed its sending side. Each reply within `HALF_CLOSED_SECONDS` moves this forward."""
         self._answer: asyncio.Future[bytes] | None = None
         """The result of the operation in progress, unless the express has sent it."""
         self._is_handing_over = False

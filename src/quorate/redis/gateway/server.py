@@ -151,8 +151,8 @@ class RespServer:
             client.stop()
 
     async def wait_closed(self) -> None:
-        """Wait until every client has its last reply, and then until all is back that was popped for clients that have
-        left. Neither takes longer than `drain_seconds`."""
+        """Wait for the last replies, and then for the jobs that are being given back. Each wait ends after
+        `drain_seconds`."""
         try:
             await asyncio.wait_for(self._are_all_gone.wait(), self.limits.drain_seconds)
         except TimeoutError:
