@@ -24,8 +24,8 @@ import msgspec
 from msgspec import Struct
 
 from quorate.auth.certificates import AUTHORITY_FILE, Authority, write_certificate
-from quorate.auth.files import is_free, new_folder, read_text, replace_file, write_new
-from quorate.auth.keyfile import PassphraseSource, new_salt, read_seed, render_key
+from quorate.auth.files import is_empty, is_free, new_folder, read_text, replace_file, write_new
+from quorate.auth.keyfile import PassphraseSource, is_encrypted, new_salt, read_seed, render_key
 from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.cluster_file import render_configuration as render_configuration
 from quorate.config import FORMAT, NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings
@@ -123,13 +123,13 @@ class ClusterFolder(NamedTuple):
         return [self.replica(replica_id) for replica_id in range(self.configuration.replica_count)]
 
     def replicas_here(self) -> dict[int, Path]:
-        """By id the folders of the replicas. After a change of members some may be elsewhere, and a folder with the
-        name of one may be that of its predecessor."""
+        """By id the folders of the replicas. Some may be lost or elsewhere, and a folder with the name of one may be
+        that of its predecessor."""
         former = {member.public_key for member in self.configuration.former_replicas()}
         return {
             replica_id: folder
             for replica_id, folder in enumerate(self.replicas())
-            if not self.configuration.number or (is_here(folder) and public_key_of(folder) not in former)
+            if is_here(folder) and not (former and public_key_of(folder) in former)
         }
 
     def client(self) -> Path:
@@ -405,7 +405,12 @@ def load_cluster(
                 f"{folder.name} is not in {directory}, and this needs the folders of all replicas: copy its folder "
                 f"to {folder}, or take the way out in docs/operations/founding.md"
             )
-        replica = load_replica(folder, passphrase_of)
+        try:
+            replica = load_replica(folder, passphrase_of)
+        except ConfigurationError as error:
+            if needs_all:
+                raise
+            raise ConfigurationError(f"{error}; or move {folder} away, to go on without this replica") from error
         if is_behind(replica.configuration, cluster.configuration):
             replica = replica._replace(configuration=cluster.configuration)
         if replica.replica_id != replica_id:
@@ -493,7 +498,9 @@ def is_here(folder: Path) -> bool:
 
     One that crashed between writing `left` and replacing its `cluster.toml` has not: a quorum may still need it."""
     if not (folder / LEFT_FILE).exists():
-        return folder.exists()
+        with suppress(OSError):  # whoever reads the folder will say what is wrong
+            return folder.exists() and not is_empty(folder)
+        return True
     try:
         members = {member.public_key for member in load_configuration(folder).replicas}
     except ConfigurationError:
@@ -504,7 +511,10 @@ def is_here(folder: Path) -> bool:
 def public_key_of(folder: Path) -> str | None:
     """The public key of the replica that a folder belongs to, found without a passphrase. None: no file says it."""
     with suppress(ConfigurationError):
-        for path in (folder / LEFT_FILE, folder / MEMBER_FILE):
+        if (folder / KEY_FILE).exists() and not is_encrypted(folder / KEY_FILE):
+            return load_key(folder / KEY_FILE).public_key.hex()
+    with suppress(ConfigurationError):
+        for path in (folder / MEMBER_FILE, folder / LEFT_FILE):  # `left` may be a predecessor's
             if path.exists():
                 return load_member(path).public_key
         own = load_configuration(folder)  # `quorate init` has made the folder, and named it after the replica

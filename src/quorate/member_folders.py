@@ -33,6 +33,8 @@ from quorate.folder import (
     ReplicaFolder,
     is_behind,
     load_configuration,
+    load_key,
+    public_key_of,
     render_configuration,
 )
 from quorate.folder_sync import sync_folder
@@ -143,9 +145,19 @@ def mark_left(folder: Path, member: Member) -> None:
     replace_file(folder / LEFT_FILE, _render_member(member), 0o644)
 
 
-def destroy_key(folder: Path) -> None:
-    """Overwrite and remove a private key. A disk may keep old copies of a block, and so may its backups."""
+def has_another_key(folder: Path, member: Member) -> bool:
+    """Whether a folder's private key is not this replica's. Of a key that cannot be opened, the public files tell."""
+    try:
+        return load_key(folder / KEY_FILE).public_key.hex() != member.public_key
+    except ConfigurationError:
+        return public_key_of(folder) != member.public_key
+
+
+def destroy_key(folder: Path, member: Member) -> None:
+    """Overwrite and remove a replica's private key. A disk may keep old copies of a block, and so may its backups."""
     path = folder / KEY_FILE
+    if has_another_key(folder, member):
+        raise ConfigurationError(f"this replica has left the cluster; {path} is another replica's key, and is kept")
     try:
         if not path.is_symlink():
             path.chmod(0o600)

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import shutil
 import sys
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from quorate import folder
+from quorate.cli.main import cli
+from quorate.cli.newcomers import retire
+from quorate.client.changes import named_replicas
 from quorate.errors import ConfigurationError
-from quorate.folder import ClusterFolder, load_client, load_cluster, load_replica, renew_incarnation
+from quorate.folder import ClusterFolder, load_client, load_cluster, load_key, load_replica, renew_incarnation
+from quorate.member_folders import create_member, destroy_key, mark_left
 from quorate.services.loading import load_service
 
 
@@ -86,3 +92,51 @@ def test_a_service_of_ones_own_that_is_broken_is_named(
 
     with pytest.raises(ConfigurationError, match=message):
         load_service("own_broken_service:Mine")
+
+
+@pytest.mark.parametrize("copied", [(), ("member.toml",)], ids=["its key alone", "with its public file"])
+@pytest.mark.parametrize("passphrase", [None, "secret"])
+def test_no_key_is_destroyed_but_that_of_the_replica_that_left(
+    cluster_folder, tmp_path, monkeypatch, copied, passphrase
+):
+    """A successor with the same name was copied over the folder."""
+    monkeypatch.setenv("QUORATE_PASSPHRASE", "secret")
+    place, leaver = cluster_folder.replica(1), named_replicas(cluster_folder.configuration)[1]
+    successor = create_member(tmp_path / "new", leaver, cluster_folder.configuration, passphrase)
+    mark_left(place, leaver)
+    for name in ("private.key", *copied):
+        shutil.copy(tmp_path / "new" / name, place)
+
+    assert not retire(cluster_folder.path, leaver)
+    with pytest.raises(ConfigurationError, match="is another replica's key, and is kept"):
+        destroy_key(place, leaver)
+
+    assert load_key(place / "private.key").public_key.hex() == successor.public_key
+
+
+@pytest.mark.parametrize("is_mount_point", [False, True])
+def test_a_lost_folder_is_left_out(cluster_folder, is_mount_point):
+    shutil.rmtree(cluster_folder.replica(0))
+    if is_mount_point:
+        (cluster_folder.replica(0) / "lost+found").mkdir(parents=True)
+
+    assert list(load_cluster(cluster_folder.path, needs_all=False).replicas_here()) == [1, 2, 3]
+    with pytest.raises(ConfigurationError, match=r"replica-0 is not in .* needs the folders of all replicas"):
+        load_cluster(cluster_folder.path)
+
+
+def test_up_refuses_a_new_cluster_whose_folders_are_no_quorum(cluster_folder):
+    for replica_id in (0, 2):
+        shutil.rmtree(cluster_folder.replica(replica_id))
+
+    refused = CliRunner().invoke(cli, ["up", "--dir", str(cluster_folder.path), "--no-gateway"])
+
+    assert (refused.exit_code, "lacks replica-0, replica-2" in refused.output) == (2, True), refused.output
+
+
+@pytest.mark.parametrize("name", ["private.key", "replica.toml", "cluster.toml"])
+def test_up_says_how_to_start_without_a_damaged_folder(cluster_folder, name):
+    (cluster_folder.replica(1) / name).write_text("damaged")
+
+    with pytest.raises(ConfigurationError, match=r"or move .*replica-1 away, to go on without this replica"):
+        load_cluster(cluster_folder.path, needs_all=False)

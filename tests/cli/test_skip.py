@@ -9,6 +9,8 @@ import pytest
 from click.testing import CliRunner, Result
 
 from quorate.cli.main import cli
+from quorate.cli.newcomers import retire
+from quorate.client.changes import named_replicas
 from quorate.config import Settings
 from quorate.folder import ClusterFolder, create_cluster
 from quorate.runtime.attempts import Executing, note_operation
@@ -106,5 +108,5 @@ def test_a_number_that_was_mistyped_does_nothing(cluster: ClusterFolder, tmp_pat
 def test_members_of_any_name_skip_it_and_those_that_have_left_do_not(cluster):
     execute(cluster, 0, 7, lives=False)
     cluster.replica(0).rename(cluster.path / "oslo")
-    (cluster.replica(1) / "left").touch()
+    assert retire(cluster.path, named_replicas(cluster.configuration)[1])
     assert "is skipped at oslo, replica-2, replica-3\n" in skip(cluster.path, 7).output

@@ -2,6 +2,7 @@
 
 import fcntl
 import os
+import shutil
 import signal
 from contextlib import ExitStack, suppress
 from itertools import product
@@ -24,6 +25,7 @@ CHANGES = {
 }
 """In each the old quorum needs the one that leaves, which is replica 1."""
 CASES = [f"{change}: {written}" for change, written in product(CHANGES, ("nobody", "the leaver", "the others"))]
+SHORT = ["two to one: nobody", "one of four is replaced, one is down: nobody"]
 
 
 def hold_back(folder, locks):
@@ -43,13 +45,15 @@ def cut_power(cluster, *commands):
     eventually(lambda: not any(map(is_alive, pids)), "the end of all processes")
 
 
-@pytest.mark.parametrize("case", long_except(CASES, ["two to one: nobody", "one of two is replaced: the leaver"]))
+@pytest.mark.parametrize("case", long_except(CASES, SHORT))
 def test_up_completes_the_change(start_cluster, helpers, case):
     change, written = case.split(": ")
     count, verb, expected = CHANGES[change]
     cluster = start_cluster("--replicas", str(count)).wait_until_up()
     directory, leaver = cluster.directory, cluster.directory / "replica-1"
-    done("settings", directory, "clock_skew_ms=6000")  # before its first change `up` starts every folder
+    if count == 2:  # the other cases have the first change of their cluster
+        done("settings", directory, "clock_skew_ms=6000")
+    number = load_configuration(directory / "client").number + 1
     cluster.redis().set("key", "kept")
     writers = {"nobody": [], "the leaver": [leaver.name], "the others": expected}[written]
     with ExitStack() as locks:
@@ -65,7 +69,7 @@ def test_up_completes_the_change(start_cluster, helpers, case):
             cluster.kill_replica(3)
         eventually((leaver / LEFT_FILE).exists, "the border", 60)
         if writers:
-            eventually(lambda: load_configuration(directory / writers[0]).number == 2, "the next configuration")
+            eventually(lambda: load_configuration(directory / writers[0]).number == number, "the next configuration")
         cut_power(cluster, command)
     if count == 4:
         (directory / "replica-3").rename(directory.parent / "away")
@@ -85,7 +89,7 @@ def test_up_does_not_take_a_leaver_for_its_namesake(start_cluster, helpers, tmp_
     leaver, address = directory / successor.name, f"127.0.0.1:{free_ports(1)[0]}"
     cluster.redis().set("key", "kept")
     done("member", "prepare", successor, "--address", address, "--cluster", directory / "client")
-    helpers.quorate_in_background("replica", str(successor))
+    process = helpers.quorate_in_background("replica", str(successor))
     with ExitStack() as locks:
         hold_back(leaver, locks)
         if not has_marked:
@@ -95,5 +99,11 @@ def test_up_does_not_take_a_leaver_for_its_namesake(start_cluster, helpers, tmp_
         cut_power(cluster)
     again = start_cluster(directory=directory).wait_until_up()
     assert again.redis().get("key") == b"kept"
+    again.line("^replica-1 has left the cluster: its key is destroyed")
     assert not (leaver / KEY_FILE).exists()
-    assert (successor / KEY_FILE).exists()
+    again.end()
+    process.kill()
+    process.wait()
+    shutil.rmtree(leaver / "storage")
+    shutil.copytree(successor, leaver, dirs_exist_ok=True)  # its predecessor's `left` stays
+    assert start_cluster(directory=directory).wait_until_up().status()["healthy"]

@@ -36,7 +36,7 @@ class Change:
         """The ids or names that the command gives for replicas that are to leave."""
         self.starts_newcomers = False
         """Whether the newcomers are started once their change is accepted. Otherwise they have to run before."""
-        self.when_left: Callable[[Member], None] = lambda member: None
+        self.when_left: Callable[[Member], object] = lambda member: None
 
     def run(self, make_wish: Callable[[Standing], Wish]) -> None:
         """Fulfil the wish that was kept for this command, or else a new one."""

@@ -25,7 +25,7 @@ from quorate.folder import (
     public_key_of,
 )
 from quorate.local.addresses import TAKEN, free_ports, is_elsewhere, names_no_machine, why_not_free
-from quorate.member_folders import create_member, destroy_key, mark_left
+from quorate.member_folders import create_member, destroy_key, has_another_key, mark_left
 from quorate.runtime.lifetime import is_running
 
 
@@ -100,13 +100,17 @@ def is_folder_of(folder: Path, member: Member) -> bool:
     return (folder / REPLICA_FILE).exists() and public_key_of(folder) == member.public_key
 
 
-def retire(directory: Path, member: Member) -> None:
-    """Destroy the key of a replica that has left and does not run. One that runs does that itself."""
+def retire(directory: Path, member: Member) -> bool:
+    """Destroy the key of a replica that has left and does not run; one that runs does that itself. Returns whether a
+    key was destroyed."""
     folder = directory / member.name
-    if is_folder_of(folder, member) and (folder / KEY_FILE).exists() and not is_running(folder):
-        with suppress(OSError, ConfigurationError):
+    with suppress(OSError, ConfigurationError):
+        is_idle = all((folder / name).exists() for name in (REPLICA_FILE, KEY_FILE)) and not is_running(folder)
+        if is_idle and not has_another_key(folder, member):
             mark_left(folder, member)
-            destroy_key(folder)
+            destroy_key(folder, member)
+            return True
+    return False
 
 
 @contextmanager

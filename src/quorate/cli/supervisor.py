@@ -188,8 +188,8 @@ class Supervisor:
         if standing.configuration.number > self._retired_in and standing.report["faults_left"] >= 0:
             self._retired_in = standing.configuration.number
             for member in named_former_replicas(standing.configuration):
-                if member.public_key not in self._replicas:
-                    retire(self._cluster.path, member)
+                if member.public_key not in self._replicas and retire(self._cluster.path, member):
+                    say(f"{member.name} has left the cluster: its key is destroyed")
 
     async def _start_newcomer(self, member: Member) -> None:
         """Start a newcomer, if its folder is here and no other process runs it."""

@@ -190,10 +190,22 @@ def _find_cluster(directory: Path, wanted: Wanted) -> ClusterFolder | None:
     if (directory / UNFINISHED_FILE).exists():
         raise ConfigurationError(f"{directory}: a restore was not ended: do it again, quorate restore FILE {directory}")
     cluster = load_cluster(directory, ask_passphrase, needs_all=False)
+    _need_quorum_here(cluster)
     _compare(directory, cluster.configuration, wanted)
     with hold_folder(directory):  # where it runs already, that says more than a taken port
         _load_service_of(cluster)
     return cluster
+
+
+def _need_quorum_here(cluster: ClusterFolder) -> None:
+    """Before the first change of members, a replica whose folder is missing is lost rather than elsewhere."""
+    configuration, here = cluster.configuration, cluster.replicas_here().values()
+    if not configuration.number and len(here) < quorums_of(configuration.replica_count).quorum:
+        missing = ", ".join(folder.name for folder in cluster.replicas() if folder not in here)
+        raise ConfigurationError(
+            f"{cluster.path} lacks {missing}, and the others are no quorum: put these folders back, or see "
+            "docs/operations/trouble.md"
+        )
 
 
 def _load_service_of(cluster: ClusterFolder) -> None:
@@ -303,7 +315,7 @@ def _refuse_to_choose_an_incarnation(cluster: ClusterFolder) -> None:
     if cluster.configuration.settings.durability == "memory" and not has_storage:
         return
     members: dict[str, list[str]] = {}
-    for folder, _, _ in cluster.members():
+    for folder in (*cluster.replicas_here().values(), *cluster.clients()):
         own = load_configuration(folder)
         members.setdefault(own.incarnation + ", restored" * own.restored, []).append(folder.name)
     found = "; ".join(f"{incarnation} at {', '.join(names)}" for incarnation, names in members.items())

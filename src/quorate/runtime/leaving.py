@@ -43,6 +43,7 @@ async def leave(folder: ReplicaFolder, credentials: Credentials | None) -> None:
     """Hand out the chain for as long as that is needed, and destroy the key."""
     configuration, own = folder.configuration, folder.key_pair.public_key
     identity = Identity(folder.key_pair, configuration, lambda key: "former" if key == own else None)
+    leaver = folder.member
     informed: set[int] = set()
     is_over = asyncio.Event()
 
@@ -71,5 +72,5 @@ async def leave(folder: ReplicaFolder, credentials: Credentials | None) -> None:
             task.cancel()
         if listener is not None:
             listener.close()
-    destroy_key(folder.path)
+    destroy_key(folder.path, leaver)
     log.info("left", extra={"fields": {"configuration": configuration.number}})
