@@ -397,13 +397,15 @@ def load_cluster(
     those that have yet to hear of the latest change. Without *needs_all* some replicas may be elsewhere."""
     directory = Path(path)
     _, configuration = load_client(directory / CLIENT_FOLDER, passphrase_of)
-    cluster = ClusterFolder(directory, latest_configuration(directory, configuration))
+    source, latest = _latest_copy(directory, configuration)
+    cluster = ClusterFolder(directory, latest)
     here = cluster.replicas_here()
     for replica_id, folder in enumerate(cluster.replicas()) if needs_all else here.items():
         if replica_id not in here:
             raise ConfigurationError(
                 f"{folder.name} is not in {directory}, and this needs the folders of all replicas: copy its folder "
-                f"to {folder}, or take the way out in docs/operations/founding.md"
+                f"to {folder}; or restore into a new folder (docs/operations/backup.md); or take the way out in "
+                "docs/operations/founding.md"
             )
         try:
             replica = load_replica(folder, passphrase_of)
@@ -416,9 +418,7 @@ def load_cluster(
         if replica.replica_id != replica_id:
             raise ConfigurationError(f"{folder / REPLICA_FILE} is that of replica {replica.replica_id}; restore it")
         if _without_history(replica.configuration) != _without_history(cluster.configuration):
-            raise ConfigurationError(
-                f"{folder / CLUSTER_FILE} and {cluster.client() / CLUSTER_FILE} differ; {_COPY_REMEDY}"
-            )
+            raise ConfigurationError(f"{folder / CLUSTER_FILE} and {source / CLUSTER_FILE} differ; {_COPY_REMEDY}")
     return cluster
 
 
@@ -434,11 +434,17 @@ def replica_folders(directory: Path) -> list[Path]:
 
 def latest_configuration(directory: Path, known: ClusterConfiguration) -> ClusterConfiguration:
     """The latest configuration that a replica in a cluster's folder has written down, from a known one on."""
+    return _latest_copy(directory, known)[1]
+
+
+def _latest_copy(directory: Path, known: ClusterConfiguration) -> tuple[Path, ClusterConfiguration]:
+    """That configuration, and the folder that it comes from: the client's if no replica has a later one."""
+    source = directory / CLIENT_FOLDER
     for folder in replica_folders(directory):
         with suppress(ConfigurationError):  # whoever needs that folder will say so
             if is_behind(known, found := load_configuration(folder)):
-                known = msgspec.structs.replace(found, clients=known.clients)
-    return known
+                source, known = folder, msgspec.structs.replace(found, clients=known.clients)
+    return source, known
 
 
 def _without_history(configuration: ClusterConfiguration) -> ClusterConfiguration:

@@ -145,6 +145,14 @@ def mark_left(folder: Path, member: Member) -> None:
     replace_file(folder / LEFT_FILE, _render_member(member), 0o644)
 
 
+def forget_left(folder: ReplicaFolder) -> None:
+    """Remove `left` from a member's folder, so that nobody deletes that for it. The file is a predecessor's, or is from
+    a change that a crash has interrupted. `enter` writes it again if that change is completed."""
+    if folder.is_member:
+        with suppress(OSError):
+            (folder.path / LEFT_FILE).unlink()
+
+
 def has_another_key(folder: Path, member: Member) -> bool:
     """Whether a folder's private key is not this replica's. Of a key that cannot be opened, the public files tell."""
     try:

@@ -1,4 +1,5 @@
-"""All processes die at the border of a change of members, when only some have written the next configuration down."""
+"""All processes die at the border of a change of members, when only some have written the next configuration down.
+`quorate up` has to make sense of the folders afterwards."""
 
 import fcntl
 import os
@@ -12,7 +13,7 @@ import pytest
 
 from end_to_end.conftest import eventually, is_alive
 from end_to_end.test_members import done, names
-from quorate.folder import KEY_FILE, LEFT_FILE, load_configuration
+from quorate.folder import CLUSTER_FILE, KEY_FILE, LEFT_FILE, load_configuration
 from quorate.local.addresses import free_ports
 from samples import long_except
 
@@ -105,5 +106,26 @@ def test_up_does_not_take_a_leaver_for_its_namesake(start_cluster, helpers, tmp_
     process.kill()
     process.wait()
     shutil.rmtree(leaver / "storage")
-    shutil.copytree(successor, leaver, dirs_exist_ok=True)  # its predecessor's `left` stays
-    assert start_cluster(directory=directory).wait_until_up().status()["healthy"]
+    shutil.copytree(successor, leaver, dirs_exist_ok=True)  # beside its predecessor's `left`
+    last = start_cluster(directory=directory).wait_until_up()
+    last.kill_replica(3)  # so that the quorum needs the successor
+    assert last.redis(socket_timeout=100).set("key", "changed")
+    assert not (leaver / LEFT_FILE).exists()
+
+
+@pytest.mark.long
+def test_up_names_the_folder_that_keeps_it_from_starting(start_cluster, tmp_path):
+    directory = tmp_path / "cluster"
+    start_cluster(directory=directory).wait_until_up().end()
+    shutil.rmtree(directory / "replica-3" / "storage")
+    (directory / "replica-3" / "storage").symlink_to(tmp_path / "dead disk")
+    assert "move its folder away" in done("up", "--dir", directory, "--no-gateway", code=1)
+    (directory / "replica-3").rename(tmp_path / "away")
+    cluster = start_cluster(directory=directory).wait_until_up()
+    before = (directory / "client" / CLUSTER_FILE).read_text()
+    done("member", "replace", directory, 3)
+    cluster.end()
+    (directory / "client" / CLUSTER_FILE).write_text(before)
+    damaged = directory / "replica-0" / CLUSTER_FILE
+    damaged.write_text(damaged.read_text().replace("clock_skew_ms = ", "clock_skew_ms = 1"))
+    assert f"{damaged} differ" in done("up", "--dir", directory, "--no-gateway", code=2)

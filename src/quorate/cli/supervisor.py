@@ -361,6 +361,8 @@ class Supervisor:
         running = sum(1 for replica in members if replica.is_running)
         if self._is_starting and not self._can_start_without(len(members) - running):
             self._give_up(child)
+            if self._quorums.quorum < len(members):
+                say("if the other replicas are whole, move its folder away: the cluster starts without it")
             return
         if len(members) < total:
             rest = f"`{own_name()} status` says how those elsewhere are"

@@ -17,7 +17,7 @@ from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay
 from quorate.errors import ConfigurationError, QuorateError
 from quorate.folder import HasLeft, ReplicaFolder
-from quorate.member_folders import enter
+from quorate.member_folders import enter, forget_left
 from quorate.net.framing import results_max
 from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen
 from quorate.net.tls import Credentials, credentials_of
@@ -68,6 +68,7 @@ async def run_replica(folder: ReplicaFolder, fittings: Fittings | None = None) -
             remedy = "`quorate restore BACKUP FOLDER --cluster FILE` makes it a replica of that one"
             raise ConfigurationError(f"{folder.path} has endorsed a successor of this cluster: {remedy}")
         _allow_many_files()
+        forget_left(folder)
         # Once for all configurations: the files may be invalid at a border, and the certificate in use stays good.
         credentials = credentials_of(folder.path, folder.key_pair, folder.configuration)
         if not folder.has_left:
