@@ -116,7 +116,7 @@ __all__ = [
     "timeout",
 ]
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 forward()
 

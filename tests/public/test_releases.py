@@ -54,8 +54,8 @@ def takes(function, words):
     return list(signature.parameters)[: len(positional)] == positional
 
 
-def test_both_releases_are_recorded():
-    assert {"517f5e8", "af37676"} <= {release.stem for release in RELEASES}
+def test_all_releases_are_recorded():
+    assert {"517f5e8", "af37676", "49bf786"} <= {release.stem for release in RELEASES}
 
 
 @each_release
