@@ -32,9 +32,9 @@ from quorate.client.session import SendRequest, Session
 from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.core.replica import Replica
-from quorate.folder import create_cluster, load_client, load_replica
+from quorate.folders.folder import create_cluster, load_client, load_replica
 from quorate.redis.engine.operation import Pipeline, encode_operation
-from quorate.runtime.durability import find
+from quorate.runtime.disk.durability import find
 from quorate.runtime.open_links import Roster
 
 Durability = Literal["sync", "async", "memory"]

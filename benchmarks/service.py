@@ -31,7 +31,7 @@ from quorate.objects.calls import WITH_TYPES, Call, encode
 from quorate.objects.classes import kind_of
 from quorate.redis.engine import Pipeline, RedisService, encode_operation
 from quorate.redis.engine.operation import encode_command
-from quorate.runtime.attempts import Executing
+from quorate.runtime.disk.attempts import Executing
 from quorate.runtime.logged_service import WatchedService
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.objects import ObjectsService

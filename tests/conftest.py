@@ -17,7 +17,7 @@ from hypothesis import settings
 import quorate
 from quorate import native
 from quorate.config import Settings
-from quorate.folder import ClusterFolder, create_cluster
+from quorate.folders.folder import ClusterFolder, create_cluster
 
 settings.register_profile("quorate", deadline=None)
 settings.load_profile("quorate")

@@ -9,8 +9,6 @@ from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
 
-import pytest
-
 SOURCE = Path(__file__).parent.parent / "src" / "quorate"
 FILES = sorted(SOURCE.rglob("*.py"))
 
@@ -30,9 +28,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "objects": {"core", "errors", "nesting"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
     "auth": {"config", "core", "errors", "folder_sync", "messages", "native"},
-    "cluster_file": {"config"},
-    "folder": {"auth", "cluster_file", "config", "errors", "messages"},
-    "member_folders": {"auth", "config", "errors", "folder", "folder_sync", "messages"},
+    "folders": {"auth", "config", "errors", "folder_sync", "messages"},
     "net": {"auth", "config", "core", "errors", "messages", "native"},
     "state": {"errors", "messages", "native"},
     "storage": {"config", "errors", "folder_sync", "messages", "native"},
@@ -49,21 +45,21 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.protocol": set(),
     "files.engine": {"core", "files.protocol", "services", "store"},
     "client": {
-        *("auth", "config", "core", "errors", "folder", "member_folders", "messages", "native", "net", "objects"),
+        *("auth", "config", "core", "errors", "folders", "messages", "native", "net", "objects"),
         "service_import",
     },
     "runtime": {
-        *("member_folders", "own_command"),
-        *("auth", "compiled_replica", "config", "core", "errors", "folder", "messages", "native", "net", "services"),
+        "own_command",
+        *("auth", "compiled_replica", "config", "core", "errors", "folders", "messages", "native", "net", "services"),
         *("folder_sync", "storage", "store"),
     },
     "compiled_replica": {"config", "core", "messages", "native"},
     "local": {"errors", "own_command"},
-    "monitor": {"auth", "client", "config", "core", "errors", "folder", "gateways", "net", "runtime", "storage"},
+    "monitor": {"auth", "client", "config", "core", "errors", "folders", "gateways", "net", "runtime", "storage"},
     # The laboratory. `lab.sim` and `runtime` drive the same core, and never meet.
     "lab": set(),
     "lab.sites": set(),
-    "lab.relay": {"config", "folder", "lab.sites", "local"},
+    "lab.relay": {"config", "folders", "lab.sites", "local"},
     "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
     "lab.sim": {
         *("auth", "client", "compiled_replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
@@ -85,7 +81,7 @@ MAY_IMPORT: dict[str, set[str]] = {
             "config",
             "core",
             "errors",
-            "folder",
+            "folders",
             "lab.adversary",
             "lab.run_file",
             "lab.sim",
@@ -95,12 +91,12 @@ MAY_IMPORT: dict[str, set[str]] = {
         *("runtime", "services"),
     },
     "lab.chaos": {
-        *("client", "config", "core", "errors", "folder", "lab.attack", "lab.sim", "local", "objects", "runtime"),
+        *("client", "config", "core", "errors", "folders", "lab.attack", "lab.sim", "local", "objects", "runtime"),
         *("lab.relay", "services", "storage", "store"),
     },
     # Outermost: nothing but the command line imports them.
     "gateways": set(),
-    "redis.gateway": {"client", "config", "errors", "folder", "gateways", "messages", "native", "redis.engine"},
+    "redis.gateway": {"client", "config", "errors", "folders", "gateways", "messages", "native", "redis.engine"},
     "redis.text": {"errors"},
     "redis.tools": {"messages", "redis.engine", "services"},
     "redis.lab": {"client", "errors", "lab.attack", "lab.chaos", "lab.sim", "redis.engine"},
@@ -123,13 +119,13 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.tools": {"files.protocol"},
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
     "backup": {
-        *("auth", "client", "config", "core", "errors", "folder", "messages", "runtime", "service_import"),
+        *("auth", "client", "config", "core", "errors", "folders", "messages", "runtime", "service_import"),
         *("folder_sync", "services", "storage", "store"),
     },
-    "founding": {"auth", "backup", "config", "core", "errors", "folder", "net"},
+    "admin": {"auth", "backup", "config", "core", "errors", "folders", "net"},
     "cli": {
-        *("files.fuse", "files.paths", "files.protocol", "founding", "member_folders", "own_command"),
-        *("auth", "backup", "client", "config", "core", "errors", "folder", "gateways", "generals", "local"),
+        *("files.fuse", "files.paths", "files.protocol", "admin", "own_command"),
+        *("auth", "backup", "client", "config", "core", "errors", "folders", "gateways", "generals", "local"),
         *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
         *(
             *("files.client", "files.nfs", "files.protocol"),
@@ -164,13 +160,8 @@ MAY_IMPORT: dict[str, set[str]] = {
 }
 """Which part of the package may import which. A new part has to be given its place here."""
 
-COMMANDS_OF_THE_LABORATORY = {
-    *(
-        f"cli/{name}.py"
-        for name in ("attack", "campaign", "chaos", "explore", "lab", "play", "sim", "twins", "verdicts")
-    ),
-    *("cli/up.py", "cli/status.py"),  # `up --lab` starts one, and `status` says who is a traitor there
-}
+COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")
+"""`up --lab` starts a laboratory, and `status` says who is a traitor there."""
 
 CORE_PORTS = {"ports", "quorum"}
 MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
@@ -224,6 +215,11 @@ def tree_of(path: Path) -> ast.Module:
     return ast.parse(path.read_text())
 
 
+@cache
+def nodes_of(path: Path) -> list[ast.AST]:
+    return list(ast.walk(tree_of(path)))
+
+
 def name_of(path: Path) -> str:
     return path.relative_to(SOURCE).as_posix()
 
@@ -246,7 +242,7 @@ def imports_of(path: Path) -> tuple[str, ...]:
 
 
 def _imports_of(path: Path) -> Iterator[str]:
-    for node in ast.walk(tree_of(path)):
+    for node in nodes_of(path):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
@@ -269,14 +265,13 @@ def test_every_part_has_its_place() -> None:
     assert {part_of(path) for path in FILES} <= set(MAY_IMPORT)
 
 
-@pytest.mark.parametrize("part", MAY_IMPORT)
-def test_arrows_point_inward(part: str) -> None:
+def test_arrows_point_inward() -> None:
     """docs/internals/architecture.md: who may import whom."""
     for path in FILES:
-        if part_of(path) == part:
-            for module in of_package(path):
-                is_allowed = part_named(module) in MAY_IMPORT[part] | {part}
-                assert is_allowed, f"{name_of(path)} imports quorate.{'.'.join(module)}"
+        part = part_of(path)
+        for module in of_package(path):
+            is_allowed = part_named(module) in MAY_IMPORT[part] | {part}
+            assert is_allowed, f"{name_of(path)} imports quorate.{'.'.join(module)}"
 
 
 def test_no_arrow_between_the_parts_leads_back() -> None:
@@ -295,11 +290,10 @@ def test_an_engine_knows_no_client_and_no_gateway() -> None:
         assert not {part for part in MAY_IMPORT[engine] if part in ("client", "net") or "gateway" in part}, engine
 
 
-@pytest.mark.parametrize("part", MAY_IMPORT_OF_CORE)
-def test_the_cores_state_is_its_own(part: str) -> None:
+def test_the_cores_state_is_its_own() -> None:
     """Adapters know the Protocols that they satisfy; only the composition root makes a replica."""
     for path in FILES:
-        if part_of(path) == part:
+        if (part := part_of(path)) in MAY_IMPORT_OF_CORE:
             for module in of_package(path):
                 if module[0] == "core":
                     assert module[1] in MAY_IMPORT_OF_CORE[part], f"{name_of(path)} imports {'.'.join(module)}"
@@ -308,7 +302,7 @@ def test_the_cores_state_is_its_own(part: str) -> None:
 def test_the_laboratory_is_no_part_of_production() -> None:
     """Only the commands that open it, and the services' workloads for it, import anything of it."""
     for path in FILES:
-        if "lab" not in path.relative_to(SOURCE).parts and name_of(path) not in COMMANDS_OF_THE_LABORATORY:
+        if "lab" not in path.relative_to(SOURCE).parts and not name_of(path).startswith(COMMANDS_OF_THE_LABORATORY):
             assert "lab" not in {module[0] for module in of_package(path)}, name_of(path)
 
 
@@ -333,15 +327,15 @@ def test_the_session_knows_rules_and_keys_alone() -> None:
         assert named <= {"auth", "client", "config", "core", "errors", "messages"}, name_of(path)
 
 
-@pytest.mark.parametrize("path", RULE_FILES, ids=name_of)
-def test_the_rules_are_pure(path: Path) -> None:
+def test_the_rules_are_pure() -> None:
     """No clocks, no randomness, no I/O, no threads: data in, data out."""
-    used = {module.split(".")[0] for module in imports_of(path)}
-    assert not used & BANNED_IN_RULES, f"{name_of(path)}: {used & BANNED_IN_RULES}"
-    third_party = used - {"quorate", "msgspec"} - sys.stdlib_module_names
-    assert not third_party, f"{name_of(path)}: {third_party}"
-    names = {node.id for node in ast.walk(tree_of(path)) if isinstance(node, ast.Name)}
-    assert not names & {"open", "input", "print", "id", "hash", "globals", "breakpoint"}, name_of(path)
+    for path in RULE_FILES:
+        used = {module.split(".")[0] for module in imports_of(path)}
+        assert not used & BANNED_IN_RULES, f"{name_of(path)}: {used & BANNED_IN_RULES}"
+        third_party = used - {"quorate", "msgspec"} - sys.stdlib_module_names
+        assert not third_party, f"{name_of(path)}: {third_party}"
+        names = {node.id for node in nodes_of(path) if isinstance(node, ast.Name)}
+        assert not names & {"open", "input", "print", "id", "hash", "globals", "breakpoint"}, name_of(path)
 
 
 def test_nothing_in_the_core_imports_in_a_circle() -> None:
@@ -379,39 +373,39 @@ def type_only(path: Path) -> set[str]:
     return found
 
 
-@pytest.mark.parametrize("path", FILES, ids=name_of)
-def test_nothing_unpickles_or_evaluates(path: Path) -> None:
+def test_nothing_unpickles_or_evaluates() -> None:
     """Nothing unpickles what came off a wire; nothing runs text as code."""
-    used = {module.split(".")[0] for module in imports_of(path)}
-    assert not used & {"pickle", "marshal", "shelve", "dill", "cloudpickle", "tests"}
-    called = {
-        node.func.id
-        for node in ast.walk(tree_of(path))
-        if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)
-    }
-    assert not called & {"eval", "exec", "compile", "__import__"}
+    for path in FILES:
+        used = {module.split(".")[0] for module in imports_of(path)}
+        assert not used & {"pickle", "marshal", "shelve", "dill", "cloudpickle", "tests"}, name_of(path)
+        called = {
+            node.func.id for node in nodes_of(path) if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)
+        }
+        assert not called & {"eval", "exec", "compile", "__import__"}, name_of(path)
 
 
-@pytest.mark.parametrize("path", FILES, ids=name_of)
-def test_source_knows_nothing_of_tests_and_owes_nothing(path: Path) -> None:
+def test_source_knows_nothing_of_tests_and_owes_nothing() -> None:
     """No import from tests, and no note of what is still to be done: that is what issues are for."""
-    of_tests = {"tests", "hypothesis", "conftest"} | (set() if path.name == "pytest_plugin.py" else {"pytest"})
-    assert not {module.split(".")[0] for module in imports_of(path)} & of_tests
-    for number, line in enumerate(path.read_text().splitlines(), start=1):
-        assert not any(mark in line for mark in ("TO" + "DO", "FIX" + "ME", "XX" + "X:")), f"{name_of(path)}:{number}"
+    for path in FILES:
+        of_tests = {"tests", "hypothesis", "conftest"} | (set() if path.name == "pytest_plugin.py" else {"pytest"})
+        assert not {module.split(".")[0] for module in imports_of(path)} & of_tests, name_of(path)
+        for number, line in enumerate(path.read_text().splitlines(), start=1):
+            assert not any(mark in line for mark in ("TO" + "DO", "FIX" + "ME", "XX" + "X:")), (
+                f"{name_of(path)}:{number}"
+            )
 
 
-@pytest.mark.parametrize("path", FILES, ids=name_of)
-def test_files_can_be_read_in_one_sitting(path: Path) -> None:
+def test_files_can_be_read_in_one_sitting() -> None:
     """Past the limit, split by what it is about."""
-    assert len(path.read_text().splitlines()) <= LINES_MAX
+    for path in FILES:
+        assert len(path.read_text().splitlines()) <= LINES_MAX, name_of(path)
 
 
 def longer_functions() -> set[tuple[str, str]]:
     return {
         (name_of(path), node.name)
         for path in FILES
-        for node in ast.walk(tree_of(path))
+        for node in nodes_of(path)
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
         and node.end_lineno is not None
         and node.end_lineno - node.lineno + 1 - lines_of_docstring(node) > FUNCTION_LINES_MAX

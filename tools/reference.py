@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.cli.main import GROUPS, cli
 from quorate.config import SETTING_CLASSES, SETTING_COMMENTS, Settings
-from quorate.folder import DEFAULT_DURABILITY
+from quorate.folders.folder import DEFAULT_DURABILITY
 
 FOLDER: Final = Path(__file__).resolve().parents[1] / "docs" / "reference"
 WIDTH: Final = 100

@@ -12,7 +12,7 @@ from typing import Final
 from benchmarks import machine
 from benchmarks.processes import LOOPBACK, Processes, free_ports, python_module
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.services.registry import FILES
 
 WAIT_SECONDS: Final = 30.0

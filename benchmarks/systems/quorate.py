@@ -22,7 +22,14 @@ from benchmarks.processes import LOOPBACK, ROOT, Processes, free_ports, is_liste
 from benchmarks.systems.system import AS_IT_IS, Running, Setting
 from quorate.client.aio import connect
 from quorate.config import ClientEntry, Settings
-from quorate.folder import CLUSTER_FILE, ClusterFolder, create_client, create_cluster, load_client, render_configuration
+from quorate.folders.folder import (
+    CLUSTER_FILE,
+    ClusterFolder,
+    create_client,
+    create_cluster,
+    load_client,
+    render_configuration,
+)
 from quorate.lab.attack.members import make_laboratory
 from quorate.monitor.health import assess
 from quorate.monitor.survey import ask_all

@@ -36,11 +36,11 @@ from quorate.blocking import (
     waits,
     without_last_parameter,
 )
-from quorate.objects import codec
 from quorate.objects.calls import stands_for
 from quorate.objects.classes import Token
 from quorate.objects.opened import AsStored, method_of, watched_as, without_types
 from quorate.objects.surroundings import reply_bytes_max
+from quorate.objects.values import codec
 
 K = TypeVar("K")
 V = TypeVar("V")

@@ -191,7 +191,7 @@ SETTING_CLASSES: Final[dict[str, SettingClass]] = {
 }
 """How each setting can be changed. `local`: at one replica after the other. `restart`: at all members, while they are
 stopped. `fixed`: stored votes or their execution depend on it, so a replica takes a change only if it holds none that
-do (`runtime.changed_settings`)."""
+do (`runtime.disk.changed_settings`)."""
 
 
 def stated_settings(settings: Settings) -> dict[str, object]:

@@ -15,10 +15,11 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Final
 
-_ATTACK: Final = (
-    *("catalogue", "control", "course", "dialects", "liar", "measure", "members", "namespaces", "paths", "replica"),
-    *("turncoat", "verdict", "workload"),
-)
+
+def _moved(old_package: str, new_package: str, modules: str) -> dict[str, str]:
+    return {f"{old_package}.{name}": f"{new_package}.{name}" for name in modules.split()}
+
+
 PLACES: Final = {
     "quorate.services.redis": "quorate.redis.engine",
     "quorate.gateways.resp": "quorate.redis.gateway",
@@ -71,7 +72,62 @@ PLACES: Final = {
     "quorate.campaign": "quorate.lab.campaign",
     "quorate.lab.hands": "quorate.lab.attack.faults",
     "quorate.lab.wire": "quorate.lab.attack.lossy_links",
-    **{f"quorate.lab.{name}": f"quorate.lab.attack.{name}" for name in _ATTACK},
+    **_moved(
+        "quorate.lab",
+        "quorate.lab.attack",
+        "catalogue control course dialects liar measure members namespaces paths replica turncoat verdict workload",
+    ),
+    **_moved("quorate", "quorate.admin", "founding"),
+    **_moved("quorate.cli", "quorate.admin", "standing refusals kept_wishes newcomers added_clients monitors"),
+    **_moved(
+        "quorate.cli",
+        "quorate.cli.laboratory",
+        "attack campaign chaos explore generals lab play quiz sim twins verdicts",
+    ),
+    **_moved("quorate", "quorate.folders", "folder cluster_file member_folders"),
+    **_moved(
+        "quorate.objects",
+        "quorate.objects.values",
+        "codec forms hints instances records scopes keys validation validation_errors renamed_fields messages",
+    ),
+    **_moved(
+        "quorate.objects",
+        "quorate.objects.evolution",
+        "migrations upgrade conversions sketches moves losses fingerprints inherited_migrations near_misses outdated",
+    ),
+    **_moved(
+        "quorate.objects",
+        "quorate.objects.checks",
+        "determinism outline listed_sets class_values module_values default_arguments snapshots decimal_context "
+        "samples",
+    ),
+    **_moved("quorate.services", "quorate.objects.code", "versions sources modules kept_files arithmetic"),
+    **_moved(
+        "quorate.redis.engine",
+        "quorate.redis.engine.commands",
+        "bitfields bitmaps common_text dumping expiration functions geo hashes hyperloglog keys lists memory_command "
+        "places pops publish scanning scripting server sets sorted_set_algebra sorted_set_ranges sorted_sets sorting "
+        "stream_deliveries stream_groups stream_info streams strings",
+    ),
+    **_moved(
+        "quorate.redis.engine",
+        "quorate.redis.engine.scripts",
+        "free_memory lua_bytecode lua_compiler lua_numbers lua_script lua_source old_lua_script script_runs",
+    ),
+    **_moved(
+        "quorate.redis.engine", "quorate.redis.engine.paged", "pages large_list large_records large_stream large_string"
+    ),
+    **_moved(
+        "quorate.runtime",
+        "quorate.runtime.disk",
+        "durability durable_service disk_writer compiled_writer stored_state changed_leaves changed_settings history "
+        "environment results_file attempts skipped",
+    ),
+    **_moved(
+        "quorate.runtime",
+        "quorate.runtime.health",
+        "inspection readiness lookout hearing agreement disk_probe first_start monitors",
+    ),
 }
 """The present name of each module and package that has moved. What is in a package has moved with it."""
 

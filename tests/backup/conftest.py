@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from backup.making import Made, make_backup, make_cluster
-from quorate.folder import ClusterFolder
+from quorate.folders.folder import ClusterFolder
 
 
 @pytest.fixture(scope="module")

@@ -26,15 +26,15 @@ from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import ReplicatedTables
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.folder import load_replica, render_configuration
+from quorate.folders.folder import load_replica, render_configuration
 from quorate.messages.protocol import SEPARATE_BYTES, Commit, Outcome, Prepare, PrePrepare, Request
 from quorate.messages.records import DecidedRecord, RecoveryRecord, StableRecord
 from quorate.messages.tree import NodeKind
-from quorate.runtime.attempts import Executing
-from quorate.runtime.durability import make_place, owner_of, storage_of
+from quorate.runtime.disk.attempts import Executing
+from quorate.runtime.disk.durability import make_place, owner_of, storage_of
+from quorate.runtime.disk.results_file import RESULTS_FILE, ResultsFile, highest_noted
+from quorate.runtime.disk.skipped import Batch, write_skipped
 from quorate.runtime.lifetime import mark_started
-from quorate.runtime.results_file import RESULTS_FILE, ResultsFile, highest_noted
-from quorate.runtime.skipped import Batch, write_skipped
 from quorate.services.counter import CounterService
 from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal

@@ -17,7 +17,7 @@ from quorate.backup.file import FORMAT, HEADER, MAGIC
 from quorate.backup.verification import Summary, anchor_of, open_backup, verify
 from quorate.core.ports import Context
 from quorate.errors import BackupRefused, ConfigurationError, QuorateError
-from quorate.folder import ClusterFolder
+from quorate.folders.folder import ClusterFolder
 from quorate.messages.tree import Path as TreePath
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.operation import Pipeline, encode_operation

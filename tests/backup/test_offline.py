@@ -19,9 +19,9 @@ from quorate.backup.supplement import Supplement, Tail
 from quorate.backup.verification import Summary, anchor_of, open_backup, verify
 from quorate.cli.backup import backup
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.folder import ClusterFolder, load_client, load_cluster, load_replica
+from quorate.folders.folder import ClusterFolder, load_client, load_cluster, load_replica
 from quorate.messages.records import StableRecord
-from quorate.runtime.durability import owner_of, storage_of
+from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.runtime.lifetime import AlreadyRunning, forget_start, hold_folder, mark_started
 from quorate.storage.votes import FileJournal
 

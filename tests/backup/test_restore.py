@@ -21,7 +21,6 @@ from backup.making import (
     recovered,
     tables_of,
 )
-from quorate import folder as folders
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.backup import restore as restoring
 from quorate.backup.restore import UNFINISHED_FILE, Restored, Restorer, Wanted
@@ -32,10 +31,11 @@ from quorate.core.effects import SendReply
 from quorate.core.replica import Replica
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import AuthenticationFailed, BackupRefused, ConfigurationError
-from quorate.folder import ClusterFolder, load_client, load_cluster, load_replica, renew_incarnation
+from quorate.folders import folder as folders
+from quorate.folders.folder import ClusterFolder, load_client, load_cluster, load_replica, renew_incarnation
 from quorate.messages.access import AccessRow, Grant, decode_rows, encode_access
 from quorate.messages.protocol import Outcome, Reply, Request
-from quorate.runtime.durability import NOT_RESTORED, find, storage_of
+from quorate.runtime.disk.durability import NOT_RESTORED, find, storage_of
 from quorate.runtime.lifetime import AlreadyRunning, hold_folder, mark_started
 from quorate.services.counter import CounterService
 

@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.backup import backup, restore
-from quorate.folder import ClusterFolder
+from quorate.folders.folder import ClusterFolder
 
 
 @pytest.fixture(params=[signal.SIGTERM, signal.SIGHUP], ids=lambda number: number.name)

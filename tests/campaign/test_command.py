@@ -16,7 +16,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from campaign.crews import AtOnce, all_well, assembled, failing, one_a_time
-from quorate.cli import campaign as command_module
+from quorate.cli.laboratory import campaign as command_module
 from quorate.cli.main import cli
 from quorate.lab.campaign import crew as crew_module
 from quorate.lab.campaign.chunk import Chunk, run_chunk

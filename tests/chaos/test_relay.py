@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from quorate.config import Settings
-from quorate.folder import create_cluster, load_client
+from quorate.folders.folder import create_cluster, load_client
 from quorate.lab.relay import Relay
 from quorate.lab.sites import SHAPES, draw_lines, line_of
 

@@ -9,14 +9,15 @@ from msgspec.structs import replace
 
 from core.group import configuration_of, key_pair
 from monitor.answers import answers_of
-from quorate.cli import changing, founding, newcomers, refusals, watching
-from quorate.cli.newcomers import retire
+from quorate.admin import newcomers, refusals
+from quorate.admin.founding import endorsements_needed, refuse_former_replicas
+from quorate.admin.newcomers import retire
+from quorate.cli import changing, founding, watching
 from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
 from quorate.config import Member
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestTimeout
-from quorate.founding import endorsements_needed, refuse_former_replicas
-from quorate.member_folders import create_member
+from quorate.folders.member_folders import create_member
 
 
 def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkeypatch, tmp_path, capsys):

@@ -22,7 +22,7 @@ from quorate.cli.bench import Load
 from quorate.cli.gateway import connects
 from quorate.cli.main import COMMANDS, GROUPS, cli
 from quorate.errors import InvariantViolation, RequestFailed
-from quorate.folder import ClusterFolder, load_cluster
+from quorate.folders.folder import ClusterFolder, load_cluster
 from quorate.local import addresses
 from quorate.local.addresses import DENIED, free_ports
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
@@ -49,7 +49,7 @@ def test_the_help_lists_all_commands_and_imports_none(monkeypatch: pytest.Monkey
 def test_a_command_that_cannot_be_imported_does_not_hurt_the_others(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    monkeypatch.setitem(sys.modules, "quorate.cli.sim", None)
+    monkeypatch.setitem(sys.modules, "quorate.cli.laboratory.sim", None)
 
     assert quorate("init", str(tmp_path / "c"), "--service", "counter").exit_code == 0
 

@@ -10,10 +10,10 @@ from cli.test_health import SILENT, answer
 from quorate.cli.status import _print
 from quorate.cli.supervisor import describe_failed_switch
 from quorate.errors import RequestFailed, RequestTimeout
-from quorate.folder import ClusterFolder
+from quorate.folders.folder import ClusterFolder
 from quorate.monitor.diagnosis import who_lacks_format
 from quorate.monitor.health import NoAnswer, assess, describe_report
-from quorate.runtime.agreement import describe_cause
+from quorate.runtime.health.agreement import describe_cause
 
 HOUR = 3_600_000_000
 

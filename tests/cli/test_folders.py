@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate import folder
+from quorate.admin.newcomers import retire
 from quorate.cli.main import cli
-from quorate.cli.newcomers import retire
 from quorate.client.changes import named_replicas
 from quorate.errors import ConfigurationError
-from quorate.folder import ClusterFolder, load_client, load_cluster, load_key, load_replica, renew_incarnation
-from quorate.member_folders import create_member, destroy_key, mark_left
+from quorate.folders import folder
+from quorate.folders.folder import ClusterFolder, load_client, load_cluster, load_key, load_replica, renew_incarnation
+from quorate.folders.member_folders import create_member, destroy_key, mark_left
 from quorate.services.loading import load_service
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from quorate.cli.init import describe_group
-from quorate.folder import ClusterFolder
+from quorate.folders.folder import ClusterFolder
 from quorate.monitor.health import NoAnswer, assess, describe_cluster, entered_view
 
 SILENT = NoAnswer("connection refused")

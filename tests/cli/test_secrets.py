@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
+from quorate.admin import added_clients
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, open_authority, write_certificate
 from quorate.auth.keyfile import PASSPHRASE_FILE_VARIABLE, PASSPHRASE_VARIABLE, read_seed
-from quorate.cli import added_clients
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
-from quorate.folder import ClusterFolder, create_client, create_cluster, load_client
+from quorate.folders.folder import ClusterFolder, create_client, create_cluster, load_client
 from quorate.net.tls import credentials_of
 
 

@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
+from quorate.admin.newcomers import retire
 from quorate.cli.main import cli
-from quorate.cli.newcomers import retire
 from quorate.client.changes import named_replicas
 from quorate.config import Settings
-from quorate.folder import ClusterFolder, create_cluster
-from quorate.runtime.attempts import Executing, note_operation
+from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.runtime.disk.attempts import Executing, note_operation
+from quorate.runtime.disk.skipped import Batch, read_skipped
 from quorate.runtime.lifetime import hold_folder
-from quorate.runtime.skipped import Batch, read_skipped
 
 DIGEST = b"d" * 32
 

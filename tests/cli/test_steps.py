@@ -11,13 +11,13 @@ from msgspec.structs import replace
 
 from core.group import configuration_of, key_pair
 from monitor.answers import SILENT, answers_of, cut
+from quorate.admin.standing import Standing
 from quorate.cli import changing, member, watching
 from quorate.cli.settings import wish_for
-from quorate.cli.standing import Standing
 from quorate.client.changes import Wish, next_step, preview
 from quorate.config import Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
-from quorate.member_folders import create_member
+from quorate.folders.member_folders import create_member
 from quorate.messages.access import ChangeMembers, encode_access
 from quorate.messages.members import encode_members
 

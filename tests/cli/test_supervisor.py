@@ -9,7 +9,7 @@ import pytest
 
 from quorate.cli import supervisor
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.monitor.health import NoAnswer
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.cli.verdicts import print_matrix, print_matrix_as_markdown, print_one, summary
+from quorate.cli.laboratory.verdicts import print_matrix, print_matrix_as_markdown, print_one, summary
 from quorate.lab.attack.verdict import Verdict
 
 GOOD = Verdict(

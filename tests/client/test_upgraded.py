@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from quorate.client import upgraded
 from quorate.client.aio import connect
 from quorate.config import Settings
-from quorate.folder import CLUSTER_FILE, render_configuration
+from quorate.folders.folder import CLUSTER_FILE, render_configuration
 
 LARGE = b"x" * 2000
 

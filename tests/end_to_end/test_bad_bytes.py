@@ -13,7 +13,7 @@ import pytest
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
-from quorate.folder import create_cluster, load_client
+from quorate.folders.folder import create_cluster, load_client
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.messages.codec import Envelope, decode_envelope, encode_envelope
 from quorate.messages.protocol import Request

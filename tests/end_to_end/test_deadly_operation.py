@@ -14,9 +14,9 @@ from typing import Any
 from quorate.client.sync import connect_sync
 from quorate.config import Settings
 from quorate.errors import QuorateError
-from quorate.folder import ClusterFolder, create_cluster
+from quorate.folders.folder import ClusterFolder, create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
-from quorate.runtime.attempts import DEATHS_MAX
+from quorate.runtime.disk.attempts import DEATHS_MAX
 
 SERVICE = """
 import os

@@ -13,10 +13,10 @@ import pytest
 from end_to_end.calling import Caller, assert_linearizable, await_progress
 from quorate.client.sync import connect_sync
 from quorate.config import Settings
-from quorate.folder import create_cluster, load_replica
+from quorate.folders.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
 from quorate.redis.tools import redis_operation
-from quorate.runtime.durability import storage_of
+from quorate.runtime.disk.durability import storage_of
 from quorate.storage import log_file
 
 pytestmark = pytest.mark.processes

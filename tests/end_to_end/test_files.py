@@ -14,7 +14,7 @@ from quorate.config import Settings
 from quorate.files.client import AsyncFiles, Files, result_of
 from quorate.files.protocol.calls import Call, encode_call, is_refusal
 from quorate.files.protocol.operations import FOUND, ROOT, Create, Lookup, Read, ReadBlocks, ReadDirectory, Write
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
 
 pytestmark = pytest.mark.processes

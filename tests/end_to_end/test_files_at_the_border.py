@@ -11,7 +11,7 @@ import pytest
 import quorate
 from end_to_end.conftest import eventually, is_alive
 from end_to_end.test_members import TALLY, by_class, done
-from quorate.folder import load_configuration
+from quorate.folders.folder import load_configuration
 from samples import long_except
 
 pytestmark = pytest.mark.processes

@@ -11,9 +11,9 @@ import pytest
 
 from quorate.client.sync import connect_sync
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
-from quorate.runtime.lookout import LOOK_SECONDS
+from quorate.runtime.health.lookout import LOOK_SECONDS
 
 
 @pytest.mark.processes

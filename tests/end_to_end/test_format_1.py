@@ -11,7 +11,7 @@ import pytest
 
 from end_to_end import format_1
 from quorate.config import Settings
-from quorate.folder import create_cluster, load_cluster
+from quorate.folders.folder import create_cluster, load_cluster
 from quorate.local.addresses import free_ports
 
 pytestmark = pytest.mark.processes

@@ -12,8 +12,8 @@ import pytest
 
 from quorate.client.sync import connect_sync
 from quorate.errors import OperationFailed, RequestTimeout
-from quorate.folder import load_configuration
-from quorate.runtime.attempts import read_notes
+from quorate.folders.folder import load_configuration
+from quorate.runtime.disk.attempts import read_notes
 
 pytestmark = pytest.mark.processes
 

@@ -10,14 +10,14 @@ from msgspec.structs import replace
 
 from end_to_end.conftest import eventually, run_quorate
 from end_to_end.test_members import done
+from quorate.admin.founding import refuse_unless_assembled, with_its_ids
 from quorate.auth.keys import KeyPair
 from quorate.cli.main import cli
 from quorate.cli.renewal import remedy_for
 from quorate.client.changes import LIVE_RANGES
 from quorate.config import ClientEntry
 from quorate.errors import ConfigurationError
-from quorate.folder import load_client, load_configuration, load_configuration_file, load_member
-from quorate.founding import refuse_unless_assembled, with_its_ids
+from quorate.folders.folder import load_client, load_configuration, load_configuration_file, load_member
 from quorate.local.addresses import free_ports
 from samples import long_except
 

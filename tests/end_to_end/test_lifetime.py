@@ -11,7 +11,7 @@ import pytest
 import redis
 
 from quorate.config import Settings
-from quorate.folder import create_cluster, load_cluster
+from quorate.folders.folder import create_cluster, load_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from samples import long_except
 

@@ -7,7 +7,7 @@ import pytest
 
 from end_to_end.conftest import eventually
 from end_to_end.test_members import done, names, outsider
-from quorate.folder import load_configuration, load_member
+from quorate.folders.folder import load_configuration, load_member
 from samples import long_except
 
 pytestmark = pytest.mark.processes

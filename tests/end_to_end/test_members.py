@@ -25,12 +25,12 @@ import quorate
 from end_to_end.conftest import eventually, is_alive, run_quorate
 from end_to_end.counting import Counting, by_appending, by_redis
 from files.fuse.rig import unmount, why_no_mount
+from quorate.admin.standing import standing_of
 from quorate.cli.backup import _back_up
 from quorate.cli.main import cli
-from quorate.cli.standing import standing_of
 from quorate.cli.versions import put_into_force
 from quorate.client.changes import LIVE_RANGES, Wish, next_step
-from quorate.folder import load_configuration, load_member
+from quorate.folders.folder import load_configuration, load_member
 from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
 from quorate.net.handshake import NO_HALF

@@ -11,7 +11,7 @@ import pytest
 from quorate import native
 from quorate.client.sync import connect_sync
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(not native.is_used, reason=str(native.why_not))]

@@ -12,7 +12,7 @@ import pytest
 
 from quorate.cli.native_notice import TOLD, install_command
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
 

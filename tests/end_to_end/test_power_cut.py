@@ -13,7 +13,7 @@ import pytest
 
 from end_to_end.conftest import eventually, is_alive
 from end_to_end.test_members import done, names
-from quorate.folder import CLUSTER_FILE, KEY_FILE, LEFT_FILE, load_configuration
+from quorate.folders.folder import CLUSTER_FILE, KEY_FILE, LEFT_FILE, load_configuration
 from quorate.local.addresses import free_ports
 from samples import long_except
 

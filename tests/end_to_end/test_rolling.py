@@ -20,7 +20,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
 pytestmark = [pytest.mark.processes, pytest.mark.long]

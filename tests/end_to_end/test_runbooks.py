@@ -18,10 +18,10 @@ from msgspec.structs import replace
 
 import quorate
 from quorate.config import Settings
-from quorate.folder import create_cluster, load_cluster
+from quorate.folders.folder import create_cluster, load_cluster
 from quorate.local.addresses import free_ports, hold
+from quorate.objects.code.versions import version_of
 from quorate.redis.tools import redis_operation
-from quorate.services.versions import version_of
 
 pytestmark = pytest.mark.processes
 

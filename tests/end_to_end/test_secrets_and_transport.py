@@ -22,7 +22,7 @@ from quorate import native
 from quorate.auth.certificates import CERTIFICATE_FILE, tls_password
 from quorate.auth.keyfile import PASSPHRASE_FILE_VARIABLE, PASSPHRASE_VARIABLE, read_seed
 from quorate.errors import ConfigurationError
-from quorate.folder import ClusterFolder, load_client, load_cluster, load_replica
+from quorate.folders.folder import ClusterFolder, load_client, load_cluster, load_replica
 from quorate.local.addresses import free_ports, hold
 from quorate.net.handshake import Identity, Refusal
 from quorate.net.tls import Credentials

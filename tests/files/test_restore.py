@@ -5,7 +5,7 @@ import pytest
 from files.machine import Machine
 from quorate.backup.stored import filling
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.store.layout import is_leaf
 
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from quorate.cli.gateway import _limits, follow_passwords, other_users, read_password
 from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
-from quorate.folder import ClusterFolder, create_client, create_cluster
+from quorate.folders.folder import ClusterFolder, create_client, create_cluster
 from quorate.redis.gateway import User
 from quorate.redis.gateway.users import DEFAULT, Users
 

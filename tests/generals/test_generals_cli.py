@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.cli.generals import generals
+from quorate.cli.laboratory.generals import generals
 from quorate.generals import ORAL_STRATEGIES, SIGNED_STRATEGIES, majority
 from quorate.generals.quiz import answer, riddle
 

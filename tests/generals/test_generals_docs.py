@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.cli.generals import generals
+from quorate.cli.laboratory.generals import generals
 
 DOCS = Path(__file__).parents[2] / "docs"
 PAGE = (DOCS / "concepts" / "generals.md").read_text(encoding="utf-8")

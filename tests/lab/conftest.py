@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from quorate.config import Settings
-from quorate.folder import ClusterFolder, create_cluster
+from quorate.folders.folder import ClusterFolder, create_cluster
 from quorate.lab.attack.dialects import REGISTER_SERVICE
 from quorate.lab.attack.members import make_laboratory
 from quorate.local.addresses import LOOPBACK, free_ports

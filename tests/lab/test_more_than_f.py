@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from quorate.cli import attack
-from quorate.cli.attack import own_cluster
+from quorate.cli.laboratory import attack
+from quorate.cli.laboratory.attack import own_cluster
 from quorate.lab.attack import course
 from quorate.lab.attack.catalogue import find_attack
 from quorate.lab.attack.course import Course

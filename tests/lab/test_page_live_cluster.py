@@ -13,7 +13,7 @@ import pytest
 
 from live_script import SECOND, Script
 from quorate.errors import QuorateError
-from quorate.folder import renew_incarnation
+from quorate.folders.folder import renew_incarnation
 from quorate.lab.attack.control import Told, tell
 from quorate.lab.page.live import LiveCluster
 from quorate.lab.page.live_history import Highest

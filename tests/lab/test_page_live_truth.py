@@ -18,7 +18,7 @@ import pytest
 from browsing import NARROW, WIDE, browsing, open_at, serving
 from live_judge import LOOK_LIVE, LiveJudge, faults_against_records, view_in
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.lab.attack.callers import now
 from quorate.lab.attack.control import Watch, ask, tell
 from quorate.lab.attack.members import make_laboratory

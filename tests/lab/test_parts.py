@@ -11,7 +11,7 @@ import pytest
 
 from quorate.core.ports import Context, Service
 from quorate.errors import ConfigurationError, QuorateError
-from quorate.folder import ClusterFolder, load_cluster, load_replica
+from quorate.folders.folder import ClusterFolder, load_cluster, load_replica
 from quorate.lab.attack.control import (
     SOCKET_FILE,
     Behave,

@@ -11,7 +11,7 @@ import pytest
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.core.effects import Broadcast, Effect, Persist, Trace
 from quorate.core.ports import Opened
-from quorate.folder import ClusterFolder, load_replica
+from quorate.folders.folder import ClusterFolder, load_replica
 from quorate.lab.adversary.traitor import Conspiracy, Process, Tools
 from quorate.lab.attack.turncoat import Turncoat
 from quorate.messages.codec import Envelope

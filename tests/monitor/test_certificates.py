@@ -16,7 +16,7 @@ from quorate.auth.certificates import CERTIFICATE_FILE, Authority
 from quorate.cli.gateway_tls import GatewayCertificate
 from quorate.config import Settings
 from quorate.errors import RequestTimeout
-from quorate.folder import ClusterFolder, create_cluster
+from quorate.folders.folder import ClusterFolder, create_cluster
 from quorate.monitor.diagnosis import DAY
 from quorate.monitor.doctor import Evidence, Trial, examine
 from quorate.monitor.health import assess, describe_report

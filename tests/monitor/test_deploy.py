@@ -15,7 +15,7 @@ import pytest
 import yaml
 
 from quorate.cli.main import cli
-from quorate.folder import load_replica
+from quorate.folders.folder import load_replica
 
 ROOT = Path(__file__).parents[2]
 DEPLOY = ROOT / "deploy"

@@ -16,13 +16,13 @@ from quorate.cli.doctor import _write_bundle, exit_code
 from quorate.cli.main import cli
 from quorate.config import Settings
 from quorate.core.quorum import quorums_of
-from quorate.folder import ClusterFolder, create_cluster, load_replica
+from quorate.folders.folder import ClusterFolder, create_cluster, load_replica
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.monitor.bundle import events_in
 from quorate.monitor.doctor import Evidence, Trial, examine
 from quorate.monitor.health import assess
 from quorate.runtime.assembly import Assembly
-from quorate.runtime.durability import storage_of
+from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.lifetime import hold_folder, mark_started
 from quorate.runtime.telemetry import JsonFormatter, TextFormatter
 

@@ -12,14 +12,14 @@ import pytest
 
 from monitor.scraping import get, value
 from quorate.errors import ConfigurationError
-from quorate.folder import ClusterFolder
+from quorate.folders.folder import ClusterFolder
 from quorate.gateways.traffic import Traffic
 from quorate.local.addresses import LOOPBACK
 from quorate.monitor.endpoint import serving
 from quorate.monitor.gateway_metrics import GatewayFacts, GatewayMetrics
 from quorate.monitor.pulse import BEAT_SECONDS, LIVE_SECONDS, Pulse
 from quorate.monitor.replica_metrics import ReplicaMetrics
-from quorate.runtime.disk_probe import Disk
+from quorate.runtime.health.disk_probe import Disk
 
 Run = Callable[[Awaitable[None]], None]
 

@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from monitor.answers import SILENT, answers_of, cut
 from quorate.cli.main import cli
 from quorate.config import Settings
-from quorate.folder import ClusterFolder, create_cluster
+from quorate.folders.folder import ClusterFolder, create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.monitor.health import assess
 from quorate.monitor.pulse import BEAT_SECONDS, LIVE_SECONDS, Pulse

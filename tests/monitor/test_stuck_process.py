@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from monitor.answers import SILENT, answers_of
-from quorate.folder import ClusterFolder
+from quorate.folders.folder import ClusterFolder
 from quorate.monitor import processes
 from quorate.monitor.doctor import Evidence, Trial, examine
 from quorate.monitor.folders import look_into

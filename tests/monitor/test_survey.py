@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from monitor.answers import answers_of
-from quorate.folder import ClusterFolder
+from quorate.folders.folder import ClusterFolder
 from quorate.monitor import survey
 from quorate.monitor.health import assess
 from quorate.monitor.rolling import doubt

@@ -12,10 +12,10 @@ import pytest
 import quorate
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
 from quorate.core.ports import Context
-from quorate.objects import codec
 from quorate.objects.calls import stands_for
-from quorate.objects.forms import FORMS
-from quorate.objects.scopes import Scope
+from quorate.objects.values import codec
+from quorate.objects.values.forms import FORMS
+from quorate.objects.values.scopes import Scope
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from quorate.cli.check import _describe
 from quorate.cli.main import cli
-from quorate.objects.determinism import examine
+from quorate.objects.checks.determinism import examine
 
 HEAD = """
 from __future__ import annotations

@@ -13,9 +13,9 @@ import pytest
 import quorate
 from quorate import native
 from quorate.core.ports import Context
-from quorate.objects import codec
 from quorate.objects.calls import WITH_TYPES, Call, encode_plain
 from quorate.objects.classes import DELETE, FIELDS, kind_of
+from quorate.objects.values import codec
 from quorate.services.objects import ObjectsService
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason=f"the compiled parts are not used: {native.why_not}")

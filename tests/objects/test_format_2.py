@@ -24,8 +24,8 @@ from objects.conftest import Replica
 from quorate.core.ports import Context
 from quorate.objects.calls import decode_answer
 from quorate.objects.classes import kind_of
-from quorate.objects.losses import losses_of_upgrade
-from quorate.objects.migrations import Catalogue, updated
+from quorate.objects.evolution.losses import losses_of_upgrade
+from quorate.objects.evolution.migrations import Catalogue, updated
 from quorate.objects.opened import results_of, written
 from quorate.objects.rows import MemoryRows
 from quorate.objects.served import Served

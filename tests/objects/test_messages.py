@@ -9,7 +9,7 @@ from itertools import permutations
 import pytest
 
 from quorate.objects.exceptions import write_exception
-from quorate.objects.messages import equal_everywhere
+from quorate.objects.values.messages import equal_everywhere
 
 Colour = Enum("Colour", "RED BLUE GREEN")
 

@@ -17,11 +17,11 @@ from quorate.errors import NotReady
 from quorate.lab.sim.disk import leaves_of
 from quorate.objects.calls import Call, decode_answer, encode
 from quorate.objects.classes import SWITCH
-from quorate.objects.hints import type_of
+from quorate.objects.code.versions import folder_of, stage
 from quorate.objects.opened import call_of_service
 from quorate.objects.rows import GARBAGE
+from quorate.objects.values.hints import type_of
 from quorate.services.loading import load_service
-from quorate.services.versions import folder_of, stage
 
 HEAD = """
 import functools, operator, quorate
@@ -782,7 +782,7 @@ def test_a_timer_waits_until_a_migration_that_raises_is_corrected(bank_of, fault
 
 
 def test_a_timer_whose_arguments_an_upgrade_did_not_try_waits_for_a_method_that_takes_them(bank_of, monkeypatch):
-    monkeypatch.setattr("quorate.objects.losses._TIMERS_TRIED", 0)
+    monkeypatch.setattr("quorate.objects.evolution.losses._TIMERS_TRIED", 0)
     body = "x: str = ''\ndef _ring(self, text: {}): self.x += text"
     bank = bank_of(body.format("str"))
     bank["a"].do("quorate.call_later(1, self._ring, 'kept'); quorate.call_later(1, self._ring, 'cancelled')")

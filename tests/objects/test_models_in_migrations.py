@@ -5,7 +5,7 @@ from contextlib import nullcontext
 import pytest
 
 from objects.test_migrations import HEAD, bank_of  # noqa: F401
-from quorate.objects.migrations import CATALOGUE, read_catalogue
+from quorate.objects.evolution.migrations import CATALOGUE, read_catalogue
 
 pytest.importorskip("pydantic")
 

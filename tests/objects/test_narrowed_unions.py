@@ -7,7 +7,7 @@ import pytest
 
 from objects.test_migrations import HEAD, bank_of  # noqa: F401 - a fixture
 from quorate.batteries import Grant
-from quorate.objects import codec
+from quorate.objects.values import codec
 
 CLASSES = {
     "dataclass": ("@dataclass\nclass NAME:\n    n: int\n", "NAME(1)"),

@@ -12,9 +12,9 @@ from msgspec.msgpack import Ext
 
 import quorate
 from objects.conftest import Replica
-from quorate.objects import codec
 from quorate.objects.calls import WITH_TYPES, Call, encode_plain
-from quorate.objects.hints import type_of
+from quorate.objects.values import codec
+from quorate.objects.values.hints import type_of
 
 
 @dataclass(frozen=True)

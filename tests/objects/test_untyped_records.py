@@ -11,7 +11,7 @@ import pytest
 import quorate
 from objects.test_migrations import bank_of  # noqa: F401 - a fixture
 from objects.test_narrowed_unions import CLASSES, head
-from quorate.objects import losses
+from quorate.objects.evolution import losses
 
 
 def paid(more="", name="Paid", field="n: int"):

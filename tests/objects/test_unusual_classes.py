@@ -20,10 +20,10 @@ import pytest
 
 import quorate
 from objects.conftest import Replica
-from quorate.objects import codec
-from quorate.objects.hints import type_of
-from quorate.objects.scopes import OpenScope
-from quorate.objects.validation import validate
+from quorate.objects.values import codec
+from quorate.objects.values.hints import type_of
+from quorate.objects.values.scopes import OpenScope
+from quorate.objects.values.validation import validate
 
 MISSING = object()
 

@@ -13,9 +13,9 @@ from quorate.errors import NotReady
 from quorate.lab.sim.disk import leaves_of
 from quorate.objects.calls import Call, decode_answer, encode, encode_all
 from quorate.objects.classes import OF_SERVICE, SWITCH, VERSION
-from quorate.runtime.inspection import _versions_of
+from quorate.objects.code.versions import folder_of, stage, staged, version_of
+from quorate.runtime.health.inspection import _versions_of
 from quorate.services.loading import load_service
-from quorate.services.versions import folder_of, stage, staged, version_of
 
 FIRST = """
 import quorate

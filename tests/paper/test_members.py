@@ -15,11 +15,11 @@ from quorate.config import Member, Settings
 from quorate.core.members import Members, border_after
 from quorate.core.state import Mode
 from quorate.errors import AuthenticationFailed, ConfigurationError
-from quorate.folder import ReplicaFolder, ReplicaSettings, render_configuration
+from quorate.folders.folder import ReplicaFolder, ReplicaSettings, render_configuration
+from quorate.folders.member_folders import enter
 from quorate.lab.sim.changing_world import ChangingWorld, world_of
 from quorate.lab.sim.plan import ClientPlan, MemberChange, NetworkPlan
 from quorate.lab.sim.profiles import draw_plan
-from quorate.member_folders import enter
 from quorate.messages.access import Accepted, Refused
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.members import Transition, decode_members, encode_members

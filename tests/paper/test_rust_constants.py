@@ -11,7 +11,7 @@ import pytest
 from quorate.core.ports import Context
 from quorate.messages import protocol, reads, records
 from quorate.messages.codec import Envelope
-from quorate.runtime import attempts
+from quorate.runtime.disk import attempts
 from quorate.storage import sectors
 
 ROOT = Path(__file__).parents[2]
@@ -39,7 +39,7 @@ SAME_NAME = {
     "lib": {"native": "INTERFACE"},
     "operations": {"net.alarm": "MICROSECONDS", "client.waiting": "_TIMEOUT_SECONDS_MAX"},
     "redis/commands": {"redis.engine.reply": "OK"},
-    "replica/attempts": {"runtime.attempts": "_PRESENT_AT _DONE_AT _OPERATION_AT _LAST_WORDS_AT"},
+    "replica/attempts": {"runtime.disk.attempts": "_PRESENT_AT _DONE_AT _OPERATION_AT _LAST_WORDS_AT"},
     "replica/awaits": {"core.awaits": "COMPARED_MAX PAUSE SAVED_MAX"},
     "replica/execution": {"core.agreed_time": "AHEAD_MAX STEP_MAX STEP_BACK_MAX"},
     "replica/pace": {"core.state": "GAPS HITCHES CLIENTS_MAX", "core.suspicion.slow_primary": "LEAST SLOWER"},
@@ -111,7 +111,7 @@ EXPECTED = {
     "journal/sectors:CHECKSUM": sectors._CHECKSUM_BYTES,
     "journal/sectors:LENGTH": sectors._LENGTH_BYTES,
     "journal/sectors:HEADER": sectors._HEADER.size,
-    "journal/writer:LEISURE": timedelta(seconds=value_of("runtime.disk_writer.ASYNC_SECONDS")),
+    "journal/writer:LEISURE": timedelta(seconds=value_of("runtime.disk.disk_writer.ASYNC_SECONDS")),
     "mailbox:EXECUTED": protocol.Outcome.EXECUTED,
     "objects:ONE_CALL": [*value_of("objects.calls.encode_plain")([value_of("objects.calls.WITH_TYPES"), 0])[:-1]],
     "objects:PREFIXES": Context._fields.index("prefixes"),

@@ -15,7 +15,7 @@ import uvloop
 from core.group import configuration_of, key_pair
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.config import Settings
-from quorate.folder import ReplicaFolder, ReplicaSettings
+from quorate.folders.folder import ReplicaFolder, ReplicaSettings
 from quorate.messages.protocol import Commit, NewKey, Prepare, PrePrepare, Reply, Request
 from quorate.messages.records import CheckpointRecord
 from quorate.net.connection import FrameBytesMax, Link
@@ -24,7 +24,7 @@ from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.compiled_driver import CompiledDriver
-from quorate.runtime.compiled_writer import CompiledKeeper
+from quorate.runtime.disk.compiled_writer import CompiledKeeper
 
 SIZES: Final = FrameBytesMax(1 << 20, 1 << 20)
 PATIENCE: Final = 60.0

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from quorate.errors import ConfigurationError
-from quorate.runtime import skipped
-from quorate.runtime.attempts import DEATHS_MAX, FILE, WARY, Executing, note_operation, read_notes
-from quorate.runtime.skipped import Batch, read_skipped, write_skipped
+from quorate.runtime.disk import skipped
+from quorate.runtime.disk.attempts import DEATHS_MAX, FILE, WARY, Executing, note_operation, read_notes
+from quorate.runtime.disk.skipped import Batch, read_skipped, write_skipped
 
 HERE, ELSEWHERE = "aa" * 16, "bb" * 16
 DIGEST, OTHER = b"d" * 32, b"o" * 32

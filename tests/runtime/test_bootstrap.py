@@ -11,7 +11,7 @@ import pytest
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
-from quorate.folder import ClusterFolder, create_cluster, load_client, load_replica
+from quorate.folders.folder import ClusterFolder, create_cluster, load_client, load_replica
 from quorate.messages.protocol import Inspect, Inspection
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.lifetime import mark_started

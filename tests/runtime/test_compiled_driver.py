@@ -12,13 +12,13 @@ import pytest
 from quorate import native
 from quorate.config import Settings
 from quorate.core.effects import Broadcast, Persist
-from quorate.folder import create_cluster, load_replica
+from quorate.folders.folder import create_cluster, load_replica
 from quorate.messages.protocol import Prepare
 from quorate.messages.records import DecidedRecord
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.compiled_driver import CompiledDriver
-from quorate.runtime.compiled_writer import CompiledKeeper
-from quorate.runtime.durability import owner_of, storage_of
+from quorate.runtime.disk.compiled_writer import CompiledKeeper
+from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.storage.votes import FileJournal
 
 if not native.is_used:

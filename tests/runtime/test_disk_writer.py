@@ -14,10 +14,10 @@ from quorate import native
 from quorate.core.effects import Broadcast, Persist
 from quorate.messages.protocol import Prepare
 from quorate.messages.records import DecidedRecord, StableRecord
-from quorate.runtime import disk_writer as keepers
 from quorate.runtime import driver as drivers
-from quorate.runtime.compiled_writer import CompiledKeeper
-from quorate.runtime.disk_writer import Keeper, PythonKeeper
+from quorate.runtime.disk import disk_writer as keepers
+from quorate.runtime.disk.compiled_writer import CompiledKeeper
+from quorate.runtime.disk.disk_writer import Keeper, PythonKeeper
 from quorate.runtime.driver import PatientDriver
 from quorate.runtime.open_links import Roster
 from quorate.storage.compiled_votes import CompiledJournal

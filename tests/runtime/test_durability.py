@@ -10,7 +10,14 @@ import pytest
 
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
-from quorate.folder import CLUSTER_FILE, ClusterFolder, ReplicaFolder, create_cluster, load_replica, renew_incarnation
+from quorate.folders.folder import (
+    CLUSTER_FILE,
+    ClusterFolder,
+    ReplicaFolder,
+    create_cluster,
+    load_replica,
+    renew_incarnation,
+)
 from quorate.messages.records import (
     CheckpointRecord,
     DecidedRecord,
@@ -21,7 +28,7 @@ from quorate.messages.records import (
     ViewRecord,
 )
 from quorate.runtime.assembly import Assembly
-from quorate.runtime.durability import Found, find, forget_storage, let_recover, storage_of
+from quorate.runtime.disk.durability import Found, find, forget_storage, let_recover, storage_of
 from quorate.runtime.lifetime import mark_started
 from quorate.storage.log_file import Owner
 from quorate.storage.votes import FileJournal

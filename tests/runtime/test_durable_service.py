@@ -16,7 +16,7 @@ from quorate.lab.sim.disk import leaves_of
 from quorate.messages.tree import Path
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.operation import Pipeline, encode_operation
-from quorate.runtime.durable_service import KeptService
+from quorate.runtime.disk.durable_service import KeptService
 from quorate.runtime.logged_service import WatchedService
 from quorate.runtime.telemetry import Telemetry
 from quorate.storage.log_file import Owner

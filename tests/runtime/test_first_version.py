@@ -10,12 +10,12 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.config import Settings
-from quorate.folder import create_cluster, load_replica
+from quorate.folders.folder import create_cluster, load_replica
+from quorate.objects.code.versions import version_of
 from quorate.runtime.assembly import Assembly
-from quorate.runtime.durability import find, storage_of
+from quorate.runtime.disk.durability import find, storage_of
 from quorate.runtime.hand_over import hand_over
 from quorate.runtime.lifetime import mark_started
-from quorate.services.versions import version_of
 from quorate.storage.conditions import CONDITIONS_FILE
 
 SOURCE = "import quorate\n\n@quorate.replicated\nclass Box:\n    size: int = {}\n"

@@ -11,7 +11,7 @@ import pytest
 
 from quorate.config import SETTING_COMMENTS, ClientEntry, Settings
 from quorate.errors import ConfigurationError
-from quorate.folder import (
+from quorate.folders.folder import (
     ClusterFolder,
     create_cluster,
     load_client,

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from quorate.core.quorum import quorums_of
-from quorate.runtime.first_start import warn_if_late
+from quorate.runtime.health.first_start import warn_if_late
 from quorate.runtime.telemetry import Telemetry
 
 

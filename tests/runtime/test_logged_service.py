@@ -14,7 +14,7 @@ import pytest
 from quorate.config import Settings
 from quorate.core.execution import run
 from quorate.core.ports import Context, Service
-from quorate.folder import create_cluster, load_replica
+from quorate.folders.folder import create_cluster, load_replica
 from quorate.messages.protocol import Request
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.logged_service import SlowCalls, WatchedService

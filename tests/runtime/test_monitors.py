@@ -7,8 +7,8 @@ from pathlib import Path
 from click.testing import CliRunner
 
 from quorate.cli.main import cli
-from quorate.folder import ClusterFolder, load_client
-from quorate.runtime.monitors import MONITORS_FILE, Monitors, line_for
+from quorate.folders.folder import ClusterFolder, load_client
+from quorate.runtime.health.monitors import MONITORS_FILE, Monitors, line_for
 
 KEY = bytes(range(32))
 

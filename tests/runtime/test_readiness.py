@@ -12,9 +12,9 @@ import pytest
 from quorate.core.quorum import quorums_of
 from quorate.messages.protocol import Status
 from quorate.net.tcp_info import round_trip_of
-from quorate.runtime.disk_probe import Disk, DiskProbe
-from quorate.runtime.hearing import Heard, Hearing, is_silent
-from quorate.runtime.readiness import LAG_MAX, why_not_ready
+from quorate.runtime.health.disk_probe import Disk, DiskProbe
+from quorate.runtime.health.hearing import Heard, Hearing, is_silent
+from quorate.runtime.health.readiness import LAG_MAX, why_not_ready
 
 
 @dataclass

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
-from quorate.folder import ClusterFolder, load_client, load_replica
+from quorate.folders.folder import ClusterFolder, load_client, load_replica
 from quorate.messages.protocol import (
     Batches,
     Checkpoint,

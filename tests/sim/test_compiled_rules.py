@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate import native
-from quorate.cli.sim import sim
+from quorate.cli.laboratory.sim import sim
 from quorate.compiled_replica import CompiledReplica
 from quorate.core import normal_case
 from quorate.core.context import Core

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from click.testing import CliRunner
 
-from quorate.cli.sim import sim
+from quorate.cli.laboratory.sim import sim
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
 from quorate.lab.sim.explore import Campaign

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from click.testing import CliRunner, Result
 
-from quorate.cli.twins import twins
+from quorate.cli.laboratory.twins import twins
 from quorate.core import context, log, normal_case, view_change
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, ConfigurationError

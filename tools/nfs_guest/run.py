@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Final
 
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
 HERE: Final = Path(__file__).resolve().parent

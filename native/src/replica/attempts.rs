@@ -9,7 +9,7 @@ use super::known::PythonCore;
 use crate::python::{call, get};
 use crate::wire::{Digest, DIGEST_BYTES};
 
-/// Places in the file of `runtime.attempts`.
+/// Places in the file of `runtime.disk.attempts`.
 const PRESENT_AT: usize = 24;
 const DONE_AT: usize = 64;
 const OPERATION_AT: usize = 152;

@@ -8,12 +8,12 @@ from pathlib import Path as FilePath
 
 from quorate.errors import ConfigurationError
 from quorate.messages.tree import Path
+from quorate.objects.code.sources import is_whole, root_of, split, whole_source
+from quorate.objects.code.versions import IMPORTS, IMPORTS_END, completions, folder_of, staged, version_of, with_imports
 from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of
 from quorate.services.objects import VERSION_KEY, ObjectsService
 from quorate.services.registry import BUILT_IN
-from quorate.services.sources import is_whole, root_of, split, whole_source
-from quorate.services.versions import IMPORTS, IMPORTS_END, completions, folder_of, staged, version_of, with_imports
 
 
 def has_versions(service: str) -> bool:

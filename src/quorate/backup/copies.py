@@ -8,7 +8,14 @@ from typing import NamedTuple, cast
 from quorate.auth.keys import KeyPair
 from quorate.config import NEWEST_FORMAT
 from quorate.errors import ConfigurationError
-from quorate.folder import KEY_FILE, MEMBER_FILE, ReplicaFolder, load_configuration, load_member, load_replica_settings
+from quorate.folders.folder import (
+    KEY_FILE,
+    MEMBER_FILE,
+    ReplicaFolder,
+    load_configuration,
+    load_member,
+    load_replica_settings,
+)
 
 
 class _PublicPart(NamedTuple):

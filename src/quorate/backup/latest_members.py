@@ -9,9 +9,9 @@ from quorate.auth.chain import follow
 from quorate.backup.tail import highest_signed, of_kind
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, StorageDamaged
-from quorate.folder import ReplicaFolder, is_here
+from quorate.folders.folder import ReplicaFolder, is_here
 from quorate.messages.records import Record, RecoveryRecord, StableRecord
-from quorate.runtime.durability import owner_of, storage_of
+from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.runtime.lifetime import has_started
 from quorate.storage.votes import FileJournal
 

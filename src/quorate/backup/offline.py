@@ -30,16 +30,16 @@ from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.core.vouchers import Target
 from quorate.errors import BackupRefused, ConfigurationError, StorageDamaged
-from quorate.folder import KEY_FILE, REPLICA_FILE, ReplicaFolder, load_replica
+from quorate.folders.folder import KEY_FILE, REPLICA_FILE, ReplicaFolder, load_replica
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, Record, RecoveryRecord, StableRecord
-from quorate.runtime.agreement import name_replicas
-from quorate.runtime.attempts import DEATHS_MAX, read_notes
-from quorate.runtime.durability import check_settings, owner_of, storage_of
-from quorate.runtime.history import first_version_of
+from quorate.runtime.disk.attempts import DEATHS_MAX, read_notes
+from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
+from quorate.runtime.disk.history import first_version_of
+from quorate.runtime.disk.results_file import RESULTS_FILE
+from quorate.runtime.disk.skipped import Batch, read_skipped
+from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.lifetime import LOCK_FILE, has_started, hold_folder
-from quorate.runtime.results_file import RESULTS_FILE
-from quorate.runtime.skipped import Batch, read_skipped
 from quorate.services.emptying import emptied
 from quorate.services.loading import resume_service
 from quorate.services.store import tree_of

@@ -24,11 +24,11 @@ from quorate.config import Beginning, ClusterConfiguration
 from quorate.core import approvals, members
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.folder import ReplicaFolder
+from quorate.folders.folder import ReplicaFolder
 from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, STATE_FORMAT, AccessRow, decode_rows, encode_access
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, StableRecord
-from quorate.runtime.durability import storage_of
+from quorate.runtime.disk.durability import storage_of
 
 
 class First(NamedTuple):

@@ -31,7 +31,8 @@ from quorate.core import approvals, members
 from quorate.core.replica import Replica
 from quorate.core.tables import TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.folder import (
+from quorate.folder_sync import sync_folder
+from quorate.folders.folder import (
     CLIENT_FOLDER,
     CLUSTER_FILE,
     KEY_FILE,
@@ -46,13 +47,12 @@ from quorate.folder import (
     render_configuration,
     renew_incarnation,
 )
-from quorate.folder_sync import sync_folder
 from quorate.messages.access import ACCESS_BYTES_MAX, CLIENTS_MAX, AccessRow, Grant, decode_rows, encode_access
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import Checkpoint
 from quorate.messages.records import CheckpointRecord, Record, StableRecord
 from quorate.messages.tree import Path
-from quorate.runtime.durability import STORAGE_FOLDER, find, make_place, owner_of, storage_of
+from quorate.runtime.disk.durability import STORAGE_FOLDER, find, make_place, owner_of, storage_of
 from quorate.runtime.lifetime import MARKER_FILE, forget_start, hold_folder
 from quorate.services.loading import load_service
 from quorate.services.objects import ObjectsService

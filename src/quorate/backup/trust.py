@@ -15,7 +15,7 @@ from quorate.auth.files import replace_file
 from quorate.auth.keyfile import PassphraseSource, new_salt, read_seed, render_key
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
-from quorate.folder import KEY_FILE, ClusterFolder, load_key
+from quorate.folders.folder import KEY_FILE, ClusterFolder, load_key
 
 _CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 

@@ -22,13 +22,13 @@ from quorate.core.members import Members
 from quorate.core.quorum import quorums_of
 from quorate.core.tables import ReplicatedTables, TablesSnapshot
 from quorate.errors import BackupRefused, ConfigurationError, MalformedMessage
-from quorate.folder import CLUSTER_FILE, client_folder_of, load_configuration, load_configuration_file
+from quorate.folders.folder import CLUSTER_FILE, client_folder_of, load_configuration, load_configuration_file
 from quorate.messages.access import AccessRow, decode_rows
 from quorate.messages.members import Member, Membership, decode_members
 from quorate.messages.tree import Path
+from quorate.objects.code.versions import IMPORTS_END, version_of
 from quorate.services.registry import describe
 from quorate.services.upgrades import versions_named_in
-from quorate.services.versions import IMPORTS_END, version_of
 
 
 class Anchor(NamedTuple):

@@ -13,6 +13,8 @@ from msgspec.structs import replace
 from rich.console import Console
 from rich.progress import Progress, TextColumn
 
+from quorate.admin.monitors import load_requester
+from quorate.admin.newcomers import retiring_former
 from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
 from quorate.backup.classes import sources_of
@@ -27,8 +29,6 @@ from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
 from quorate.cli import refounding
 from quorate.cli.init import addresses_of, describe_group
-from quorate.cli.monitors import load_requester
-from quorate.cli.newcomers import retiring_former
 from quorate.cli.options import Seconds
 from quorate.cli.output import iso_time, print_json, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
@@ -37,7 +37,7 @@ from quorate.cli.signals import signals_as_ctrl_c
 from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
 from quorate.errors import BackupRefused, ConfigurationError
-from quorate.folder import AUTHORITY_FOLDER, client_folder_of
+from quorate.folders.folder import AUTHORITY_FOLDER, client_folder_of
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.wording import counted
 

@@ -17,7 +17,7 @@ import uvloop
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
-from quorate.cli.monitors import load_requester
+from quorate.admin.monitors import load_requester
 from quorate.cli.native_notice import tell_if_native_is_missing
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, say

@@ -8,19 +8,19 @@ from collections.abc import Callable
 
 import msgspec
 
+from quorate.admin.kept_wishes import Kept, WishFile
+from quorate.admin.newcomers import is_folder_of
+from quorate.admin.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
+from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, describe, in_time, standing_of
 from quorate.cli.init import describe_group
-from quorate.cli.kept_wishes import Kept, WishFile
-from quorate.cli.newcomers import is_folder_of
 from quorate.cli.output import own_name, print_json, say
-from quorate.cli.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
-from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, describe, in_time, standing_of
 from quorate.cli.versions import pin_version
 from quorate.cli.watching import LOOK_SECONDS, Options, Watcher
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import Wish, all_steps, is_same_step, named_replicas, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed
-from quorate.folder import KEY_FILE
+from quorate.folders.folder import KEY_FILE
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
 

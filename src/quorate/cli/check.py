@@ -12,15 +12,15 @@ import click
 from quorate.cli.output import print_json, say
 from quorate.cli.versions import path_of
 from quorate.errors import ConfigurationError
+from quorate.objects.checks.determinism import Finding, examine_files, replicated_classes
+from quorate.objects.checks.outline import module_in
+from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import kinds_in, namesakes_in
-from quorate.objects.determinism import Finding, examine_files, replicated_classes
-from quorate.objects.outline import module_in
-from quorate.objects.samples import sample_call
+from quorate.objects.code.sources import files_of, imported_by_name, path_below_root, root_of, syntax_errors
 from quorate.service_import import import_service
 from quorate.services.conformance import check as run_twice
 from quorate.services.loading import load_service
 from quorate.services.registry import BUILT_IN
-from quorate.services.sources import files_of, imported_by_name, path_below_root, root_of, syntax_errors
 
 _CALLS: Final = 200
 

@@ -13,11 +13,12 @@ from typing import Final, NamedTuple, TypeVar
 import click
 from msgspec.structs import replace
 
+from quorate.admin import added_clients, monitors
+from quorate.admin.founding import certify_self
 from quorate.auth.certificates import AUTHORITY_FILE, open_authority, renew_certificate
 from quorate.auth.files import replace_file
 from quorate.auth.keyfile import read_seed
 from quorate.auth.keys import KeyPair
-from quorate.cli import added_clients, monitors
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, print_table, say
 from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
@@ -25,7 +26,7 @@ from quorate.client.administration import Administration
 from quorate.client.aio import connect
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestTimeout
-from quorate.folder import (
+from quorate.folders.folder import (
     AUTHORITY_FOLDER,
     CLIENT_FILE,
     CLUSTER_FILE,
@@ -35,8 +36,7 @@ from quorate.folder import (
     load_client,
     load_client_file,
 )
-from quorate.founding import certify_self
-from quorate.member_folders import prepare_client
+from quorate.folders.member_folders import prepare_client
 from quorate.messages.access import CLIENT_NAME, PREFIXES_MAX, AccessRow
 
 _Answer = TypeVar("_Answer")

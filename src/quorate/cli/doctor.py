@@ -24,15 +24,15 @@ from quorate.cli.status import own_certificate
 from quorate.client.aio import AsyncClient, connect
 from quorate.config import ClusterConfiguration
 from quorate.errors import BackupRefused, ConfigurationError, RequestFailed
-from quorate.folder import load_client
+from quorate.folders.folder import load_client
 from quorate.monitor.bundle import events_in
 from quorate.monitor.diagnosis import DAY
 from quorate.monitor.doctor import Check, Evidence, Finding, Trial, examine
 from quorate.monitor.folders import look_into
 from quorate.monitor.health import Answer, NoAnswer, assess
 from quorate.monitor.survey import survey
-from quorate.runtime.inspection import CONNECTED
-from quorate.runtime.monitors import without_data
+from quorate.runtime.health.inspection import CONNECTED
+from quorate.runtime.health.monitors import without_data
 
 ACT_NOW: Final = 1
 ACT_SOON: Final = 3

@@ -21,8 +21,8 @@ from rich.filesize import decimal
 from rich.live import Live
 from rich.text import Text
 
+from quorate.admin.monitors import load_requester
 from quorate.cli.main import Failure
-from quorate.cli.monitors import load_requester
 from quorate.cli.options import Seconds, wait_option
 from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import passphrase_option

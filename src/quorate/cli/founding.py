@@ -11,7 +11,7 @@ from typing import Any
 import click
 from msgspec.structs import asdict, replace
 
-from quorate import founding
+from quorate.admin import founding
 from quorate.auth.chain import follow
 from quorate.auth.files import write_new
 from quorate.auth.keys import KeyPair
@@ -27,7 +27,7 @@ from quorate.cli.settings import parse_setting
 from quorate.client.changes import named_replicas, refuse_extremes
 from quorate.config import Beginning, ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
-from quorate.folder import (
+from quorate.folders.folder import (
     CLIENT_FILE,
     CLIENT_FOLDER,
     CLUSTER_FILE,
@@ -42,7 +42,7 @@ from quorate.folder import (
     load_replica,
     render_configuration,
 )
-from quorate.member_folders import enter
+from quorate.folders.member_folders import enter
 from quorate.messages.approvals import APPROVALS_MAX
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe

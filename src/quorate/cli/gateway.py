@@ -15,9 +15,9 @@ import click
 import uvloop
 
 import quorate
+from quorate.admin.monitors import load_requester
 from quorate.cli.gateway_tls import GatewayCertificate, certificate_of
 from quorate.cli.metrics import Address, gateway_metrics, metrics_option
-from quorate.cli.monitors import load_requester
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import Seconds, log_level_option, wait_option
 from quorate.cli.output import print_json, say
@@ -27,7 +27,7 @@ from quorate.client.request_sizes import largest_operation
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
-from quorate.folder import CLIENT_FOLDER, CLUSTER_FILE
+from quorate.folders.folder import CLIENT_FOLDER, CLUSTER_FILE
 from quorate.local.addresses import LOOPBACK, parse_address
 from quorate.monitor.service_manager import notify
 from quorate.redis.engine.limits import LONGEST_STRING_BY_DEFAULT, limits_for

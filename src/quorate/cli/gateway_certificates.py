@@ -7,7 +7,7 @@ from pathlib import Path
 
 from quorate.cli.gateway_tls import GatewayCertificate
 from quorate.cli.passphrase import ask_passphrase
-from quorate.folder import client_folder_of, load_client
+from quorate.folders.folder import client_folder_of, load_client
 from quorate.monitor.gateway_metrics import CertificateFacts
 from quorate.net.tls import credentials_of
 

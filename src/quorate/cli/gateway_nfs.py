@@ -18,9 +18,9 @@ import click
 import uvloop
 
 import quorate
+from quorate.admin.monitors import load_requester
 from quorate.cli.gateway import connects
 from quorate.cli.metrics import Address, gateway_metrics, metrics_option
-from quorate.cli.monitors import load_requester
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option, wait_option
 from quorate.cli.output import print_json, say

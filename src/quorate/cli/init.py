@@ -18,7 +18,7 @@ from quorate.cli.renewal import renew_certificates as renew_cluster_certificates
 from quorate.config import Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
-from quorate.folder import ClusterFolder, create_cluster
+from quorate.folders.folder import ClusterFolder, create_cluster
 from quorate.local.addresses import PORT_MAX, parse_address
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.services.loading import load_service, service_named

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from quorate.cli.monitors import load_requester
+from quorate.admin.monitors import load_requester
 from quorate.cli.options import Seconds
 from quorate.cli.passphrase import passphrase_option
 from quorate.client.aio import connect

@@ -10,7 +10,7 @@ from quorate.cli.supervisor import Listener
 from quorate.config import Member
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
-from quorate.folder import CLUSTER_FILE, ClusterFolder, load_configuration, load_replica_settings
+from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, load_configuration, load_replica_settings
 from quorate.local.addresses import TAKEN, why_not_free
 
 

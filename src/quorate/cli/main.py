@@ -86,17 +86,27 @@ GROUPS: Final = {
         "restore": _Command("quorate.cli.backup:restore", "Restore a cluster from a backup."),
     },
     "Test the protocol": {
-        "sim": _Command("quorate.cli.sim:sim", "Run deterministic simulations with faults."),
-        "campaign": _Command("quorate.cli.campaign:campaign", "Run very many simulations, and make a report."),
-        "explore": _Command("quorate.cli.explore:explore", "Model checking: explore small clusters exhaustively."),
-        "twins": _Command("quorate.cli.twins:twins", "Run replicas twice under one identity, in every partition."),
-        "attack": _Command("quorate.cli.attack:attack", "Turn replicas of a running laboratory into traitors."),
-        "chaos": _Command("quorate.cli.chaos:chaos", "Inject faults into real processes, and check linearizability."),
+        "sim": _Command("quorate.cli.laboratory.sim:sim", "Run deterministic simulations with faults."),
+        "campaign": _Command(
+            "quorate.cli.laboratory.campaign:campaign", "Run very many simulations, and make a report."
+        ),
+        "explore": _Command(
+            "quorate.cli.laboratory.explore:explore", "Model checking: explore small clusters exhaustively."
+        ),
+        "twins": _Command(
+            "quorate.cli.laboratory.twins:twins", "Run replicas twice under one identity, in every partition."
+        ),
+        "attack": _Command(
+            "quorate.cli.laboratory.attack:attack", "Turn replicas of a running laboratory into traitors."
+        ),
+        "chaos": _Command(
+            "quorate.cli.laboratory.chaos:chaos", "Inject faults into real processes, and check linearizability."
+        ),
     },
     "Learn the protocol": {
-        "lab": _Command("quorate.cli.lab:lab", "Watch the protocol run in your browser, and break it."),
-        "play": _Command("quorate.cli.play:play", "Play a lesson on PBFT: who says what to whom."),
-        "generals": _Command("quorate.cli.generals:generals", "The Byzantine Generals: OM(m) and SM(m)."),
+        "lab": _Command("quorate.cli.laboratory.lab:lab", "Watch the protocol run in your browser, and break it."),
+        "play": _Command("quorate.cli.laboratory.play:play", "Play a lesson on PBFT: who says what to whom."),
+        "generals": _Command("quorate.cli.laboratory.generals:generals", "The Byzantine Generals: OM(m) and SM(m)."),
     },
 }
 """The commands under their headings, for `quorate --help` and for the manual's reference."""

@@ -11,23 +11,23 @@ from typing import Final
 import click
 import msgspec
 
+from quorate.admin import newcomers
+from quorate.admin.monitors import copy_monitors
+from quorate.admin.refusals import another_change
+from quorate.admin.standing import Standing, in_time, look, standing_of
 from quorate.backup.verification import configuration_at
-from quorate.cli import newcomers
 from quorate.cli.changing import Change
 from quorate.cli.client import KEY_DIGITS, NO_KEY, certifier
 from quorate.cli.init import address_of, describe_group
-from quorate.cli.monitors import copy_monitors
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, print_json, print_table, printable, say
 from quorate.cli.passphrase import choose_passphrase, passphrase_option
-from quorate.cli.refusals import another_change
-from quorate.cli.standing import Standing, in_time, look, standing_of
 from quorate.cli.watching import Options, change_options
 from quorate.client.aio import connect
 from quorate.client.changes import Wish, exchange, has_left, named_replicas, replica_named
 from quorate.config import Member
 from quorate.errors import ConfigurationError
-from quorate.folder import (
+from quorate.folders.folder import (
     APPLICATION_FOLDER,
     AUTHORITY_FOLDER,
     CLIENT_FOLDER,
@@ -35,7 +35,7 @@ from quorate.folder import (
     load_configuration_file,
     load_member,
 )
-from quorate.member_folders import create_member
+from quorate.folders.member_folders import create_member
 from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.lifetime import is_running

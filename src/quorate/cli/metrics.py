@@ -14,10 +14,10 @@ from quorate.local.addresses import parse_address
 if TYPE_CHECKING:
     from quorate.cli.gateway_tls import GatewayCertificate
     from quorate.client.aio import AsyncClient
-    from quorate.folder import ReplicaFolder
+    from quorate.folders.folder import ReplicaFolder
     from quorate.gateways.traffic import Traffic
     from quorate.monitor.pulse import Pulse
-    from quorate.runtime.disk_probe import Disk
+    from quorate.runtime.health.disk_probe import Disk
 
 Address = tuple[str, int]
 

@@ -17,7 +17,7 @@ import click
 import uvloop
 
 import quorate
-from quorate.cli.monitors import load_requester
+from quorate.admin.monitors import load_requester
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option, wait_option
 from quorate.cli.output import print_json, say

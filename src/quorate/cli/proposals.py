@@ -9,17 +9,17 @@ from pathlib import Path
 
 import click
 
+from quorate.admin.kept_wishes import forget_proposal
+from quorate.admin.monitors import load_requester
+from quorate.admin.newcomers import is_made_beside
+from quorate.admin.refusals import refuse_harm
+from quorate.admin.standing import Standing, describe, in_time, standing_of
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
 from quorate.cli.init import describe_group
-from quorate.cli.kept_wishes import forget_proposal
-from quorate.cli.monitors import load_requester
-from quorate.cli.newcomers import is_made_beside
 from quorate.cli.options import directory_argument, json_option, timeout_option
 from quorate.cli.output import iso_time, print_json, print_table, printable, say
 from quorate.cli.passphrase import passphrase_option
-from quorate.cli.refusals import refuse_harm
-from quorate.cli.standing import Standing, describe, in_time, standing_of
 from quorate.cli.versions import carry_out, pending_version, refuse_unless_staged
 from quorate.cli.watching import Options, Watcher, change_options
 from quorate.client.administration import Administration

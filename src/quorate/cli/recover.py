@@ -8,8 +8,8 @@ import click
 
 from quorate.cli.output import own_name, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
-from quorate.folder import load_replica
-from quorate.runtime.durability import let_recover
+from quorate.folders.folder import load_replica
+from quorate.runtime.disk.durability import let_recover
 from quorate.runtime.lifetime import hold_folder
 
 

@@ -14,8 +14,8 @@ import uvloop
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
+from quorate.admin.monitors import load_requester
 from quorate.backup.place import put_in_place, refuse_existing
-from quorate.cli.monitors import load_requester
 from quorate.cli.output import print_json, printable, say
 from quorate.cli.passphrase import passphrase_option
 from quorate.cli.redis_scripts import erasing, scripts

@@ -10,8 +10,8 @@ from typing import Any
 import click
 import msgspec
 
+from quorate.admin.monitors import load_requester
 from quorate.cli.client import KEY_DIGITS, find_client
-from quorate.cli.monitors import load_requester
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, print_table
 from quorate.cli.passphrase import passphrase_option

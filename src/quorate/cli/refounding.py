@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 import click
 from msgspec.structs import replace
 
-from quorate import founding
+from quorate.admin import founding
 from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
@@ -22,7 +22,7 @@ from quorate.cli.signals import signals_as_ctrl_c
 from quorate.client.changes import named_replicas
 from quorate.config import Beginning, ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
-from quorate.folder import (
+from quorate.folders.folder import (
     CLUSTER_FILE,
     KEY_FILE,
     ReplicaFolder,

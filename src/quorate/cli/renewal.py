@@ -7,16 +7,17 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
+from quorate.admin import added_clients
+from quorate.admin.founding import certify_self
+from quorate.admin.newcomers import retiring_former
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, open_authority, renew_certificate
 from quorate.auth.files import replace_file
 from quorate.auth.keyfile import read_seed
-from quorate.cli import added_clients
-from quorate.cli.newcomers import retiring_former
 from quorate.cli.output import say
 from quorate.cli.passphrase import ask_passphrase
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
-from quorate.folder import (
+from quorate.folders.folder import (
     CLIENT_FOLDER,
     CLUSTER_FILE,
     KEY_FILE,
@@ -27,8 +28,7 @@ from quorate.folder import (
     load_key,
     renew_incarnation,
 )
-from quorate.founding import certify_self
-from quorate.runtime.durability import forget_storage
+from quorate.runtime.disk.durability import forget_storage
 from quorate.runtime.lifetime import forget_start, hold_folder
 
 _FOUND_ANEW: Final = "found a new cluster with new keys (docs/operations/founding.md)"

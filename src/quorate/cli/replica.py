@@ -19,7 +19,7 @@ from quorate.cli.options import log_level_option
 from quorate.cli.output import printable
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError, UnknownStateFormat
-from quorate.folder import LEFT, HasLeft, load_replica
+from quorate.folders.folder import LEFT, HasLeft, load_replica
 from quorate.messages.records import RecoveryRecord
 from quorate.monitor.pulse import Pulse
 from quorate.monitor.service_manager import keep_informed, notify
@@ -33,8 +33,8 @@ from quorate.runtime.crashes import (
     watch_for_crashes,
     watch_for_failures,
 )
-from quorate.runtime.disk_probe import Disk
 from quorate.runtime.hand_over import hand_over
+from quorate.runtime.health.disk_probe import Disk
 from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
 from quorate.runtime.telemetry import LogFormat, configure_logging
 

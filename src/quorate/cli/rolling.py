@@ -20,7 +20,7 @@ from quorate.client.aio import AsyncClient, connect
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
-from quorate.folder import load_client
+from quorate.folders.folder import load_client
 from quorate.monitor.health import assess
 from quorate.monitor.rolling import doubt, doubt_after, next_of
 from quorate.monitor.survey import ask_all, survey

@@ -12,10 +12,10 @@ from quorate.cli.output import own_name, print_json, say
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
-from quorate.folder import CLUSTER_FILE, REPLICA_FILE, is_here, load_configuration, replica_folders
-from quorate.runtime.attempts import Notes, read_notes
+from quorate.folders.folder import CLUSTER_FILE, REPLICA_FILE, is_here, load_configuration, replica_folders
+from quorate.runtime.disk.attempts import Notes, read_notes
+from quorate.runtime.disk.skipped import Batch, read_skipped, write_skipped
 from quorate.runtime.lifetime import LOCK_FILE, is_running
-from quorate.runtime.skipped import Batch, read_skipped, write_skipped
 
 _NUMBER_MAX: Final = 2**63 - 1
 

@@ -10,15 +10,15 @@ from typing import Any, Final
 
 import click
 
+from quorate.admin.standing import Standing
 from quorate.auth.keys import KeyPair
 from quorate.cli.options import Seconds
 from quorate.cli.output import print_json, print_table, printable, say
 from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.renewal import remedy_for
-from quorate.cli.standing import Standing
 from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
-from quorate.folder import client_folder_of, load_client
+from quorate.folders.folder import client_folder_of, load_client
 from quorate.lab.attack.control import tell
 from quorate.lab.attack.members import is_laboratory
 from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW

@@ -12,22 +12,22 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from quorate.cli.newcomers import is_folder_of, retire
+from quorate.admin.newcomers import is_folder_of, retire
+from quorate.admin.standing import Standing, standing_of
 from quorate.cli.output import own_name, printable, say
-from quorate.cli.standing import Standing, standing_of
 from quorate.cli.versions import switch
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import named_former_replicas, named_replicas
 from quorate.config import Member
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
-from quorate.folder import LEFT, MEMBER_FILE, ClusterFolder, is_here, latest_configuration
+from quorate.folders.folder import LEFT, MEMBER_FILE, ClusterFolder, is_here, latest_configuration
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
 from quorate.monitor.survey import ask_all
-from quorate.runtime.durability import STORAGE_FOLDER
-from quorate.runtime.inspection import CONNECTED
+from quorate.runtime.disk.durability import STORAGE_FOLDER
+from quorate.runtime.health.inspection import CONNECTED
 from quorate.runtime.lifetime import environment_for, is_running
 from quorate.services.loading import source_of
 from quorate.services.registry import Gateway, describe, gateway_name

@@ -27,7 +27,7 @@ from quorate.client.following import write_down
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
-from quorate.folder import (
+from quorate.folders.folder import (
     CLIENT_FOLDER,
     CLUSTER_FILE,
     DEFAULT_DURABILITY,
@@ -40,7 +40,7 @@ from quorate.folder import (
 from quorate.lab.attack.members import is_laboratory, make_laboratory
 from quorate.local.addresses import DENIED, LOOPBACK, PORT_MAX, TAKEN, free_ports, hold, parse_address, why_not_free
 from quorate.messages.protocol import REPLICAS_MAX
-from quorate.runtime.durability import STORAGE_FOLDER, check_settings
+from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
 from quorate.services.loading import load_service, service_named
 from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES, Gateway, describe

@@ -8,7 +8,7 @@ from typing import cast
 
 import click
 
-from quorate.cli.monitors import load_requester
+from quorate.admin.monitors import load_requester
 from quorate.cli.options import Seconds, json_option
 from quorate.cli.output import print_json, say
 from quorate.cli.passphrase import passphrase_option

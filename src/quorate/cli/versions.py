@@ -9,19 +9,19 @@ from typing import Any, NamedTuple, cast
 
 import click
 
+from quorate.admin.standing import Standing, standing_of
 from quorate.backup.classes import has_versions
 from quorate.cli.output import print_json, say
-from quorate.cli.standing import Standing, standing_of
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.monitor.health import NoAnswer
 from quorate.monitor.survey import ask_all
 from quorate.objects.classes import SWITCH, VERSION
+from quorate.objects.code.sources import path_below_root
+from quorate.objects.code.versions import stage as keep
 from quorate.objects.opened import call_of_service, results_of, written
 from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of, try_version
-from quorate.services.sources import path_below_root
-from quorate.services.versions import stage as keep
 
 
 class Switched(NamedTuple):

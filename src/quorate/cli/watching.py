@@ -13,16 +13,16 @@ from typing import Any, Final, NamedTuple
 
 import click
 
-from quorate.cli.monitors import load_requester
+from quorate.admin.monitors import load_requester
+from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, standing_of
 from quorate.cli.options import Seconds, directory_argument, json_option, timeout_option
 from quorate.cli.output import own_name, printable
 from quorate.cli.passphrase import passphrase_option
-from quorate.cli.standing import GLANCE_SECONDS, Standing, UnderWay, standing_of
 from quorate.client.aio import AsyncClient
 from quorate.client.changes import is_same_step, named_replicas
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import RequestFailed, RequestTimeout
-from quorate.folder import client_folder_of
+from quorate.folders.folder import client_folder_of
 from quorate.messages.members import Membership
 from quorate.monitor.health import JOINING, NORMAL
 from quorate.net.handshake import Hello, Identity

@@ -40,7 +40,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, MalformedMessage, RequestRefused, RequestTimeout
 from quorate.errors import ClusterUnreachable as ClusterUnreachable
-from quorate.folder import client_folder_of, is_behind, load_client
+from quorate.folders.folder import client_folder_of, is_behind, load_client
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import SEPARATE_BYTES, BackupPieces, Inspection, Reply
 from quorate.messages.reads import ReadReply

@@ -11,8 +11,8 @@ from typing import Final
 
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
-from quorate.folder import load_configuration
-from quorate.member_folders import save_configuration
+from quorate.folders.folder import load_configuration
+from quorate.folders.member_folders import save_configuration
 
 LOOK_SECONDS: Final = 1.0
 

@@ -18,7 +18,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from quorate.config import ClusterConfiguration, Member
-from quorate.folder import CLUSTER_FILE, render_configuration
+from quorate.folders.folder import CLUSTER_FILE, render_configuration
 from quorate.lab.sites import Line, Path
 from quorate.local.addresses import LOOPBACK
 

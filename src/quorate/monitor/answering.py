@@ -15,7 +15,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.monitor.health import NORMAL
-from quorate.runtime.hearing import is_silent
+from quorate.runtime.health.hearing import is_silent
 
 ASK_SECONDS: Final = 10.0
 """A replica is asked so often, and has so long to answer."""

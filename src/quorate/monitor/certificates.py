@@ -10,7 +10,7 @@ from typing import Final
 
 from quorate.monitor.diagnosis import RENEW, Replica
 from quorate.net.handshake import HandshakeRefused, Refusal
-from quorate.runtime.agreement import name_replicas
+from quorate.runtime.health.agreement import name_replicas
 
 BY_THE_OTHER_SIDE: Final = str(HandshakeRefused(Refusal.CERTIFICATE, is_theirs=True))
 """How a side says that its own certificate was refused."""

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from quorate.config import SETTING_CLASSES
 from quorate.core.quorum import Quorums
-from quorate.runtime.agreement import describe_cause, describe_disagreement, find_disagreement, name_replicas
+from quorate.runtime.health.agreement import describe_cause, describe_disagreement, find_disagreement, name_replicas
 
 Replica = Mapping[str, Any]
 """A replica's row in the document of `quorate status`."""

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from quorate.monitor.diagnosis import Replica
-from quorate.runtime.disk_probe import HANGS_SECONDS
+from quorate.runtime.health.disk_probe import HANGS_SECONDS
 
 SLOW_SECONDS: Final = 0.25
 REMEDY: Final = "look at the disk of its `storage`, and at the kernel's log"

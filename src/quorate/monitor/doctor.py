@@ -25,7 +25,7 @@ from quorate.monitor.health import (
     may_vote,
 )
 from quorate.monitor.links import describe_links, says_nothing, seen_by_others
-from quorate.runtime.agreement import name_replicas
+from quorate.runtime.health.agreement import name_replicas
 
 Urgency = Literal["now", "soon", "note"]
 REFUSALS_USUAL: Final = 100

@@ -9,11 +9,11 @@ from pathlib import Path
 from quorate.auth.keyfile import PassphraseSource
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, StorageDamaged
-from quorate.folder import CLUSTER_FILE, ReplicaFolder, load_replica
+from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder, load_replica
 from quorate.monitor.disks import is_nearly_full
 from quorate.monitor.doctor import Finding, HangingDisk
 from quorate.monitor.processes import why_stuck
-from quorate.runtime.durability import check_settings, owner_of, storage_of
+from quorate.runtime.disk.durability import check_settings, owner_of, storage_of
 from quorate.runtime.lifetime import LOCK_FILE, has_started
 from quorate.storage.votes import FileJournal
 

@@ -11,9 +11,9 @@ from quorate.monitor.certificates import bad_certificates, fault_of, refused_cli
 from quorate.monitor.diagnosis import Terms, diagnose, differing_classes, format_in_use, stalled_seconds
 from quorate.monitor.disks import full_disks, hanging_disks, hangs, is_full, nearly_full_disks
 from quorate.monitor.links import Pair, can_form_quorums, dead_links, describe_links, fully_linked, seen_by_others
-from quorate.runtime.agreement import name_replicas
-from quorate.runtime.hearing import LAG_SECONDS
-from quorate.runtime.readiness import LAG_MAX
+from quorate.runtime.health.agreement import name_replicas
+from quorate.runtime.health.hearing import LAG_SECONDS
+from quorate.runtime.health.readiness import LAG_MAX
 
 Answer = Mapping[str, object]
 """What one replica has answered to INSPECT."""

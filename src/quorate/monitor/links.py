@@ -14,9 +14,9 @@ from typing import Final
 from quorate.monitor.certificates import fault_of
 from quorate.monitor.diagnosis import Replica
 from quorate.net.handshake import Refusal
-from quorate.runtime.agreement import name_replicas
-from quorate.runtime.hearing import is_silent
-from quorate.runtime.inspection import CONNECTED
+from quorate.runtime.health.agreement import name_replicas
+from quorate.runtime.health.hearing import is_silent
+from quorate.runtime.health.inspection import CONNECTED
 
 Pair = tuple[int, int]
 """The two ends of a link, the lower id first."""

@@ -14,9 +14,9 @@ from quorate.core.quorum import quorums_of
 from quorate.monitor.families import Families
 from quorate.monitor.health import CHANGING_VIEW, JOINING, LOST_VOTES, NORMAL, RECOVERING
 from quorate.monitor.pulse import Pulse
-from quorate.runtime.disk_probe import HANGS_SECONDS, Disk
-from quorate.runtime.hearing import is_silent
-from quorate.runtime.inspection import STRANGERS
+from quorate.runtime.health.disk_probe import HANGS_SECONDS, Disk
+from quorate.runtime.health.hearing import is_silent
+from quorate.runtime.health.inspection import STRANGERS
 
 Report = Mapping[str, Any]
 _GAUGES: Final = {

@@ -14,8 +14,8 @@ from quorate.monitor.certificates import BY_THE_OTHER_SIDE
 from quorate.monitor.diagnosis import DAY
 from quorate.monitor.health import NORMAL, Answer, NoAnswer
 from quorate.net.handshake import Refusal
-from quorate.runtime.hearing import LAG_SECONDS
-from quorate.runtime.readiness import LAG_MAX
+from quorate.runtime.health.hearing import LAG_SECONDS
+from quorate.runtime.health.readiness import LAG_MAX
 
 CATCH_UP_SECONDS: Final = 0.5
 _AGAIN_SECONDS: Final = 0.05

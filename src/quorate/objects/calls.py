@@ -1,8 +1,8 @@
 """How calls and their answers travel: as msgpack. Nothing is ever unpickled.
 
 An operation is a list of calls. If it begins with `WITH_TYPES`, arguments travel by name, and they and the results are
-written by `objects.codec`. Replicas refuse that while the state has format 1 or 2, and older clients do not know it.
-For these, arguments travel by position, and values are written without their types (`encode`).
+written by `objects.values.codec`. Replicas refuse that while the state has format 1 or 2, and older clients do not know
+it. For these, arguments travel by position, and values are written without their types (`encode`).
 """
 
 from __future__ import annotations
@@ -19,9 +19,19 @@ from uuid import UUID
 
 import msgspec
 
-from quorate.objects import codec
-from quorate.objects.instances import EXTRA, FIELDS_SET, MEMBER, PRIVATE, Parts, StandIn, UnknownRecord, parts_of, plain
-from quorate.objects.scopes import Scope
+from quorate.objects.values import codec
+from quorate.objects.values.instances import (
+    EXTRA,
+    FIELDS_SET,
+    MEMBER,
+    PRIVATE,
+    Parts,
+    StandIn,
+    UnknownRecord,
+    parts_of,
+    plain,
+)
+from quorate.objects.values.scopes import Scope
 
 PLAIN: Final = frozenset({int, str, bytes, float, bool, type(None), datetime, date, time, timedelta, Decimal, UUID})
 """Types whose values have no set inside."""

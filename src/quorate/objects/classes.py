@@ -37,10 +37,12 @@ from typing import (
 )
 from warnings import warn
 
-from quorate.objects import codec
+from quorate.objects.checks.listed_sets import refuse_sets_without_one_order, unsorted_loop
+from quorate.objects.checks.module_values import ModuleValues
+from quorate.objects.checks.outline import module_in
 from quorate.objects.containers import Log, Map
 from quorate.objects.descriptors import shows
-from quorate.objects.fingerprints import (
+from quorate.objects.evolution.fingerprints import (
     LABEL,
     computation_of,
     digest_without_names,
@@ -50,16 +52,14 @@ from quorate.objects.fingerprints import (
     name_of_migration,
     names_of_quorate,
 )
-from quorate.objects.hints import Given, Misfit, Type, classes_of, record_of, type_of
-from quorate.objects.inherited_migrations import Link, chains_of
-from quorate.objects.instances import is_written_out, layout_of, module_of
-from quorate.objects.listed_sets import refuse_sets_without_one_order, unsorted_loop
+from quorate.objects.evolution.inherited_migrations import Link, chains_of
 from quorate.objects.methods import READS, Method
-from quorate.objects.module_values import ModuleValues
-from quorate.objects.outline import module_in
-from quorate.objects.records import annotations_of, class_variables_of, maker_of
-from quorate.objects.scopes import OpenScope, classes_in
 from quorate.objects.surroundings import hash_of, is_of_older_format, needs_surroundings, pretend
+from quorate.objects.values import codec
+from quorate.objects.values.hints import Given, Misfit, Type, classes_of, record_of, type_of
+from quorate.objects.values.instances import is_written_out, layout_of, module_of
+from quorate.objects.values.records import annotations_of, class_variables_of, maker_of
+from quorate.objects.values.scopes import OpenScope, classes_in
 
 _Class = TypeVar("_Class")
 _Function = TypeVar("_Function", bound=Callable[..., Any])
@@ -297,7 +297,8 @@ class Kind:
 
     @cached_property
     def unimported(self) -> list[str]:
-        """The modules of its version that only a method imports, until a call has done so (`objects.class_values`)."""
+        """The modules of its version that only a method imports, until a call has done so
+        (`objects.checks.class_values`)."""
         return sorted(self.modules - sys.modules.keys())
 
     @cached_property
@@ -521,7 +522,7 @@ class _Service:
 
     @reads
     def version(self) -> str:
-        """The version of the module that is in force (`services.versions`)."""
+        """The version of the module that is in force (`objects.code.versions`)."""
         raise NotImplementedError
 
     def switch(self, version: str) -> None:

@@ -15,7 +15,7 @@ from datetime import datetime, time
 from decimal import Decimal
 from typing import Any, NamedTuple
 
-from quorate.objects.records import fields_of
+from quorate.objects.values.records import fields_of
 
 
 def _is_equal(one: Any, other: Any) -> bool:

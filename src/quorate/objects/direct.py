@@ -12,12 +12,12 @@ from typing import Any, Final, NamedTuple, NoReturn
 
 from quorate.nesting import call_nested
 from quorate.objects.calls import Call
-from quorate.objects.class_values import ClassValues
-from quorate.objects.decimal_context import note_context
+from quorate.objects.checks.class_values import ClassValues
+from quorate.objects.checks.decimal_context import note_context
 from quorate.objects.format_2.classes import OF_SERVICE
-from quorate.objects.hints import Scalar, Type
 from quorate.objects.served import Served
 from quorate.objects.stored import StoredClass
+from quorate.objects.values.hints import Scalar, Type
 
 _SIMPLE: Final = (int, str, bytes)
 

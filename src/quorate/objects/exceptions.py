@@ -10,11 +10,11 @@ from typing import Any
 import msgspec
 
 from quorate.errors import MethodFailed
-from quorate.objects import codec
-from quorate.objects.instances import Parts, layout_of
-from quorate.objects.messages import equal_everywhere
-from quorate.objects.scopes import Scope
-from quorate.objects.validation_errors import arguments_of, is_validation_error, validation_error
+from quorate.objects.values import codec
+from quorate.objects.values.instances import Parts, layout_of
+from quorate.objects.values.messages import equal_everywhere
+from quorate.objects.values.scopes import Scope
+from quorate.objects.values.validation_errors import arguments_of, is_validation_error, validation_error
 
 
 def write_exception(error: Exception) -> bytes:

@@ -14,22 +14,23 @@ from typing import Any, Final, Protocol
 from zlib import crc32
 
 from quorate.core.ports import Context
-from quorate.objects import calls, codec, timers
+from quorate.objects import calls, timers
 from quorate.objects.calls import Call
+from quorate.objects.checks.decimal_context import note_context
 from quorate.objects.classes import DELETE, EVERY, FIELDS, NAMES, unassigned
-from quorate.objects.decimal_context import note_context
 from quorate.objects.descriptors import unreadable
+from quorate.objects.evolution.migrations import ONLY_IN_METHODS
+from quorate.objects.evolution.outdated import as_one_call, fail_call, mark_outdated
+from quorate.objects.evolution.upgrade import migrate
 from quorate.objects.format_2.classes import in_format_2
-from quorate.objects.hints import ANY
 from quorate.objects.methods import Method
-from quorate.objects.migrations import ONLY_IN_METHODS
 from quorate.objects.names import Names
-from quorate.objects.outdated import as_one_call, fail_call, mark_outdated
 from quorate.objects.rows import ChangedRows, Rows, next_number
 from quorate.objects.served import Served
 from quorate.objects.stored import Fields, Loaded, StoredClass, shapes_in
 from quorate.objects.timers import Timer, arguments_of, method_named
-from quorate.objects.upgrade import migrate
+from quorate.objects.values import codec
+from quorate.objects.values.hints import ANY
 
 _LIVES: Final = b"\0lives"
 _LIFE: Final = b"\0\0life"

@@ -12,9 +12,10 @@ from typing import Any, Final, NoReturn, get_type_hints
 import msgspec
 
 from quorate.nesting import call_nested
-from quorate.objects import calls, codec
-from quorate.objects.hints import ANY, Given, Misfit, Strictly, Type, type_of
-from quorate.objects.scopes import Scope
+from quorate.objects import calls
+from quorate.objects.values import codec
+from quorate.objects.values.hints import ANY, Given, Misfit, Strictly, Type, type_of
+from quorate.objects.values.scopes import Scope
 
 READS: Final = "__quorate_reads__"
 """The attribute with which `@quorate.reads` marks a function."""

@@ -12,10 +12,10 @@ from contextlib import contextmanager, suppress
 from copy import deepcopy
 from typing import Any, Final
 
-from quorate.objects import codec
-from quorate.objects.hints import Strictly, record_of
-from quorate.objects.instances import PRIVATE, Layout, Parts, StandIn, UnknownRecord, layout_of, parts_of
-from quorate.objects.scopes import Scope
+from quorate.objects.values import codec
+from quorate.objects.values.hints import Strictly, record_of
+from quorate.objects.values.instances import PRIVATE, Layout, Parts, StandIn, UnknownRecord, layout_of, parts_of
+from quorate.objects.values.scopes import Scope
 
 _VALIDATOR: Final = "__pydantic_validator__"
 """The attribute of a model, or of a dataclass of pydantic, through which all its input goes."""
@@ -41,6 +41,8 @@ def classes_kept(models: list[type], scope: Scope) -> Iterator[None]:
 
 class _LostClass(TypeError):
     """A value of `old` fits no class of this version."""
+
+    __module__ = "quorate.objects.model_input"  # replies contain it, so it must not follow the file
 
 
 class _Validator:

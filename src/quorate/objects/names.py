@@ -6,9 +6,9 @@ from typing import Final
 
 from quorate.objects.containers import Map
 from quorate.objects.containers.base import Contents
-from quorate.objects.hints import ANY, type_of
 from quorate.objects.rows import Rows, next_number
-from quorate.objects.scopes import Scope
+from quorate.objects.values.hints import ANY, type_of
+from quorate.objects.values.scopes import Scope
 
 NAMES_MAX: Final = 10_000
 """One call lists so many."""

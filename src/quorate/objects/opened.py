@@ -18,7 +18,6 @@ from weakref import WeakKeyDictionary
 import msgspec
 
 from quorate.errors import MethodFailed
-from quorate.objects import codec
 from quorate.objects.calls import (
     WITH_TYPES,
     Call,
@@ -31,9 +30,10 @@ from quorate.objects.calls import (
 from quorate.objects.classes import DELETE, EVERY, FIELDS, OF_SERVICE, Kind, kind_of, with_their_fields
 from quorate.objects.exceptions import read_exception
 from quorate.objects.format_2.classes import in_format_2
-from quorate.objects.hints import classes_of, type_of
 from quorate.objects.methods import Method
-from quorate.objects.scopes import OpenScope, Scope
+from quorate.objects.values import codec
+from quorate.objects.values.hints import classes_of, type_of
+from quorate.objects.values.scopes import OpenScope, Scope
 
 _Class = TypeVar("_Class")
 _Parameters = ParamSpec("_Parameters")

@@ -7,15 +7,15 @@ from dataclasses import replace
 from typing import Any, Final
 
 from quorate.errors import NotReady
-from quorate.objects import codec
-from quorate.objects.class_values import ClassValues
+from quorate.objects.checks.class_values import ClassValues
+from quorate.objects.checks.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
 from quorate.objects.classes import Kind
-from quorate.objects.conversions import Stage
-from quorate.objects.decimal_context import CHANGED_CONTEXT, note_context, put_context_back
-from quorate.objects.instances import layout_of
-from quorate.objects.migrations import Catalogue, Declared, Migration, history_of_built_in
-from quorate.objects.scopes import MarkingScope, Renamed, Scope
+from quorate.objects.evolution.conversions import Stage
+from quorate.objects.evolution.migrations import Catalogue, Declared, Migration, history_of_built_in
 from quorate.objects.stored import StoredClass
+from quorate.objects.values import codec
+from quorate.objects.values.instances import layout_of
+from quorate.objects.values.scopes import MarkingScope, Renamed, Scope
 
 
 class Served:

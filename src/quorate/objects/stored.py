@@ -1,4 +1,4 @@
-"""The objects of a class in their rows. `objects.upgrade` migrates them.
+"""The objects of a class in their rows. `objects.evolution.upgrade` migrates them.
 
     Class/name    [number of migrations, [stamp of each field], {field: value}]
 
@@ -19,21 +19,21 @@ import msgspec
 
 from quorate.errors import NotReady
 from quorate.nesting import call_nested
-from quorate.objects import codec
 from quorate.objects.classes import Kind, no_field
 from quorate.objects.containers import Log, Map
 from quorate.objects.containers.base import Container, Contents
-from quorate.objects.conversions import ENTRIES, Conversions, Stage, places_of
+from quorate.objects.evolution.conversions import ENTRIES, Conversions, Stage, places_of
+from quorate.objects.evolution.migrations import Declared, History, Migration
+from quorate.objects.evolution.outdated import as_one_call
+from quorate.objects.evolution.sketches import like_default
 from quorate.objects.format_2.classes import SHAPE
-from quorate.objects.hints import ANY, Misfit, Strictly, Type, check_classes, type_of
-from quorate.objects.instances import ITEMS, MEMBER, UnknownRecord
-from quorate.objects.migrations import Declared, History, Migration
 from quorate.objects.model_input import classes_kept, models_among
-from quorate.objects.outdated import as_one_call
 from quorate.objects.rows import ChangedRows, Entry, Rows, encode
-from quorate.objects.scopes import Scope
-from quorate.objects.sketches import like_default
 from quorate.objects.surroundings import surround
+from quorate.objects.values import codec
+from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, type_of
+from quorate.objects.values.instances import ITEMS, MEMBER, UnknownRecord
+from quorate.objects.values.scopes import Scope
 
 _ROW: Final = b"\x93"
 """Begins a row. Those of state format 2 are dictionaries."""

@@ -8,11 +8,11 @@ from typing import Any, Final
 
 import msgspec
 
-from quorate.objects import codec
-from quorate.objects.hints import Misfit, check_classes
 from quorate.objects.methods import Method
 from quorate.objects.rows import Rows, encode, next_number
 from quorate.objects.stored import StoredClass
+from quorate.objects.values import codec
+from quorate.objects.values.hints import Misfit, check_classes
 
 TIMERS_MAX: Final = 10_000_000
 _PAUSE_MIN: Final = 1_000_000
@@ -77,7 +77,7 @@ def arguments_of(timer: Timer, method: Method, stored: StoredClass, *, is_strict
 
 
 def stamps_of(method: Method, stored: StoredClass) -> dict[str, int]:
-    """By name the stamps of a method's parameters (`objects.conversions`)."""
+    """By name the stamps of a method's parameters (`objects.evolution.conversions`)."""
     return {name: stored.conversions.stamp_of(f"{method.name}.{name}", one) for name, one in method.types.items()}
 
 

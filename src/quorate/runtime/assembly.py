@@ -14,32 +14,32 @@ from quorate.compiled_replica import CompiledReplica, replica_for
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import stored_by
 from quorate.core.replica import Replica
-from quorate.folder import ReplicaFolder
+from quorate.folders.folder import ReplicaFolder
 from quorate.messages.members import Member, Membership, decode_members
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import LinkHandler
 from quorate.net.switchboard import switchboard_if_compiled
 from quorate.net.tls import Credentials
-from quorate.runtime.attempts import Executing
 from quorate.runtime.compiled_driver import CompiledDriver
-from quorate.runtime.compiled_writer import CompiledKeeper
-from quorate.runtime.disk_probe import DiskProbe
+from quorate.runtime.disk.attempts import Executing
+from quorate.runtime.disk.compiled_writer import CompiledKeeper
+from quorate.runtime.disk.durability import Found, find, go_on_with, storage_of
+from quorate.runtime.disk.results_file import ResultsFile
 from quorate.runtime.driver import Outlet
-from quorate.runtime.durability import Found, find, go_on_with, storage_of
-from quorate.runtime.hearing import Heard
+from quorate.runtime.health.disk_probe import DiskProbe
+from quorate.runtime.health.hearing import Heard
+from quorate.runtime.health.inspection import Inspector, Parts
+from quorate.runtime.health.lookout import Lookout, Sources
+from quorate.runtime.health.monitors import Monitors
+from quorate.runtime.health.readiness import why_not_voting
 from quorate.runtime.hindrances import Hindrances
-from quorate.runtime.inspection import Inspector, Parts
 from quorate.runtime.logged_service import WatchedService
-from quorate.runtime.lookout import Lookout, Sources
-from quorate.runtime.monitors import Monitors
 from quorate.runtime.moving import may_save_configuration
 from quorate.runtime.node import Core, Node
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, SystemClock
 from quorate.runtime.reachability import Reachability
-from quorate.runtime.readiness import why_not_voting
 from quorate.runtime.reception import Reception, Refusals
-from quorate.runtime.results_file import ResultsFile
 from quorate.runtime.telemetry import Fields, Telemetry, is_watching
 
 

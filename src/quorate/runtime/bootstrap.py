@@ -16,16 +16,16 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.core.replay import Replay
 from quorate.errors import ConfigurationError, QuorateError
-from quorate.folder import HasLeft, ReplicaFolder
-from quorate.member_folders import enter, forget_left
+from quorate.folders.folder import HasLeft, ReplicaFolder
+from quorate.folders.member_folders import enter, forget_left
 from quorate.net.framing import results_max
 from quorate.net.links import Dialer, Identity, LinkLimits, Listener, Rate, listen
 from quorate.net.tls import Credentials, credentials_of
 from quorate.runtime.assembly import Assembly, Fittings
-from quorate.runtime.disk_probe import HANGS_SECONDS
-from quorate.runtime.durability import let_recover
-from quorate.runtime.first_start import warn_if_late
+from quorate.runtime.disk.durability import let_recover
 from quorate.runtime.hand_over import hand_over
+from quorate.runtime.health.disk_probe import HANGS_SECONDS
+from quorate.runtime.health.first_start import warn_if_late
 from quorate.runtime.leaving import leave
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
 from quorate.runtime.logged_service import SlowCalls

@@ -20,7 +20,7 @@ from quorate.core.effects import Effect, Persist, Trace
 from quorate.messages.records import Record
 from quorate.net.switchboard import Switchboard
 from quorate.runtime.awake_clock import AwakeClock
-from quorate.runtime.compiled_writer import CompiledKeeper
+from quorate.runtime.disk.compiled_writer import CompiledKeeper
 from quorate.runtime.driver import Outlet, records_of
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Link

@@ -10,7 +10,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.effects import Broadcast, CloseLinks, Effect, Move, Persist, Send, SendReply, Trace
 from quorate.messages.protocol import BackupPieces
 from quorate.messages.records import Record
-from quorate.runtime.disk_writer import Keeper
+from quorate.runtime.disk.disk_writer import Keeper
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Journal, Link
 from quorate.storage.memory import MemoryJournal

@@ -18,7 +18,7 @@ from quorate.core.ports import Service
 from quorate.core.replica import Replica
 from quorate.messages.records import Forget, Record
 from quorate.messages.tree import Path
-from quorate.runtime.changed_leaves import SearchedLeaves
+from quorate.runtime.disk.changed_leaves import SearchedLeaves
 from quorate.services.emptying import emptied
 from quorate.services.objects import ObjectsService
 from quorate.storage.memory import MemoryJournal

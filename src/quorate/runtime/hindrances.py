@@ -11,13 +11,13 @@ from typing import Final
 
 from quorate.core.ports import Service
 from quorate.errors import NotReady
-from quorate.folder import CLUSTER_FILE, ReplicaFolder
+from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder
+from quorate.objects.code.versions import folder_of
 from quorate.runtime.moving import may_save_configuration, unwrapped
 from quorate.runtime.reachability import Reachability
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
-from quorate.services.versions import folder_of
 
 QUIET_US: Final = 3_000_000
 """Missing links are logged after so long. The first probes take a moment in a healthy network too."""

@@ -13,8 +13,8 @@ from typing import Final
 
 from quorate.auth.chain import is_handed_over
 from quorate.errors import ConfigurationError
-from quorate.folder import ReplicaFolder
-from quorate.member_folders import destroy_key
+from quorate.folders.folder import ReplicaFolder
+from quorate.folders.member_folders import destroy_key
 from quorate.net.handshake import Identity
 from quorate.net.links import Link, Listener, listen
 from quorate.net.probe import probe

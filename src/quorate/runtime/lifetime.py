@@ -30,7 +30,7 @@ def hold_folder(folder: Path) -> Iterator[None]:
     """Lock a folder. Two processes with the identity of one replica would contradict each other's votes.
 
     The system removes the lock when the process ends, however it ends. The file stays, and keeps its time: that says
-    when an older Quorate was started last, and so with which version of the classes (`runtime.history`)."""
+    when an older Quorate was started last, and so with which version of the classes (`runtime.disk.history`)."""
     path = folder / LOCK_FILE
     try:
         descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)

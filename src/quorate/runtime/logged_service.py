@@ -17,7 +17,7 @@ from typing import Final, NamedTuple, ParamSpec, TypeVar
 from quorate import native
 from quorate.core.ports import Context, Service, stored_tree_of
 from quorate.messages.tree import Path
-from quorate.runtime.attempts import note_operation, show_operation
+from quorate.runtime.disk.attempts import note_operation, show_operation
 from quorate.runtime.service_exits import raise_as_exception
 from quorate.runtime.telemetry import Telemetry
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from quorate.core.ports import Service
 from quorate.runtime.collector import Freezer
-from quorate.runtime.durable_service import KeptService
+from quorate.runtime.disk.durable_service import KeptService
 from quorate.services.emptying import emptied
 
 _M_TRIM_THRESHOLD: Final = -1

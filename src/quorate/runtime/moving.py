@@ -12,12 +12,12 @@ from typing import Final, TypeVar
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError
-from quorate.folder import CLUSTER_FILE
+from quorate.folders.folder import CLUSTER_FILE
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import Credentials
-from quorate.runtime.disk_writer import RETRY_SECONDS
-from quorate.runtime.durable_service import KeptService
+from quorate.runtime.disk.disk_writer import RETRY_SECONDS
+from quorate.runtime.disk.durable_service import KeptService
 from quorate.runtime.open_links import Roster
 from quorate.runtime.telemetry import Telemetry
 from quorate.services.loading import with_settings

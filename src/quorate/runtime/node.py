@@ -17,7 +17,7 @@ from quorate.runtime.awake_clock import AwakeClock
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.crashes import raise_if_failed
 from quorate.runtime.driver import Outlet
-from quorate.runtime.hearing import Heard, Hearing
+from quorate.runtime.health.hearing import Heard, Hearing
 from quorate.runtime.inbox import Inbox
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link

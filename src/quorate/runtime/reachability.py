@@ -14,7 +14,7 @@ from typing import Final
 
 from quorate.config import Member
 from quorate.core.quorum import quorums_of
-from quorate.folder import ReplicaFolder
+from quorate.folders.folder import ReplicaFolder
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import PROBE_SECONDS, probe
 from quorate.net.tls import Credentials

@@ -17,12 +17,12 @@ from quorate.config import Settings
 from quorate.core.ports import Service
 from quorate.errors import ConfigurationError, NotReady
 from quorate.objects.classes import Kind, kinds_in
-from quorate.objects.migrations import Catalogue, updated
+from quorate.objects.code.sources import files_of, imported_by_name, syntax_errors
+from quorate.objects.code.versions import Versions, fallback_versions
+from quorate.objects.evolution.migrations import Catalogue, updated
 from quorate.service_import import import_service, search_current_folder
 from quorate.services.objects import ObjectsService, service_of
 from quorate.services.registry import BUILT_IN, SHORT_NAMES, describe
-from quorate.services.sources import files_of, imported_by_name, syntax_errors
-from quorate.services.versions import Versions, fallback_versions
 
 _KNOWN: Final = (
     f"known are {', '.join(sorted(SHORT_NAMES))} and your own: `module` for its replicated classes, or `module:Class`"

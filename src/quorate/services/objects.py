@@ -32,20 +32,20 @@ from quorate.objects.calls import (
     encode,
     encode_plain,
 )
+from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import VERSION, Kind
 from quorate.objects.direct import DirectHost, may_be_direct, plans_of
+from quorate.objects.evolution.losses import losses_of_upgrade
+from quorate.objects.evolution.migrations import CATALOGUE, Catalogue, read_catalogue, updated
+from quorate.objects.evolution.outdated import is_outdated
 from quorate.objects.exceptions import write_exception
 from quorate.objects.execution import Execution, method_of
 from quorate.objects.format_2 import execution as format_2
 from quorate.objects.format_2.classes import OF_SERVICE
-from quorate.objects.losses import losses_of_upgrade
-from quorate.objects.messages import equal_everywhere, without_addresses
-from quorate.objects.migrations import CATALOGUE, Catalogue, read_catalogue, updated
-from quorate.objects.outdated import is_outdated
 from quorate.objects.rows import GARBAGE, ChangedRows, sweep
-from quorate.objects.samples import sample_call
 from quorate.objects.served import Served
 from quorate.objects.surroundings import Surroundings, surround
+from quorate.objects.values.messages import equal_everywhere, without_addresses
 from quorate.services.registry import Description
 from quorate.services.table import TableService
 
@@ -65,7 +65,7 @@ _SWEPT_A_TICK: Final = 2000
 
 
 class Versions(Protocol):
-    """The versions of a service's classes (`services.versions`)."""
+    """The versions of a service's classes (`objects.code.versions`)."""
 
     @property
     def present(self) -> str:

@@ -12,7 +12,7 @@ from end_to_end.conftest import eventually
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
 from quorate.files.fuse import device
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.lab.attack.control import Lie, ask, tell
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.parent import environment_of_child

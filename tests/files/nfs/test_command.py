@@ -9,7 +9,7 @@ from end_to_end.conftest import run_quorate
 from quorate.cli.gateway import gateway
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
 

@@ -16,7 +16,7 @@ import pytest
 
 from end_to_end.conftest import Helpers, RunningCluster, eventually, run_quorate
 from quorate.config import Settings
-from quorate.folder import create_cluster
+from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
 
 pytestmark = pytest.mark.processes

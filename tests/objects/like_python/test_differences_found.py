@@ -12,8 +12,8 @@ from objects.like_python.pictures import picture
 from objects.like_python.programs import Call
 from objects.like_python.worlds import Compiled, Replicated
 from quorate import Log, Map
-from quorate.objects import codec
-from quorate.objects.scopes import Scope
+from quorate.objects.values import codec
+from quorate.objects.values.scopes import Scope
 
 PARIS = ZoneInfo("Europe/Paris")
 EAST, WEST = timezone(timedelta(hours=1)), timezone(timedelta(hours=-1))

@@ -14,8 +14,8 @@ import pytest
 from objects.like_python.judge import Difference, complaints_about, judge
 from objects.like_python.statements import OF_DICT, OF_LIST
 from objects.like_python.values import OF_FORMS
-from quorate.objects import codec, forms
 from quorate.objects.containers.base import Container
+from quorate.objects.values import codec, forms
 
 SEEDS = range(150)
 OF_EVERY_CLASS = {*dir(object), "__class_getitem__"}

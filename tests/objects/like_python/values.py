@@ -14,7 +14,7 @@ from msgspec.msgpack import Ext
 
 from objects.like_python.prelude import BaseModel
 from quorate import Log, Map
-from quorate.objects.forms import FORMS
+from quorate.objects.values.forms import FORMS
 
 UNHASHABLE = frozenset({"unhashable"})
 BY_IDENTITY = frozenset({"by identity"})

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.redis.engine import RedisService, Transaction, encode_operation
 from quorate.redis.engine.limits import Limits
-from quorate.redis.engine.pages import Paged
+from quorate.redis.engine.paged.pages import Paged
 from quorate.redis.engine.splitting import MOST_WHOLE
 from quorate.redis.engine.values import EntryCodec
 from quorate.services.conformance import leaves_of
@@ -76,10 +76,10 @@ def random_words(random, family):
 def small_pages(monkeypatch):
     for kind in MOST_WHOLE:
         monkeypatch.setitem(MOST_WHOLE, kind, 2)
-    monkeypatch.setattr("quorate.redis.engine.large_records.RECORDS_A_PAGE", 2)
-    monkeypatch.setattr("quorate.redis.engine.pages.MOST_STEPS", 20)  # so that some reverts load values anew
-    monkeypatch.setattr("quorate.redis.engine.large_list.ELEMENTS_A_PAGE", 3)
-    monkeypatch.setattr("quorate.redis.engine.large_string.BYTES_A_PAGE", 4)
+    monkeypatch.setattr("quorate.redis.engine.paged.large_records.RECORDS_A_PAGE", 2)
+    monkeypatch.setattr("quorate.redis.engine.paged.pages.MOST_STEPS", 20)  # so that some reverts load values anew
+    monkeypatch.setattr("quorate.redis.engine.paged.large_list.ELEMENTS_A_PAGE", 3)
+    monkeypatch.setattr("quorate.redis.engine.paged.large_string.BYTES_A_PAGE", 4)
 
 
 class Replica(Subject):

@@ -9,7 +9,7 @@ import pytest
 
 from quorate.redis.engine import Transaction, encode_operation
 from quorate.redis.engine.memory import counted_size_of
-from quorate.redis.engine.pages import Paged
+from quorate.redis.engine.paged.pages import Paged
 from services.redis.conftest import Subject, command
 from services.redis.random_commands import TEMPLATES, random_command
 

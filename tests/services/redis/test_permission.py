@@ -25,7 +25,7 @@ from quorate.redis.engine.operation import (
 )
 from quorate.redis.engine.permission import COUNTED_KEYS, OF_ALL_KEYS, SUBCOMMANDS_ON_KEYS, keys_of
 from quorate.redis.engine.pieces import Generous, encode_part
-from quorate.runtime.durable_service import KeptService
+from quorate.runtime.disk.durable_service import KeptService
 
 WITHOUT_KEYS = {
     *("command", "config", "dbsize", "echo", "function", "info", "ping", "publish", "role", "script", "select", "time"),

@@ -14,7 +14,7 @@ from lupa import lua51
 
 from quorate.core.ports import Context
 from quorate.redis.engine import Pipeline, RedisService, encode_operation, portable_math
-from quorate.redis.engine.lua_source import replace_tokens
+from quorate.redis.engine.scripts.lua_source import replace_tokens
 from services.redis.conftest import Subject, command
 
 FORMATS = pytest.mark.parametrize("state_format", [2, 3])

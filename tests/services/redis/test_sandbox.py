@@ -8,11 +8,11 @@ import msgspec
 import pytest
 from lupa import lua51
 
-from quorate.redis.engine import lua_script
 from quorate.redis.engine.catalogue import COMMANDS
 from quorate.redis.engine.operation import Pipeline, Restricted, encode_operation
 from quorate.redis.engine.script_access import EraseAccess, ScriptAccess, decode_denied
-from quorate.redis.engine.script_runs import NOT_IN_SCRIPTS
+from quorate.redis.engine.scripts import lua_script
+from quorate.redis.engine.scripts.script_runs import NOT_IN_SCRIPTS
 from services.redis.conftest import Subject, command
 from services.redis.random_scripts import pure_script
 

@@ -12,8 +12,8 @@ from lupa import lua51
 
 from quorate.core.ports import Context
 from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation, script_cache
-from quorate.redis.engine.lua_source import translate
-from quorate.redis.engine.old_lua_script import OldLuaScript
+from quorate.redis.engine.scripts.lua_source import translate
+from quorate.redis.engine.scripts.old_lua_script import OldLuaScript
 from services.redis.conftest import Subject, command
 
 SCRIPTS = [

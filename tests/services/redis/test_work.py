@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from quorate.config import ClusterConfiguration, Member, Settings
-from quorate.folder import render_configuration
+from quorate.folders.folder import render_configuration
 from quorate.redis import rdb
 from quorate.redis.engine import Pipeline, RedisService, Transaction, encode_operation
 from quorate.redis.engine.catalogue import COMMANDS

@@ -19,7 +19,7 @@ from quorate.auth.files import write_new
 from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.config import ClientEntry, ClusterConfiguration
 from quorate.errors import ConfigurationError
-from quorate.folder import CLUSTER_FILE, ClusterFolder, load_client, load_cluster, render_configuration
+from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, load_client, load_cluster, render_configuration
 
 LAB_FOLDER: Final = "lab"
 CALLER: Final = "lab-caller"

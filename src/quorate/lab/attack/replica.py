@@ -16,7 +16,7 @@ import uvloop
 from quorate.core.replica import Replica
 from quorate.core.state import Mode
 from quorate.errors import ConfigurationError
-from quorate.folder import LEFT, HasLeft, ReplicaFolder, load_replica
+from quorate.folders.folder import LEFT, HasLeft, ReplicaFolder, load_replica
 from quorate.lab.adversary.traitor import Conspiracy, Process, Tools
 from quorate.lab.attack.control import Behave, Command, Cut, Jump, Lie, Tell, Told, Watch, obeying
 from quorate.lab.attack.lossy_links import Wire

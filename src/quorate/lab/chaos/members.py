@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from quorate.config import ClientEntry, Settings
-from quorate.folder import CLUSTER_FILE, ClusterFolder, create_client, create_cluster, render_configuration
+from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, create_client, create_cluster, render_configuration
 
 SETTINGS: Final = Settings(durability="sync", checkpoint_interval=32, key_refresh_ms=5000, recovery_pause_ms=1000)
 """All replicas may be killed at once, so what is acknowledged has to be on disk. Checkpoints, new session keys and

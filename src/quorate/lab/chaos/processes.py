@@ -11,13 +11,13 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from quorate.folder import ClusterFolder, load_replica
+from quorate.folders.folder import ClusterFolder, load_replica
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.paths import Path as LinkPath
 from quorate.lab.chaos.members import GATEWAYS
 from quorate.lab.relay import Relay
 from quorate.local.processes import Child, Children
-from quorate.runtime.durability import storage_of
+from quorate.runtime.disk.durability import storage_of
 from quorate.services.registry import gateway_name
 
 _GATEWAY_SECONDS: Final = 30.0

@@ -13,11 +13,11 @@ from typing import Any, Final, Self
 
 import msgspec
 
-from quorate.objects import codec
-from quorate.objects.hints import ANY, Misfit, Strictly, Type, check_classes, classes_of, type_of
-from quorate.objects.outdated import fail_call
+from quorate.objects.evolution.outdated import fail_call
 from quorate.objects.rows import ChangedRows, Entry, MemoryRows, Rows, discard
-from quorate.objects.scopes import OpenScope, Scope
+from quorate.objects.values import codec
+from quorate.objects.values.hints import ANY, Misfit, Strictly, Type, check_classes, classes_of, type_of
+from quorate.objects.values.scopes import OpenScope, Scope
 
 UNWRITTEN: Final = msgspec.Raw(b"\xc0")
 NEW: Final = (-1, 0)
@@ -40,7 +40,8 @@ class Contents:
     migrate: Callable[[Entry], Entry] | None = None
     """Brings an entry up to date."""
     is_lenient: bool = False
-    """Whether it allows what state format 2 did and a `dict` does not (`objects.migrations.Catalogue.lenient`)."""
+    """Whether it allows what state format 2 did and a `dict` does not
+    (`objects.evolution.migrations.Catalogue.lenient`)."""
     converts: bool = False
     """Whether values are converted to their annotation when they are stored, as state format 2 did."""
     is_migrating: bool = False
@@ -50,7 +51,7 @@ class Contents:
     is_strict: bool = False
     """See `StoredClass`."""
     own_stamp: int | None = None
-    """That of its annotation (`objects.conversions`). None: it is the shape."""
+    """That of its annotation (`objects.evolution.conversions`). None: it is the shape."""
     convert: Callable[[bytes, int], tuple[Any, str]] | None = None
     """`codec.read_and_judge` for a value that has another stamp. Raises Misfit."""
 

@@ -23,8 +23,8 @@ from typing import Any, Final, Generic, Self, SupportsIndex, TypeVar, overload
 import msgspec
 
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
-from quorate.objects.forms import Form, add_form
 from quorate.objects.rows import Entry, encode, new_prefix, read_entry
+from quorate.objects.values.forms import Form, add_form
 
 _Item = TypeVar("_Item")
 

@@ -24,13 +24,14 @@ from typing import Any, Final, Generic, Self, TypeVar, cast
 
 import msgspec
 
-from quorate.objects import calls, codec
+from quorate.objects import calls
 from quorate.objects.containers.base import NEW, UNWRITTEN, Container
-from quorate.objects.forms import EVERY_SECOND, Form, add_form, paired, pairs_in_a_row
-from quorate.objects.hints import VARIABLE, Misfit
-from quorate.objects.instances import StandIn, member_name, parts_of
-from quorate.objects.keys import OWN_PLACE, changed_classes, lookalikes, marks_of, place_of
 from quorate.objects.rows import ALIAS, Entry, encode, new_prefix, read_entry
+from quorate.objects.values import codec
+from quorate.objects.values.forms import EVERY_SECOND, Form, add_form, paired, pairs_in_a_row
+from quorate.objects.values.hints import VARIABLE, Misfit
+from quorate.objects.values.instances import StandIn, member_name, parts_of
+from quorate.objects.values.keys import OWN_PLACE, changed_classes, lookalikes, marks_of, place_of
 
 _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")

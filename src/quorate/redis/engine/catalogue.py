@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.redis.engine import (
+from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
+from quorate.redis.engine.commands import (
     bitfields,
     bitmaps,
     common_text,
@@ -31,7 +32,6 @@ from quorate.redis.engine import (
     streams,
     strings,
 )
-from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.errors import (
     unknown_command,
     unknown_subcommand,

@@ -22,7 +22,7 @@ from quorate.redis.engine.reply import RESP2, RESP3, Dialect
 from quorate.redis.engine.work import UNLIMITED
 
 if TYPE_CHECKING:
-    from quorate.redis.engine.lua_script import Sandbox
+    from quorate.redis.engine.scripts.lua_script import Sandbox
 
 
 class Interpreter(Protocol):

@@ -15,12 +15,12 @@ from typing import Any, Final, NamedTuple
 
 from quorate.redis.engine.catalogue import command_for
 from quorate.redis.engine.command import Call, Kind
-from quorate.redis.engine.large_list import LargeList
-from quorate.redis.engine.large_records import LargeHash
-from quorate.redis.engine.large_stream import LargeGroup
-from quorate.redis.engine.large_string import LargeString, Text
 from quorate.redis.engine.limits import LONGEST_SCAN_COUNT, MOST_RANDOM_ELEMENTS
 from quorate.redis.engine.numbers import parse_integer
+from quorate.redis.engine.paged.large_list import LargeList
+from quorate.redis.engine.paged.large_records import LargeHash
+from quorate.redis.engine.paged.large_stream import LargeGroup
+from quorate.redis.engine.paged.large_string import LargeString, Text
 from quorate.redis.engine.permission import keys_of
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.splitting import MOST_WHOLE

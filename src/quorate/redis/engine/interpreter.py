@@ -24,7 +24,7 @@ from quorate.redis.engine.permission import check_command
 from quorate.redis.engine.work import A_COMMAND, AN_ARGUMENT, POSTPONED, OutOfWork, too_much_work
 
 if TYPE_CHECKING:
-    from quorate.redis.engine.lua_script import Sandbox
+    from quorate.redis.engine.scripts.lua_script import Sandbox
 
 _POSTPONED: Final = CommandError(POSTPONED).reply
 _WITHOUT_ROOM: Final = ReplyTooLarge().reply
@@ -150,7 +150,7 @@ class Interpreter:
     @cached_property
     def sandbox(self) -> Sandbox:
         """Where scripts run. Only who runs them pays for the import of Lua."""
-        from quorate.redis.engine.lua_script import Sandbox
+        from quorate.redis.engine.scripts.lua_script import Sandbox
 
         return Sandbox()
 

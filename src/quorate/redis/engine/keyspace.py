@@ -12,13 +12,13 @@ from quorate.redis.engine.clock import Clock
 from quorate.redis.engine.errors import WRONG_TYPE, CommandError, NeedsOrder
 from quorate.redis.engine.events import EVICTED, EXPIRED
 from quorate.redis.engine.journal import Journal, Level
-from quorate.redis.engine.large_string import LargeString, Text
 from quorate.redis.engine.libraries import Libraries
 from quorate.redis.engine.limits import EXPIRED_KEYS_A_LOOK, EXPIRED_KEYS_A_STEP, LONGEST_STRING_BY_DEFAULT
 from quorate.redis.engine.lines import Lines
 from quorate.redis.engine.memory import Memory
 from quorate.redis.engine.operation import DATABASES
-from quorate.redis.engine.pages import SHAPE, PageCodec, Paged, Pages
+from quorate.redis.engine.paged.large_string import LargeString, Text
+from quorate.redis.engine.paged.pages import SHAPE, PageCodec, Paged, Pages
 from quorate.redis.engine.pieces import Pieces
 from quorate.redis.engine.publications import Publications
 from quorate.redis.engine.recording import recording

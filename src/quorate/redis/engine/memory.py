@@ -20,8 +20,8 @@ from quorate.redis.engine.choice import Choices
 from quorate.redis.engine.clock import Clock
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.frequency import Frequencies
-from quorate.redis.engine.large_records import LargeHash
-from quorate.redis.engine.pages import Paged
+from quorate.redis.engine.paged.large_records import LargeHash
+from quorate.redis.engine.paged.pages import Paged
 from quorate.redis.engine.settings import MEMORY, POLICY, SAMPLES, SharedSettings
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream

@@ -12,9 +12,9 @@ from itertools import pairwise
 from typing import Final
 
 from quorate.redis.engine.command import NO_KEYS, Command
+from quorate.redis.engine.commands.streams import reading_of
 from quorate.redis.engine.errors import NO_PERMISSION_FOR_KEY, CommandError, no_permission_for
 from quorate.redis.engine.numbers import parse_integer
-from quorate.redis.engine.streams import reading_of
 
 SUBCOMMANDS_ON_KEYS: Final = frozenset({"memory", "object", "xgroup", "xinfo"})
 OF_ALL_KEYS: Final = frozenset(

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import deque
 from typing import Any, Final
 
-from quorate.redis.engine.large_list import LargeList
-from quorate.redis.engine.large_records import LargeHash, LargeSet, LargeSortedSet
-from quorate.redis.engine.large_stream import LargeStream
-from quorate.redis.engine.large_string import LargeString
-from quorate.redis.engine.pages import Paged, Pages
+from quorate.redis.engine.paged.large_list import LargeList
+from quorate.redis.engine.paged.large_records import LargeHash, LargeSet, LargeSortedSet
+from quorate.redis.engine.paged.large_stream import LargeStream
+from quorate.redis.engine.paged.large_string import LargeString
+from quorate.redis.engine.paged.pages import Paged, Pages
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
 from quorate.redis.engine.values import Entry, MemberSet, Reference

@@ -16,7 +16,7 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from quorate.redis.engine.pages import Paged
+from quorate.redis.engine.paged.pages import Paged
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.stream import Stream
 

@@ -10,11 +10,11 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from quorate.redis.engine.catalogue import COMMANDS, command_for
+from quorate.redis.engine.commands.pops import milliseconds_to_wait
+from quorate.redis.engine.commands.streams import reading_of
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.operation import Turn, encode_operation
 from quorate.redis.engine.permission import keys_of
-from quorate.redis.engine.pops import milliseconds_to_wait
-from quorate.redis.engine.streams import reading_of
 from quorate.redis.gateway import replies
 from quorate.redis.gateway.operations import encode_question_for_tails
 from quorate.redis.gateway.scanner import Command

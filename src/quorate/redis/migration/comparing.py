@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
 from quorate.redis import rdb
-from quorate.redis.engine.hyperloglog import dense_form
+from quorate.redis.engine.commands.hyperloglog import dense_form
 from quorate.redis.migration.fetching import fetch, ignore, libraries_of
 from quorate.redis.migration.place import Place
 from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of

@@ -10,7 +10,7 @@ from typing import Any, Final
 import hiredis
 
 from quorate.redis import rdb
-from quorate.redis.engine.hyperloglog import without_wrong_estimate
+from quorate.redis.engine.commands.hyperloglog import without_wrong_estimate
 from quorate.redis.migration.pieces import has_large_groups, pairs, read_in_pieces
 from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, given, is_too_much, is_unknown_command
 from quorate.redis.rdb.objects import EXPIRING_FIELDS

@@ -11,7 +11,7 @@ from typing import Any, Final
 import hiredis
 
 from quorate.redis import rdb
-from quorate.redis.engine.hyperloglog import dense_form, is_sparse
+from quorate.redis.engine.commands.hyperloglog import dense_form, is_sparse
 from quorate.redis.migration.fetching import Skip, refuse
 from quorate.redis.migration.place import ClusterPlace, Command, MovingFailed, Place
 from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of

@@ -1,0 +1,1 @@
+"""Administration of a cluster, without a terminal: members, founding and renewal."""

@@ -1,0 +1,73 @@
+"""The clients that an authority has signed for after `quorate init`, so that their certificates are renewed too.
+
+authority/clients/NAME.folder    where `quorate client add` made the client's folder
+authority/clients/NAME.pem       its new `tls.pem`, if that folder is not there any more
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, renew_certificate
+from quorate.auth.files import replace_file
+from quorate.auth.keys import KeyPair
+from quorate.cli.passphrase import ask_passphrase
+from quorate.errors import ConfigurationError
+from quorate.folders.folder import CLIENT_FOLDER, ClusterFolder, load_client
+
+_FOLDER: Final = "clients"
+
+
+class Added(NamedTuple):
+    """A client whose folder is on this machine."""
+
+    name: str
+    folder: Path
+    key_pair: KeyPair
+
+
+def note(authority: Path, name: str, folder: Path) -> None:
+    """Remember a client in the folder of an authority. Raises OSError."""
+    (authority / _FOLDER).mkdir(mode=0o700, exist_ok=True)
+    (authority / _FOLDER / f"{name}.folder").write_bytes(os.fsencode(folder.absolute()))
+
+
+def open_client(folder: Path, authority: Authority) -> Added:
+    """Raises ConfigurationError unless it is the folder of a client that believes this authority."""
+    key_pair, configuration = load_client(folder, ask_passphrase)
+    authority.refuse_unless_believed(folder / AUTHORITY_FILE)
+    name = next(client.name for client in configuration.clients if client.public_key == key_pair.public_key.hex())
+    return Added(name, folder, key_pair)
+
+
+def renew(cluster: ClusterFolder, authority: Authority, named: Sequence[Added]) -> list[tuple[Path, str]]:
+    """Make a certificate for each client that is *named*, noted, or listed in `cluster.toml`. Returns the files, with
+    the names of their clients. Raises OSError."""
+    place = cluster.authority() / _FOLDER
+    for client in named:
+        note(cluster.authority(), client.name, client.folder)
+    own = load_client(cluster.path / CLIENT_FOLDER, ask_passphrase)[0].public_key.hex()
+    listed = {client.name for client in cluster.configuration.clients if client.public_key != own}
+    renewed = []
+    for name in sorted(listed | {path.stem for path in place.glob("*.folder")}):
+        found = _noted(place / f"{name}.folder", authority)
+        if found is not None:
+            renew_certificate(found.folder, authority, f"client {name}", None, found.key_pair)
+            renewed.append((found.folder / CERTIFICATE_FILE, name))
+            continue
+        place.mkdir(mode=0o700, exist_ok=True)
+        replace_file(place / f"{name}.pem", authority.issue(f"client {name}", None, None), 0o600)
+        renewed.append((place / f"{name}.pem", name))
+    return renewed
+
+
+def _noted(path: Path, authority: Authority) -> Added | None:
+    """None: the folder was moved to the client's machine, or cannot be opened here."""
+    try:
+        found = open_client(Path(os.fsdecode(path.read_bytes())), authority)
+    except (FileNotFoundError, ConfigurationError):
+        return None
+    return found if found.name == path.stem else None

@@ -1,0 +1,64 @@
+"""`quorate client add --monitor`: tells the replicas' folders of a key that may only ask how they are."""
+
+from __future__ import annotations
+
+import shutil
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from quorate.auth.keys import KeyPair
+from quorate.cli.passphrase import ask_passphrase
+from quorate.config import ClientEntry, ClusterConfiguration
+from quorate.errors import ConfigurationError
+from quorate.folders.folder import CLIENT_FOLDER, client_folder_of, is_here, load_client, replica_folders
+from quorate.runtime.health.monitors import MONITORS_FILE, line_for
+
+LINE_FILE: Final = "monitor"
+"""In a monitor's own folder: its line for the replicas' files."""
+
+
+def load_requester(folder: Path) -> tuple[KeyPair, ClusterConfiguration]:
+    """The key and the configuration of a client, for a command that sends requests. Replicas ignore those of a monitor,
+    so the command would wait in vain."""
+    if (client_folder_of(folder) / LINE_FILE).is_file():
+        raise ConfigurationError(
+            f"{folder} is a monitor's folder, and this command needs a client's: `quorate client add` makes one"
+        )
+    return load_client(folder, ask_passphrase)
+
+
+def admit(directory: Path, entry: ClientEntry, own_folder: Path) -> list[str]:
+    """Add the monitor to the replicas' folders that are here. The lines returned say how to add it to the others."""
+    line = line_for(entry.public_key, entry.name)
+    _append(own_folder / LINE_FILE, line)
+    here = list(filter(is_here, replica_folders(directory)))
+    for folder in here:
+        _append(folder / MONITORS_FILE, line)
+    where = f"It is in the replicas' folders in {directory} now. " if here else ""
+    return [
+        f"{entry.name} may ask for the status of each replica "
+        f"whose folder has this line in its file `{MONITORS_FILE}`:",
+        f"  {line}",
+        f"{where}Add it on each replica's machine; no restart is needed. To shut the monitor out, remove it.",
+    ]
+
+
+def copy_monitors(source: Path, newcomer: Path) -> None:
+    """Give a new replica the monitors of the replica in *source*, or of one in that cluster's folder."""
+    directory = source.parent if source.name == CLIENT_FOLDER else source
+    for folder in filter(is_here, replica_folders(directory) if (directory / CLIENT_FOLDER).is_dir() else [source]):
+        with suppress(OSError):  # most have none
+            shutil.copyfile(folder / MONITORS_FILE, newcomer / MONITORS_FILE)
+            return
+
+
+def _append(path: Path, line: str) -> None:
+    try:
+        with path.open("a+", encoding="utf-8", errors="replace") as file:
+            file.seek(0)
+            text = file.read()
+            if line not in text.splitlines():
+                file.write(("\n" if text and not text.endswith("\n") else "") + f"{line}\n")
+    except OSError as error:
+        raise ConfigurationError(f"{path} cannot be written: {error.strerror}; add this line to it: {line}") from error

@@ -1,0 +1,127 @@
+"""The folders of replicas that join or leave a cluster whose members are all on this machine."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from itertools import count
+from pathlib import Path
+
+from quorate.admin.monitors import copy_monitors
+from quorate.auth.keyfile import is_encrypted
+from quorate.cli.client import NO_KEY, certifier
+from quorate.cli.passphrase import choose_passphrase
+from quorate.client.changes import has_left, named_former_replicas, replica_named
+from quorate.config import ClusterConfiguration, Member
+from quorate.errors import ConfigurationError
+from quorate.folders.folder import (
+    CLIENT_FOLDER,
+    KEY_FILE,
+    MEMBER_FILE,
+    REPLICA_FILE,
+    latest_configuration,
+    load_configuration,
+    public_key_of,
+)
+from quorate.folders.member_folders import create_member, destroy_key, has_another_key, mark_left
+from quorate.local.addresses import TAKEN, free_ports, is_elsewhere, names_no_machine, why_not_free
+from quorate.runtime.lifetime import is_running
+
+
+def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted: int) -> tuple[Member, ...]:
+    """Make the folders of so many replicas beside the others. Raises ConfigurationError if they run elsewhere."""
+    host = _shared_host(configuration)
+    beside = [directory / configuration.name_of(at) for at in range(configuration.replica_count)]
+    if host is None or is_elsewhere(host) or not any((folder / REPLICA_FILE).exists() for folder in beside):
+        raise ConfigurationError(
+            f"the replicas do not all run from {directory}, on this machine: make the new one's folder on its own "
+            f"machine with `quorate member prepare`, start it, and name its {MEMBER_FILE} here"
+        )
+    passphrase = choose_passphrase() if is_encrypted(directory / CLIENT_FOLDER / KEY_FILE) else None
+    made = []
+    for port, name in zip(_ports(configuration, host, wanted), _unused_names(directory, configuration), strict=False):
+        certify = certifier(configuration, directory, None, name, host)
+        made.append(
+            create_member(directory / name, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
+        )
+        copy_monitors(directory, directory / name)
+    return tuple(made)
+
+
+def _shared_host(configuration: ClusterConfiguration) -> str | None:
+    """The host of all replicas; or else this machine, by its usual name, if most are here. None: neither."""
+    hosts = Counter(member.host for member in configuration.replicas)
+    if len(hosts) > 1:
+        hosts = Counter({host: replicas for host, replicas in hosts.items() if not is_elsewhere(host)})
+    return hosts.most_common(1)[0][0] if 2 * hosts.total() > configuration.replica_count else None
+
+
+def _unused_names(directory: Path, configuration: ClusterConfiguration) -> Iterator[str]:
+    """Names that no replica has had. A script that repeats `remove` with a name must not hit a newcomer."""
+    for number in count(configuration.replica_count):
+        name = f"replica-{number}"
+        if not ((directory / name).exists() or replica_named(configuration, name) or has_left(configuration, name)):
+            yield name
+
+
+def is_made_beside(configuration: ClusterConfiguration, member: Member) -> bool:
+    """Whether a newcomer is one of `make_newcomers`. These are started only once their change is accepted."""
+    return member.name.removeprefix("replica-").isdecimal() and member.host == _shared_host(configuration)
+
+
+def _ports(configuration: ClusterConfiguration, host: str, wanted: int) -> list[int]:
+    """Free ports. Those of replicas that have left come first: a client that has slept since then looks there."""
+    used = {member.port for member in configuration.replicas}
+    known = dict.fromkeys(member.port for member in configuration.former_replicas())
+    former = [port for port in known if port not in used and why_not_free(host, port) is None]
+    used.update(former)
+    return [*former, *(port for port in free_ports(wanted + len(used)) if port not in used)][:wanted]
+
+
+def need_usable_address(directory: Path, member: Member, host: str, port: int) -> None:
+    """Raise ConfigurationError if nobody could connect to a replica's new address, or if the replica stays on this
+    machine and could not listen there."""
+    if host != member.host and names_no_machine(host):
+        raise ConfigurationError(
+            f"nobody can connect to {host}: name the replica's machine. `listen_host` in its {REPLICA_FILE} says what "
+            "it binds"
+        )
+    folder = directory / member.name
+    if not (folder / REPLICA_FILE).exists() or not (is_running(folder) or is_running(directory)) or is_elsewhere(host):
+        return
+    reason = why_not_free(host, port)
+    if reason and not (reason == TAKEN and port == member.port):  # by the replica itself
+        raise ConfigurationError(f"{member.name} cannot listen on {host}:{port}: {reason}; name another address")
+
+
+def is_folder_of(folder: Path, member: Member) -> bool:
+    """Whether a folder with a replica's name is that replica's. A newcomer may take the name of one that leaves."""
+    return (folder / REPLICA_FILE).exists() and public_key_of(folder) == member.public_key
+
+
+def retire(directory: Path, member: Member) -> bool:
+    """Destroy the key of a replica that has left and does not run; one that runs does that itself. Returns whether a
+    key was destroyed."""
+    folder = directory / member.name
+    with suppress(OSError, ConfigurationError):
+        is_idle = all((folder / name).exists() for name in (REPLICA_FILE, KEY_FILE)) and not is_running(folder)
+        if is_idle and not has_another_key(folder, member):
+            mark_left(folder, member)
+            destroy_key(folder, member)
+            return True
+    return False
+
+
+@contextmanager
+def retiring_former(directory: Path) -> Iterator[None]:
+    """Retire the former replicas in *directory* once the block has begun a new incarnation.
+
+    A new incarnation forgets who has left. The folder of a replica that missed its own removal would then look like
+    a member's."""
+    former: list[Member] = []
+    with suppress(ConfigurationError):  # the caller will say what is wrong with it
+        former = named_former_replicas(latest_configuration(directory, load_configuration(directory / CLIENT_FOLDER)))
+    yield
+    for member in former:
+        retire(directory, member)

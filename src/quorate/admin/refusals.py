@@ -1,0 +1,104 @@
+"""The reasons for which a command refuses a change of members or settings, by how the cluster is at the moment."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final
+
+from quorate.admin.standing import Standing
+from quorate.cli.output import own_name
+from quorate.config import Member, Settings
+from quorate.core.quorum import quorums_of
+from quorate.errors import ConfigurationError, RequestFailed
+from quorate.messages.members import Membership
+from quorate.monitor.links import can_form_quorums
+from quorate.net.addresses import addresses_of
+from quorate.services import registry
+
+_LOOKUP_SECONDS: Final = 3.0
+
+
+def another_change() -> RequestFailed:
+    """The error for a command that has to wait: there is one change at a time."""
+    return RequestFailed(f"another change is under way, which `{own_name()} member list` shows: wait, or cancel it")
+
+
+def refuse_old_format(standing: Standing) -> None:
+    """Raise RequestFailed unless the format of the state allows changes."""
+    if (state_format := standing.report["state_format"]) is None:
+        raise RequestFailed(f"nothing was changed: too few replicas answer; `{own_name()} status` says more")
+    if state_format < 3:
+        raise RequestFailed(
+            f"nothing was changed: the state has format {state_format}, and changes need 3. Install this version at "
+            f"all replicas, and run `{own_name()} upgrade`"
+        )
+
+
+async def refuse_harm(standing: Standing, step: Membership) -> None:
+    """Raise an error if a step would stop running clients, or needs replicas, links or addresses that it lacks."""
+    refuse_outdated_clients(standing)
+    _refuse_lower_limits(standing, step.settings)
+    _refuse_end_of_recovery(standing, step)
+    refuse_dead_links(standing, step)
+    await refuse_taken_addresses(step)
+
+
+async def refuse_taken_addresses(step: Membership) -> None:
+    """Raise ConfigurationError if a replica moves to where another listens. Replicas compare only the spelling."""
+    for moving in (step.replicas[at] for at in step.moved):
+        others = [one for one in step.replicas if one != moving and one.port == moving.port]
+        wanted, *taken = await asyncio.gather(*map(_addresses_if_known, (moving, *others)))
+        for other, addresses in zip(others, taken, strict=True):
+            if wanted & addresses:
+                raise ConfigurationError(f"{moving.host}:{moving.port} is the address of {other.name}: name another")
+
+
+async def _addresses_if_known(member: Member) -> set[tuple[str, int]]:
+    with suppress(OSError, UnicodeError):  # TimeoutError is an OSError
+        async with asyncio.timeout(_LOOKUP_SECONDS):
+            return set(await addresses_of(member.host, member.port))
+    return set()
+
+
+def refuse_outdated_clients(standing: Standing) -> None:
+    """Raise RequestFailed if a client is connected that would stop with the next change."""
+    if names := standing.outdated_clients:
+        raise RequestFailed(
+            f"nothing was changed: that would shut out {', '.join(names)}, whose version of Quorate cannot follow a "
+            "change. Update what uses that key, or stop it, or revoke it"
+        )
+
+
+def _refuse_end_of_recovery(standing: Standing, step: Membership) -> None:
+    """Raise ConfigurationError if a replica that may have lost its votes would stay in a group that has no recovery."""
+    if quorums_of(len(step.replicas)).faults or not quorums_of(standing.configuration.replica_count).faults:
+        return
+    down = {member.public_key for member in standing.configuration.replicas} - set(standing.working)
+    if names := [member.name for member in step.replicas if member.public_key in down]:
+        raise ConfigurationError(f"below four replicas none can recover: first mend or remove {', '.join(names)}")
+
+
+def refuse_dead_links(standing: Standing, step: Membership) -> None:
+    """Raise ConfigurationError if the members of a step could form no quorum, as links between them are down."""
+    configuration, working = standing.configuration, standing.working
+    ids = {member.public_key: at for at, member in enumerate(configuration.replicas)}
+    group = [
+        ids.get(member.public_key, configuration.replica_count + at)
+        for at, member in enumerate(step.replicas)
+        if member.public_key not in ids or (member.public_key in working and at not in step.moved)
+    ]
+    dead = {tuple(link["between"]) for link in standing.report["dead_links"]}
+    if not can_form_quorums(group, dead, quorums_of(len(step.replicas)).quorum):
+        raise ConfigurationError(f"the cluster would stop: first mend the links that `{own_name()} status` names")
+
+
+def _refuse_lower_limits(standing: Standing, wanted: Mapping[str, bool | int | str]) -> None:
+    """Raise ConfigurationError for a limit with which the calls of running clients would fail."""
+    for name in wanted.keys() & registry.describe(standing.configuration.service).fixed_at_start:
+        least = min(getattr(standing.settings, name), getattr(Settings(), name))
+        if int(wanted[name]) < least:
+            raise ConfigurationError(
+                f"with a lower {name} large calls of this service's running clients would fail: keep {least} or more"
+            )

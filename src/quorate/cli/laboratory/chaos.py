@@ -1,0 +1,309 @@
+"""`quorate chaos`: hits a cluster of ordinary processes with faults that are drawn from a seed, and judges."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import sys
+import tempfile
+import time
+from collections.abc import AsyncIterator, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+from random import Random, SystemRandom
+from typing import Final, NamedTuple, cast
+
+import click
+import msgspec
+
+from quorate.cli.native_notice import tell_if_native_is_missing
+from quorate.cli.options import Seconds
+from quorate.cli.output import print_json, say
+from quorate.client.aio import AsyncClient, connect
+from quorate.config import Settings
+from quorate.core.quorum import Quorums, quorums_of
+from quorate.errors import ConfigurationError, QuorateError
+from quorate.folders.folder import DEFAULT_DURABILITY
+from quorate.lab.attack import namespaces
+from quorate.lab.chaos.class_callers import callers_of_classes
+from quorate.lab.chaos.course import Course, Work
+from quorate.lab.chaos.members import CLIENTS, GATEWAYS, SETTINGS, make_members
+from quorate.lab.chaos.plan import WORDS, Step, draw_plan
+from quorate.lab.chaos.processes import LocalMachines
+from quorate.lab.chaos.verdict import Verdict
+from quorate.lab.chaos.watch import Watch
+from quorate.lab.chaos.workload import callers_of_registers
+from quorate.lab.relay import Relay
+from quorate.lab.sites import SHAPES, draw_lines
+from quorate.local.addresses import LOOPBACK, free_ports
+from quorate.local.stopping import until_stopped
+from quorate.messages.protocol import REPLICAS_MAX
+from quorate.own_command import own_command
+from quorate.services.loading import service_named
+from quorate.services.registry import DEFAULT_SERVICE, describe
+
+BAD: Final = 1
+_SEEDS: Final = 1_000_000_000
+_START_SECONDS: Final = 120.0
+_NAMESPACE_PORT: Final = 7000
+
+
+class Terms(NamedTuple):
+    """The conditions for a run."""
+
+    seconds: float
+    seed: int
+    replicas: int
+    service: str
+    in_python: int
+    """So many replicas run without the compiled parts."""
+    has_default_settings: bool
+    why_no_partitions: str | None
+    links: str | None = None
+    """The shape of the links that a relay makes; None: there is no relay."""
+
+    @property
+    def quorums(self) -> Quorums:
+        """The sizes of the group's quorums."""
+        return quorums_of(self.replicas)
+
+    def plan(self) -> list[Step]:
+        """The faults."""
+        return draw_plan(self.seed, self.quorums, self.seconds)
+
+
+@click.command()
+@click.option("--seconds", type=Seconds(1), default=60.0, show_default=True, help="How long faults are begun for.")
+@click.option("--seed", type=click.IntRange(0), help="Of the plan and of the callers; by default a new one.")
+@click.option(
+    "--replicas", type=click.IntRange(4, REPLICAS_MAX), default=4, show_default=True, help="How many there are."
+)
+@click.option(
+    "--service",
+    type=service_named,
+    metavar="TEXT",
+    default=DEFAULT_SERVICE,
+    show_default=True,
+    help="What is replicated: a built-in service such as redis or objects, or a module with replicated classes.",
+)
+@click.option(
+    "--in-python",
+    type=click.IntRange(0),
+    default=0,
+    show_default=True,
+    help="So many of the replicas run without the native extension.",
+)
+@click.option(
+    "--default-settings",
+    is_flag=True,
+    help="Use the settings of a new cluster. Otherwise checkpoints, new keys and recoveries come more often.",
+)
+@click.option(
+    "--links",
+    type=click.Choice(list(SHAPES)),
+    help="Put the replicas at different sites, with round trips of 20 to 300 ms. A relay delays and cuts their links.",
+)
+@click.option("--plan", "plans", is_flag=True, help="Print what a seed does to whom, and do nothing.")
+@click.option("--output", type=click.Path(path_type=Path), help="A new folder for everything that there is to see.")
+@click.option("--json", "as_json", is_flag=True, help="Print the verdict as one JSON document, for programs.")
+@click.option("--inside-namespaces", is_flag=True, hidden=True)
+def chaos(
+    seconds: float,
+    seed: int | None,
+    replicas: int,
+    service: str,
+    in_python: int,
+    default_settings: bool,
+    links: str | None,
+    plans: bool,
+    output: Path | None,
+    as_json: bool,
+    inside_namespaces: bool,
+) -> None:
+    """Inject faults into a new cluster on this machine while clients work, and check what they saw.
+
+    From a seed replicas are killed, stopped, paused, cut off and damaged, up to f at a time, those that have not
+    recovered counted in; and now and then all of them are killed. Meanwhile callers read, write and transfer, through
+    two gateways and with the library, also in Lua scripts; others use blocking commands and pub/sub. Then:
+    nothing acknowledged is lost, nothing was executed or delivered twice, what callers saw is linearizable, and all
+    replicas come to one state without help.
+
+    With the replicated classes of a module, callers make up calls from the types of the methods, and every answer has
+    to be that of the class itself.
+
+    Links are cut between network namespaces; where this user may not make some, that is left out, and said.
+    When something is broken, the folder with the logs, the history and the replicas' files stays.
+
+    \b
+    Example:  quorate chaos --seconds 600
+              quorate chaos --service bank
+              quorate chaos --in-python 2
+              quorate chaos --links uneven
+              quorate chaos --seed 7 --plan
+
+    Exit codes: 0 nothing was broken; 1 something was, or it was stopped before the verdict; 2 the command line is
+    wrong.
+    """
+    if in_python > replicas:
+        raise ConfigurationError(f"--in-python {in_python}: there are only {replicas} replicas")
+    seed = SystemRandom().randrange(_SEEDS) if seed is None else seed
+    terms = Terms(seconds, seed, replicas, service, in_python, default_settings, None, links)
+    if plans:
+        _print_plan(terms)
+        return
+    if output is not None and output.exists():
+        raise ConfigurationError(f"--output {output} exists; name a new folder")
+    tell_if_native_is_missing()
+    if links is None and not inside_namespaces:
+        terms = terms._replace(why_no_partitions=namespaces.why_not())
+        if terms.why_no_partitions is None:
+            _enter_namespaces(terms, output, as_json)
+    verdict = until_stopped(_run(terms, output))
+    print_json(msgspec.to_builtins(verdict)) if as_json else _print(verdict)
+    sys.exit(BAD if verdict.problems else 0)
+
+
+def _enter_namespaces(terms: Terms, output: Path | None, as_json: bool) -> None:
+    """Continue as the same process in a namespace in which it may change the network."""
+    arguments = ["--seconds", str(terms.seconds), "--seed", str(terms.seed), "--replicas", str(terms.replicas)]
+    arguments += ["--service", terms.service, "--in-python", str(terms.in_python), "--inside-namespaces"]
+    arguments += ["--default-settings"] if terms.has_default_settings else []
+    arguments += ["--output", str(output)] if output is not None else []
+    arguments += ["--json"] if as_json else []
+    command = [*namespaces.entering(), *own_command(), "chaos", *arguments]
+    sys.stdout.flush()
+    os.execvp(command[0], command)
+
+
+async def _run(terms: Terms, output: Path | None) -> Verdict:
+    """Run in a new folder. It is kept if --output asks for it, or if something was broken."""
+    folder = output or Path(tempfile.mkdtemp(prefix="quorate-chaos-"))
+    stays = output is not None
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        verdict = await _run_in(folder, terms)
+        stays = stays or bool(verdict.problems)
+    finally:
+        if not stays:
+            shutil.rmtree(folder, ignore_errors=True)
+    if stays:
+        click.echo(f"the replicas' files, the logs, the history and the verdict are in {folder}", err=True)
+    return verdict
+
+
+async def _run_in(folder: Path, terms: Terms) -> Verdict:
+    plan = terms.plan()
+    progress = _Progress(folder)
+    again = f"quorate chaos --seed {terms.seed} --seconds {terms.seconds:g} --replicas {terms.replicas}"
+    again += f" --service {terms.service}"
+    again += f" --in-python {terms.in_python}" if terms.in_python else ""
+    again += " --default-settings" if terms.has_default_settings else ""
+    again += f" --links {terms.links}" if terms.links else ""
+    progress.tell(0, f"seed {terms.seed}; the same plan again: {again}")
+    if terms.why_no_partitions is not None:
+        progress.tell(0, f"no partitions, for there can be no network namespaces here: {terms.why_no_partitions}")
+    description = describe(terms.service)
+    uses_gateways = description.gateway and description.callers
+    gateways = [(LOOPBACK, port) for port in free_ports(len(GATEWAYS))] if uses_gateways else []
+    async with _cluster(folder, terms, gateways) as (machines, clients):
+        course = Course(machines, clients[0], _callers(terms, clients, gateways), progress.tell)
+        try:
+            await course.run(plan, terms.seconds)
+        finally:
+            _write_lines(folder / "history.jsonl", course.deeds)
+        verdict = course.judge(terms.seed, terms.seconds)
+        (folder / "verdict.json").write_bytes(msgspec.json.format(msgspec.json.encode(verdict)))
+        (folder / "reports.json").write_text(json.dumps(course.reports(), indent=1, default=dict))
+        return verdict
+
+
+def _callers(terms: Terms, clients: Sequence[AsyncClient], gateways: Sequence[tuple[str, int]]) -> Work:
+    """The service's own callers; or else callers of registers, in its dialect; or else those of replicated classes."""
+    description = describe(terms.service)
+    if description.callers:
+        return cast(Work, description.callers(clients, gateways, terms.seed))
+    if description.dialect:
+        return callers_of_registers(clients, description.dialect(), terms.seed)
+    return callers_of_classes(clients, terms.service, terms.seed)
+
+
+@asynccontextmanager
+async def _cluster(
+    folder: Path, terms: Terms, gateways: Sequence[tuple[str, int]]
+) -> AsyncIterator[tuple[LocalMachines, list[AsyncClient]]]:
+    """A running cluster with clients, which ends with the block."""
+    if terms.why_no_partitions is None and terms.links is None:
+        namespaces.set_up(terms.replicas)
+        addresses = [(namespaces.address_of(replica), _NAMESPACE_PORT) for replica in range(terms.replicas)]
+    else:
+        addresses = [(LOOPBACK, port) for port in free_ports(terms.replicas)]
+    settings = Settings(durability=DEFAULT_DURABILITY) if terms.has_default_settings else SETTINGS
+    cluster = make_members(folder / "cluster", addresses, terms.service, settings)
+    logs = folder / "logs"
+    logs.mkdir()
+    async with AsyncExitStack() as stack:
+        relay = None
+        if terms.links is not None:
+            folders = [*cluster.replicas(), *(cluster.path / name for name in (*CLIENTS, *GATEWAYS))]
+            relay = Relay(draw_lines(Random(terms.seed), terms.links, terms.replicas, len(folders)))
+            stack.push_async_callback(relay.close)
+            await relay.stand_between(cluster.configuration, folders)
+        machines = LocalMachines(cluster, gateways, logs, terms.why_no_partitions, terms.in_python, relay)
+        stack.push_async_callback(machines.close)
+        await machines.start_all()
+        clients = [await stack.enter_async_context(connect(cluster.path / name, wait_seconds=0)) for name in CLIENTS]
+        if not await Watch(clients[0], terms.quorums).all_executed_equally(_START_SECONDS):
+            raise QuorateError(f"the cluster did not come up in {_START_SECONDS:.0f} seconds")
+        yield machines, clients
+
+
+class _Progress:
+    """Prints what happens to standard error, and writes it to the folder."""
+
+    def __init__(self, folder: Path) -> None:
+        self._path = folder / "events.jsonl"
+        self._began = time.monotonic()
+
+    def tell(self, step: int, text: str) -> None:
+        """Print one line. *step* is 0 if the line belongs to no step."""
+        passed = time.monotonic() - self._began
+        click.echo(f"{passed:7.1f}  {f'{step}: ' if step else ''}{text}", err=True)
+        with self._path.open("a", encoding="utf-8") as file:
+            file.write(json.dumps([round(passed, 3), step, text]) + "\n")
+
+
+def _write_lines(path: Path, values: Sequence[msgspec.Struct]) -> None:
+    path.write_bytes(msgspec.json.Encoder().encode_lines(values))
+
+
+# ----------------------------------------------------------------------------------------------- printing
+
+
+def _print_plan(terms: Terms) -> None:
+    passed = 0.0
+    say(f"seed {terms.seed}, {terms.replicas} replicas; seconds after the begin, if nobody had to recover first:")
+    for step in terms.plan():
+        passed += step.pause
+        say(f"{passed:7.1f}  {step.number}: {step}  ({WORDS[step.fault]})")
+
+
+def _print(verdict: Verdict) -> None:
+    faults = ", ".join(f"{name} {count}" for name, count in verdict.faults.items()) or "none"
+    recoveries = ", ".join(f"{name} {seconds:.1f}" for name, seconds in verdict.slowest_recoveries.items())
+    say(f"seed:          {verdict.seed}, {verdict.replicas} replicas, {verdict.seconds:g} seconds")
+    say(f"faults:        {faults}")
+    if verdict.skipped:
+        skipped = ", ".join(f"{name} {count}" for name, count in verdict.skipped.items())
+        say(f"skipped:       {skipped}: {verdict.why_skipped}")
+    say(f"operations:    {verdict.operations} answered, on {verdict.keys} keys; {verdict.unknown_outcomes} unknown")
+    for reason, count in verdict.failures.items():
+        say(f"               {count} {reason}")
+    say(f"longest gaps:  {verdict.longest_outage_seconds:.1f} s without any answer when all had been killed,")
+    say(f"               {verdict.longest_gap_seconds:.1f} s otherwise")
+    say(f"slowest back:  {recoveries or '-'} (seconds)")
+    apart = "".join(f"; replica {replica} waits alone for a later one" for replica in verdict.apart)
+    say(f"views:         up to {verdict.views}{apart}")
+    for problem in verdict.problems:
+        say(problem)
+    say("BROKEN" if verdict.problems else "nothing was broken")

@@ -1,0 +1,1 @@
+"""The folders of replicas and clients, and the files in them."""

@@ -1,0 +1,551 @@
+"""The folders that `quorate init` makes: one a replica, one for a client, each with all that its owner needs.
+
+DIR/replica-0/cluster.toml   who the members are and how the cluster behaves; equal at every member
+DIR/replica-0/replica.toml   which of them this is
+DIR/replica-0/private.key    what proves it; readable by its owner alone
+DIR/client/cluster.toml, private.key        an administrator
+DIR/application/cluster.toml, private.key   a client that is none
+With TLS also, in each:  tls.pem, authority.pem; and in DIR/authority the key that signs certificates
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import secrets
+import stat
+import tomllib
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final, NamedTuple, TypeVar
+
+import msgspec
+from msgspec import Struct
+
+from quorate.auth.certificates import AUTHORITY_FILE, Authority, write_certificate
+from quorate.auth.files import is_empty, is_free, new_folder, read_text, replace_file, write_new
+from quorate.auth.keyfile import PassphraseSource, is_encrypted, new_salt, read_seed, render_key
+from quorate.auth.keys import SEED_BYTES, KeyPair
+from quorate.config import FORMAT, NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings
+from quorate.errors import ConfigurationError
+from quorate.folders.cluster_file import render_configuration as render_configuration
+from quorate.messages.protocol import REPLICAS_MAX, ReplicaId
+
+CLUSTER_FILE: Final = "cluster.toml"
+REPLICA_FILE: Final = "replica.toml"
+KEY_FILE: Final = "private.key"
+MEMBER_FILE: Final = "member.toml"
+CLIENT_FILE: Final = "client.toml"
+LEFT_FILE: Final = "left"
+ENDORSED_FILE: Final = "endorsed"
+CLIENT_FOLDER: Final = "client"
+APPLICATION_FOLDER: Final = "application"
+AUTHORITY_FOLDER: Final = "authority"
+DEFAULT_DURABILITY: Final = "sync"
+"""Of a `cluster.toml` that names none. Only who asks for `memory` may lose data at a restart."""
+
+
+class HasLeft(ConfigurationError):
+    """The replica is no member any more."""
+
+
+LEFT: Final = 4
+"""The exit code of such a replica."""
+
+
+class ReplicaSettings(Struct, frozen=True, forbid_unknown_fields=True):
+    """What `replica.toml` holds: the part of the configuration that differs from replica to replica."""
+
+    replica_id: ReplicaId | None = None
+    """It counts until the first change of members. None: the replica has a `member.toml`."""
+    listen_host: str | None = None
+    """The address to bind, where it is not the host that the others know this replica by."""
+    format: int = FORMAT
+
+
+class ReplicaFolder(NamedTuple):
+    """A replica's folder, read and checked."""
+
+    path: Path
+    settings: ReplicaSettings
+    key_pair: KeyPair
+    configuration: ClusterConfiguration
+
+    @property
+    def replica_id(self) -> int:
+        """Which replica this is; n if it is no member."""
+        if self.settings.replica_id is None or self.configuration.format >= NEWEST_FORMAT:
+            return self.configuration.id_of(self.key_pair.public_key)
+        return self.settings.replica_id
+
+    @property
+    def is_member(self) -> bool:
+        """Otherwise it is a newcomer, or has left."""
+        return self.replica_id < self.configuration.replica_count
+
+    @property
+    def has_left(self) -> bool:
+        """Whether it was a member, and is none any more."""
+        return not self.is_member and (self.path / LEFT_FILE).exists()
+
+    @property
+    def has_endorsed(self) -> bool:
+        """Whether it has signed that another cluster takes the place of this incarnation."""
+        path = self.path / ENDORSED_FILE
+        return path.exists() and self.configuration.incarnation.encode() in path.read_bytes()
+
+    @property
+    def member(self) -> Member:
+        """Its address, key and name. Raises ConfigurationError."""
+        if self.is_member:
+            return self.configuration.replicas[self.replica_id]
+        return load_member(self.path / (LEFT_FILE if self.has_left else MEMBER_FILE))
+
+    @property
+    def listens_at(self) -> tuple[str, int]:
+        """The address to bind."""
+        return self.settings.listen_host or self.member.host, self.member.port
+
+
+class ClusterFolder(NamedTuple):
+    """A folder that holds all members of a cluster, as `quorate init` leaves it."""
+
+    path: Path
+    configuration: ClusterConfiguration
+
+    def replica(self, replica_id: int) -> Path:
+        """The folder of one replica."""
+        return self.path / self.configuration.name_of(replica_id)
+
+    def replicas(self) -> list[Path]:
+        """The folders of all replicas, in the order of their ids."""
+        return [self.replica(replica_id) for replica_id in range(self.configuration.replica_count)]
+
+    def replicas_here(self) -> dict[int, Path]:
+        """By id the folders of the replicas. Some may be lost or elsewhere, and a folder with the name of one may be
+        that of its predecessor."""
+        former = {member.public_key for member in self.configuration.former_replicas()}
+        return {
+            replica_id: folder
+            for replica_id, folder in enumerate(self.replicas())
+            if is_here(folder) and not (former and public_key_of(folder) in former)
+        }
+
+    def client(self) -> Path:
+        """The client's folder."""
+        return self.path / CLIENT_FOLDER
+
+    def clients(self) -> list[Path]:
+        """That one, and the application's if it is here."""
+        application = self.path / APPLICATION_FOLDER
+        is_listed = any(client.name == APPLICATION_FOLDER for client in self.configuration.clients)
+        return [self.client(), application] if is_listed and application.is_dir() else [self.client()]
+
+    def authority(self) -> Path:
+        """The folder of what signs certificates. Only a cluster with TLS has one, and it may be kept elsewhere."""
+        return self.path / AUTHORITY_FOLDER
+
+    def members(self) -> list[tuple[Path, str, str | None]]:
+        """Everyone's folder, name, and host where that is known."""
+        hosts = [member.host for member in self.configuration.replicas]
+        replicas = [
+            (folder, f"replica {number}", host)
+            for number, (folder, host) in enumerate(zip(self.replicas(), hosts, strict=True))
+        ]
+        return [*replicas, *((folder, f"client {folder.name}", None) for folder in self.clients())]
+
+
+# ------------------------------------------------------------------------------------------------ making
+
+
+def create_cluster(
+    directory: Path,
+    addresses: Sequence[tuple[str, int]],
+    service: str,
+    settings: Settings,
+    passphrase: str | None = None,
+    has_application: bool = False,
+) -> ClusterFolder:
+    """Make the folders of a new cluster, a replica an address. Nothing is left behind when that fails.
+
+    With a *passphrase* all private keys are encrypted with it.
+    """
+    if not 1 <= len(addresses) <= REPLICAS_MAX:
+        raise ConfigurationError(f"a cluster has 1 to {REPLICAS_MAX} replicas, not {len(addresses)}")
+    if len(set(addresses)) != len(addresses):
+        raise ConfigurationError("two replicas share an address; give each a port of its own")
+    seeds = [secrets.token_bytes(SEED_BYTES) for _ in addresses]
+    names = (CLIENT_FOLDER, APPLICATION_FOLDER) if has_application else (CLIENT_FOLDER,)
+    clients = {name: secrets.token_bytes(SEED_BYTES) for name in names}
+    configuration = ClusterConfiguration(
+        cluster_id=secrets.token_hex(16),
+        incarnation=secrets.token_hex(16),
+        service=service,
+        replicas=tuple(
+            Member(host, port, KeyPair(seed).public_key.hex())
+            for (host, port), seed in zip(addresses, seeds, strict=True)
+        ),
+        clients=tuple(ClientEntry(name, KeyPair(clients[name]).public_key.hex(), name == names[0]) for name in names),
+        settings=settings,
+    )
+    cluster = ClusterFolder(directory, configuration)
+    _refuse_existing(directory)
+    try:
+        _make_whole(cluster, [*seeds, *clients.values()], passphrase)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{directory} could not be made: {error.strerror or error}; choose a place that you may write to"
+        ) from error
+    return cluster
+
+
+def create_client(
+    folder: Path,
+    configuration: ClusterConfiguration,
+    entry: ClientEntry,
+    passphrase: str | None = None,
+    certify: Callable[[Path, KeyPair], None] | None = None,
+) -> ClientEntry:
+    """Make the folder of a new client with a new key pair; *entry* with the public key. Of the clients, its
+    `cluster.toml` lists itself alone: who else may use the cluster stands in the replicated access table.
+
+    With TLS, *certify* puts into a folder what its owner proves itself with."""
+    key_pair = KeyPair(seed := secrets.token_bytes(SEED_BYTES))
+    entry = msgspec.structs.replace(entry, public_key=key_pair.public_key.hex())
+    text = render_configuration(msgspec.structs.replace(configuration, clients=(entry,)))
+
+    _refuse_existing(folder)
+    try:
+        with new_folder(folder, last=CLUSTER_FILE) as temporary:
+            write_new(temporary / KEY_FILE, render_key(seed, passphrase, new_salt()), 0o600)
+            write_new(temporary / CLUSTER_FILE, text, 0o644)
+            if certify is not None:
+                certify(temporary, key_pair)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{folder} could not be made: {error.strerror or error}; choose a place that you may write to"
+        ) from error
+    return entry
+
+
+def _refuse_existing(directory: Path) -> None:
+    if not is_free(directory):
+        raise ConfigurationError(
+            f"{directory} exists and is not an empty folder; choose another, or remove it yourself"
+        )
+
+
+def _make_whole(cluster: ClusterFolder, seeds: Sequence[bytes], passphrase: str | None) -> None:
+    text = render_configuration(cluster.configuration)
+
+    with new_folder(cluster.path, last=CLIENT_FOLDER) as temporary:
+        made = cluster._replace(path=temporary)
+        salt = new_salt()
+        for client in cluster.configuration.clients:
+            (temporary / client.name).mkdir()
+        for (folder, _, _), seed in zip(made.members(), seeds, strict=True):
+            _make_folder(folder, render_key(seed, passphrase, salt))
+            write_new(folder / CLUSTER_FILE, text, 0o644)
+        for replica_id, folder in enumerate(made.replicas()):
+            write_new(folder / REPLICA_FILE, _render_replica_settings(replica_id), 0o644)
+        if cluster.configuration.settings.transport == "tls":
+            seed = secrets.token_bytes(SEED_BYTES)
+            authority = Authority(seed)
+            _make_folder(made.authority(), render_key(seed, passphrase, salt))
+            write_new(made.authority() / AUTHORITY_FILE, authority.pem, 0o644)
+            for (folder, name, host), seed in zip(made.members(), seeds, strict=True):
+                write_certificate(folder, authority, name, host, KeyPair(seed))
+
+
+def _make_folder(folder: Path, key: str) -> None:
+    folder.mkdir(exist_ok=True)
+    folder.chmod(0o700)
+    write_new(folder / KEY_FILE, key, 0o600)
+
+
+def _render_replica_settings(replica_id: int) -> str:
+    return (
+        f"# What this replica alone has.\nformat = {FORMAT}\nreplica_id = {replica_id}\n"
+        '# listen_host = "0.0.0.0"  # what to bind, where it is not the host that the others know this replica by\n'
+    )
+
+
+def renew_incarnation(cluster: ClusterFolder, restored: str | None = None) -> ClusterFolder:
+    """Start a new history: rewrite the incarnation in every member's `cluster.toml` and leave the rest as it is. It
+    starts empty, or is *restored*, an incarnation that the replicas' storage holds a backup for. It begins with
+    the present members, and without the chain that has led to them.
+
+    All replicas have to be stopped. A failure half way leaves files that differ; doing it again mends them.
+    """
+    incarnation = restored or secrets.token_hex(16)
+    lines = rf'\g<1>"{incarnation}"' + f"\nrestored = {'true' if restored else 'false'}"
+    begun = cluster.configuration.anew(incarnation, restored is not None)
+    for folder in [*cluster.replicas(), *cluster.clients()]:
+        path = folder / CLUSTER_FILE
+        before = render_configuration(begun) if begun.format >= NEWEST_FORMAT else _read_text(path)
+        text, replaced = re.subn(
+            r'^(\s*incarnation\s*=\s*)(["\'])[0-9a-f]{32}\2',
+            lines,
+            re.sub(r"^\s*restored\s*=.*\n", "", before, flags=re.MULTILINE),
+            flags=re.MULTILINE,
+        )
+        if replaced != 1:
+            raise ConfigurationError(f'{path}: one line has to say `incarnation = "…"`; {_COPY_REMEDY}')
+        try:
+            replace_file(path, text, stat.S_IMODE(path.stat().st_mode))
+        except OSError as error:
+            raise ConfigurationError(
+                f"{path} cannot be written: {error.strerror}; a new start of the cluster rewrites it in every folder"
+            ) from error
+    return cluster._replace(configuration=begun)
+
+
+# ----------------------------------------------------------------------------------------------- reading
+
+_COPY_REMEDY: Final = "correct it, or copy the file from another member: all have the same"
+_Loaded = TypeVar("_Loaded", ClusterConfiguration, ReplicaSettings, Member, ClientEntry)
+
+
+def client_folder_of(path: str | os.PathLike[str]) -> Path:
+    """A client's folder: *path*, or `client` in it where it is the cluster's."""
+    folder = Path(path)
+    inside = not (folder / CLUSTER_FILE).exists() and (folder / CLIENT_FOLDER).is_dir()
+    return folder / CLIENT_FOLDER if inside else folder
+
+
+def load_client(
+    path: str | os.PathLike[str], passphrase_of: PassphraseSource | None = None
+) -> tuple[KeyPair, ClusterConfiguration]:
+    """The key and the configuration of a client: *path* is its folder, or the cluster's folder with `client` in it."""
+    folder = client_folder_of(path)
+    configuration = load_configuration(folder)
+    key_pair = load_key(folder / KEY_FILE, passphrase_of)
+    public_key = key_pair.public_key.hex()
+    if all(client.public_key != public_key for client in configuration.clients):
+        raise ConfigurationError(
+            f"{folder / KEY_FILE} is not the key of a client of this cluster ({folder / CLUSTER_FILE} lists them); "
+            "use the folder `client` that `quorate init` made"
+        )
+    return key_pair, configuration
+
+
+def load_replica(path: str | os.PathLike[str], passphrase_of: PassphraseSource | None = None) -> ReplicaFolder:
+    """The folder of one replica, checked: its key is the one that the others know it by."""
+    folder = Path(path)
+    if not (folder / CLUSTER_FILE).exists() and (folder / "replica-0").is_dir():
+        raise ConfigurationError(
+            f"{folder} holds a whole cluster; name one replica's folder, such as {folder}/replica-0"
+        )
+    configuration = load_configuration(folder)
+    settings = load_replica_settings(folder)
+    if (folder / LEFT_FILE).exists() and not (folder / KEY_FILE).exists():
+        raise HasLeft(f"{folder} has left the cluster, and has destroyed its key: the folder can be removed")
+    if settings.replica_id is None or configuration.format >= NEWEST_FORMAT:
+        return _with_its_key(ReplicaFolder(folder, settings, load_key(folder / KEY_FILE, passphrase_of), configuration))
+    if settings.replica_id >= configuration.replica_count:
+        raise ConfigurationError(
+            f"{folder / REPLICA_FILE}: replica_id is {settings.replica_id}, but the cluster has the replicas "
+            f"0 to {configuration.replica_count - 1}; correct it"
+        )
+    key_pair = load_key(folder / KEY_FILE, passphrase_of)
+    if key_pair.public_key.hex() != configuration.replicas[settings.replica_id].public_key:
+        raise ConfigurationError(
+            f"{folder / KEY_FILE} is not the key of replica {settings.replica_id} in {folder / CLUSTER_FILE}; "
+            "restore the folder that `quorate init` made for it"
+        )
+    return ReplicaFolder(folder, settings, key_pair, configuration)
+
+
+def load_replica_settings(folder: Path) -> ReplicaSettings:
+    """What one replica alone has."""
+    return _load(folder / REPLICA_FILE, ReplicaSettings, "correct it")
+
+
+def _with_its_key(replica: ReplicaFolder) -> ReplicaFolder:
+    """A replica that is known by its key alone: a member, a newcomer, or one that is leaving."""
+    has_own_file = any((replica.path / name).exists() for name in (MEMBER_FILE, LEFT_FILE))
+    if not (replica.is_member or has_own_file) or replica.member.public_key != replica.key_pair.public_key.hex():
+        raise ConfigurationError(
+            f"{replica.path / KEY_FILE} is not the key of a replica in {replica.path / CLUSTER_FILE}: restore its own "
+            "files; `quorate member prepare` makes the folder of a new replica"
+        )
+    return replica
+
+
+def load_member(path: Path) -> Member:
+    """What a replica's public file says. *path* may be its folder."""
+    path = path / MEMBER_FILE if path.is_dir() else path
+    if not path.exists():
+        raise ConfigurationError(f"{path} does not exist; `quorate member prepare` makes such a file")
+    return _load(path, Member, "have it sent again")
+
+
+def load_client_file(path: Path) -> ClientEntry:
+    """The name and the key in a client's public file. *path* may be its folder."""
+    path = path / CLIENT_FILE if path.is_dir() else path
+    if not path.exists():
+        raise ConfigurationError(f"{path} does not exist; `quorate client prepare` makes such a file")
+    entry = _load(path, ClientEntry, "it has to be the file that `quorate client prepare` made")
+    return ClientEntry(entry.name, entry.public_key)  # its owner does not choose its rights
+
+
+def load_cluster(
+    path: str | os.PathLike[str], passphrase_of: PassphraseSource | None = None, *, needs_all: bool = True
+) -> ClusterFolder:
+    """A folder with all members of a cluster in it. Their configurations are equal, but for the incarnation, and for
+    those that have yet to hear of the latest change. Without *needs_all* some replicas may be elsewhere."""
+    directory = Path(path)
+    _, configuration = load_client(directory / CLIENT_FOLDER, passphrase_of)
+    source, latest = _latest_copy(directory, configuration)
+    cluster = ClusterFolder(directory, latest)
+    here = cluster.replicas_here()
+    for replica_id, folder in enumerate(cluster.replicas()) if needs_all else here.items():
+        if replica_id not in here:
+            raise ConfigurationError(
+                f"{folder.name} is not in {directory}, and this needs the folders of all replicas: copy its folder "
+                f"to {folder}; or restore into a new folder (docs/operations/backup.md); or take the way out in "
+                "docs/operations/founding.md"
+            )
+        try:
+            replica = load_replica(folder, passphrase_of)
+        except ConfigurationError as error:
+            if needs_all:
+                raise
+            raise ConfigurationError(f"{error}; or move {folder} away, to go on without this replica") from error
+        if is_behind(replica.configuration, cluster.configuration):
+            replica = replica._replace(configuration=cluster.configuration)
+        if replica.replica_id != replica_id:
+            raise ConfigurationError(f"{folder / REPLICA_FILE} is that of replica {replica.replica_id}; restore it")
+        if _without_history(replica.configuration) != _without_history(cluster.configuration):
+            raise ConfigurationError(f"{folder / CLUSTER_FILE} and {source / CLUSTER_FILE} differ; {_COPY_REMEDY}")
+    return cluster
+
+
+def is_behind(own: ClusterConfiguration, other: ClusterConfiguration) -> bool:
+    """Whether the other is a later configuration of the same incarnation."""
+    return own.domain() == other.domain() and own.number < other.number
+
+
+def replica_folders(directory: Path) -> list[Path]:
+    """The folders of replicas in a directory. Those that joined later may have any name."""
+    return sorted(path.parent for path in directory.glob(f"*/{REPLICA_FILE}"))
+
+
+def latest_configuration(directory: Path, known: ClusterConfiguration) -> ClusterConfiguration:
+    """The latest configuration that a replica in a cluster's folder has written down, from a known one on."""
+    return _latest_copy(directory, known)[1]
+
+
+def _latest_copy(directory: Path, known: ClusterConfiguration) -> tuple[Path, ClusterConfiguration]:
+    """That configuration, and the folder that it comes from: the client's if no replica has a later one."""
+    source = directory / CLIENT_FOLDER
+    for folder in replica_folders(directory):
+        with suppress(ConfigurationError):  # whoever needs that folder will say so
+            if is_behind(known, found := load_configuration(folder)):
+                source, known = folder, msgspec.structs.replace(found, clients=known.clients)
+    return source, known
+
+
+def _without_history(configuration: ClusterConfiguration) -> ClusterConfiguration:
+    """What all members have alike. A newcomer lists the clients of the file that it was prepared with."""
+    clients = () if configuration.format >= NEWEST_FORMAT else configuration.clients
+    return msgspec.structs.replace(configuration.anew("0" * 32, restored=False), clients=clients)
+
+
+def load_configuration(folder: Path) -> ClusterConfiguration:
+    """What a member's folder says of the cluster, for those who have no key of it."""
+    return load_configuration_file(folder / CLUSTER_FILE)
+
+
+def load_configuration_file(path: Path) -> ClusterConfiguration:
+    """The same of a file with any name."""
+    return _load(path, ClusterConfiguration, _COPY_REMEDY)
+
+
+def _load(path: Path, kind: type[_Loaded], remedy: str) -> _Loaded:
+    try:
+        content: dict[str, Any] = tomllib.loads(_read_text(path))
+    except tomllib.TOMLDecodeError as error:
+        raise ConfigurationError(f"{path} is not TOML: {error}; {remedy}") from None
+    except (RecursionError, ValueError) as error:  # lists in lists without end, a number of thousands of digits
+        raise ConfigurationError(f"{path} cannot be read: {error}; {remedy}") from None
+    written = content.get("format")
+    if isinstance(written, int) and written > NEWEST_FORMAT:
+        raise ConfigurationError(
+            f"{path} has format {written}; this version of Quorate reads formats 1 to {NEWEST_FORMAT}: "
+            "use a newer version"
+        )
+    if kind is ClusterConfiguration and written == 1:
+        content.setdefault("state_format", 1)
+    if kind is ClusterConfiguration and isinstance(settings := content.setdefault("settings", {}), dict):
+        settings.setdefault("durability", DEFAULT_DURABILITY)
+    try:
+        return msgspec.convert(content, kind)
+    except msgspec.ValidationError as error:
+        raise ConfigurationError(f"{path}: {_describe(error)}; {remedy}") from None
+    except ConfigurationError as error:
+        raise ConfigurationError(f"{path}: {error}") from None
+
+
+def _describe(error: msgspec.ValidationError) -> str:
+    """msgspec's `what - at `$.field``, the field first."""
+    what, separator, where = str(error).partition(" - at `$.")
+    return f"{where.rstrip('`')}: {what}" if separator else what
+
+
+def load_key(path: Path, passphrase_of: PassphraseSource | None = None) -> KeyPair:
+    """The private key that a file holds; without a source the environment is asked for its passphrase."""
+    return KeyPair(read_seed(path, passphrase_of))
+
+
+def is_here(folder: Path) -> bool:
+    """Whether the folder of a replica is on this machine, and the replica has not left its cluster.
+
+    One that crashed between writing `left` and replacing its `cluster.toml` has not: a quorum may still need it."""
+    if not (folder / LEFT_FILE).exists():
+        with suppress(OSError):  # whoever reads the folder will say what is wrong
+            return folder.exists() and not is_empty(folder)
+        return True
+    try:
+        members = {member.public_key for member in load_configuration(folder).replicas}
+    except ConfigurationError:
+        return False
+    return (folder / KEY_FILE).exists() and public_key_of(folder) in members
+
+
+def public_key_of(folder: Path) -> str | None:
+    """The public key of the replica that a folder belongs to, found without a passphrase. None: no file says it."""
+    with suppress(ConfigurationError):
+        if (folder / KEY_FILE).exists() and not is_encrypted(folder / KEY_FILE):
+            return load_key(folder / KEY_FILE).public_key.hex()
+    with suppress(ConfigurationError):
+        for path in (folder / MEMBER_FILE, folder / LEFT_FILE):  # `left` may be a predecessor's
+            if path.exists():
+                return load_member(path).public_key
+        own = load_configuration(folder)  # `quorate init` has made the folder, and named it after the replica
+        return next((one.public_key for at, one in enumerate(own.replicas) if own.name_of(at) == folder.name), None)
+    return None
+
+
+def _remedy_for_missing(path: Path) -> str:
+    """A folder that holds other files of a member has lost one; what holds none is no member's folder."""
+    if path.name == REPLICA_FILE and not path.parent.absolute().name.startswith("replica"):
+        return "this is no replica's folder: name one, such as replica-0; or the file is lost: restore it"
+    if path.name == REPLICA_FILE:
+        return "restore it: it says which replica this is"
+    if any((path.parent / name).exists() for name in (MEMBER_FILE, CLIENT_FILE)):
+        return "`quorate join` gives a new folder this file; if it was lost, copy it from another member"
+    if any((path.parent / name).exists() for name in (KEY_FILE, REPLICA_FILE)):
+        return "copy the file from another member: all have the same"
+    return "`quorate init` makes the folders of a cluster, `quorate up` makes them and starts it; then name that folder"
+
+
+def _read_text(path: Path) -> str:
+    try:
+        return read_text(path, "restore its copy")
+    except FileNotFoundError:
+        shown = path if len(path.parts) > 1 else path.absolute()  # of `.` the name alone would say nothing
+        raise ConfigurationError(f"{shown} does not exist; {_remedy_for_missing(path)}") from None
+    except OSError as error:
+        raise ConfigurationError(f"{path} cannot be read: {error.strerror}") from error

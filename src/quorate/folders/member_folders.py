@@ -1,0 +1,181 @@
+"""What a change of members does to folders: a newcomer gets one, all write down the new configuration, and one that has
+left destroys its key.
+
+FOLDER/member.toml   the public part of a replica that was made by itself: its name, address and key
+FOLDER/client.toml   that of a client: its name and key
+FOLDER/left          it is no member any more; the file has its last address
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import secrets
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import msgspec
+import tomli_w
+
+from quorate.auth.files import is_free, new_folder, replace_file, write_new
+from quorate.auth.keyfile import new_salt, render_key
+from quorate.auth.keys import SEED_BYTES, KeyPair
+from quorate.config import NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member
+from quorate.errors import ConfigurationError
+from quorate.folder_sync import sync_folder
+from quorate.folders.folder import (
+    CLIENT_FILE,
+    CLUSTER_FILE,
+    KEY_FILE,
+    LEFT_FILE,
+    MEMBER_FILE,
+    REPLICA_FILE,
+    ReplicaFolder,
+    is_behind,
+    load_configuration,
+    load_key,
+    public_key_of,
+    render_configuration,
+)
+
+_REPLICA_SETTINGS = (
+    f"# What this replica alone has. Its id is its key's place in {CLUSTER_FILE}.\nformat = {NEWEST_FORMAT}\n"
+    '# listen_host = "0.0.0.0"  # what to bind, where it is not the host that the others know this replica by\n'
+)
+
+
+def create_member(
+    folder: Path,
+    wanted: Member,
+    configuration: ClusterConfiguration | None,
+    passphrase: str | None = None,
+    certify: Callable[[Path, KeyPair], None] | None = None,
+) -> Member:
+    """Make the folder of a replica with a new key pair. Returns *wanted* with the public key. With TLS, *certify* puts
+    into a folder what its owner proves itself with."""
+    with _with_new_key(folder, passphrase, REPLICA_FILE) as (temporary, key_pair):
+        member = msgspec.structs.replace(wanted, public_key=key_pair.public_key.hex())
+        write_new(temporary / MEMBER_FILE, _render_member(member), 0o644)
+        write_new(temporary / REPLICA_FILE, _REPLICA_SETTINGS, 0o644)
+        if configuration is not None:
+            write_new(temporary / CLUSTER_FILE, render_configuration(configuration), 0o644)
+        if certify is not None:
+            certify(temporary, key_pair)
+    return member
+
+
+def prepare_client(folder: Path, name: str, passphrase: str | None = None) -> ClientEntry:
+    """Make the folder of a client that belongs to no cluster yet."""
+    with _with_new_key(folder, passphrase, CLIENT_FILE) as (temporary, key_pair):
+        public = {"name": name, "public_key": key_pair.public_key.hex()}
+        text = "# A client of a Quorate cluster. This file is public.\n" + tomli_w.dumps(public)
+        write_new(temporary / CLIENT_FILE, text, 0o644)
+    return ClientEntry(name, public["public_key"])
+
+
+@contextmanager
+def _with_new_key(folder: Path, passphrase: str | None, last: str) -> Iterator[tuple[Path, KeyPair]]:
+    if not is_free(folder):
+        raise ConfigurationError(f"{folder} exists and is not an empty folder; choose another, or remove it yourself")
+    seed = secrets.token_bytes(SEED_BYTES)
+    try:
+        with new_folder(folder, last) as temporary:
+            write_new(temporary / KEY_FILE, render_key(seed, passphrase, new_salt()), 0o600)
+            yield temporary, KeyPair(seed)
+            sync_folder(temporary)
+        sync_folder(folder.absolute().parent)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{folder} could not be made: {error.strerror or error}; choose a place that you may write to"
+        ) from error
+
+
+def _render_member(member: Member) -> str:
+    return "# A replica of a Quorate cluster. This file is public.\n" + tomli_w.dumps(msgspec.to_builtins(member))
+
+
+def save_configuration(folder: Path, configuration: ClusterConfiguration) -> None:
+    """Replace a member's `cluster.toml` by a later configuration. It never goes back, whichever of the processes that
+    share the folder comes last, and a file of another incarnation stays. Raises OSError and ConfigurationError."""
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        present = load_configuration(folder)
+        if is_behind(present, configuration):
+            text = render_configuration(msgspec.structs.replace(configuration, clients=present.clients))
+            replace_file(folder / CLUSTER_FILE, text, 0o644)
+    finally:
+        os.close(descriptor)
+
+
+def enter(folder: ReplicaFolder, configuration: ClusterConfiguration) -> ReplicaFolder:
+    """Write down that a replica goes on in a later configuration. From then on it never runs an earlier one."""
+    entered = folder._replace(configuration=configuration)
+    was_member = folder.is_member or configuration.has_admitted(folder.key_pair.public_key)
+    try:
+        if was_member and not entered.is_member:
+            mark_left(folder.path, folder.member)
+        _mend_configuration(folder)
+        save_configuration(folder.path, configuration)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{folder.path / CLUSTER_FILE} cannot be replaced: {error.strerror}; the cluster has a new configuration, "
+            "and a replica has to write that down: let it, or copy the file from another replica"
+        ) from error
+    if load_configuration(folder.path).voting_domain() != configuration.voting_domain():
+        raise ConfigurationError(f"{folder.path / CLUSTER_FILE} was changed while the replica ran: start it again")
+    if folder.is_member and entered.is_member and entered.member != folder.member:
+        with suppress(OSError):  # a member does not need the address in it
+            if (folder.path / MEMBER_FILE).exists():
+                replace_file(folder.path / MEMBER_FILE, _render_member(entered.member), 0o644)
+    return entered
+
+
+def _mend_configuration(folder: ReplicaFolder) -> None:
+    """Put back the `cluster.toml` that a replica runs with, if a bad edit has made it unreadable. Raises OSError."""
+    try:
+        load_configuration(folder.path)
+    except ConfigurationError:
+        replace_file(folder.path / CLUSTER_FILE, render_configuration(folder.configuration), 0o644)
+
+
+def mark_left(folder: Path, member: Member) -> None:
+    """Write down that a replica is no member any more. Raises OSError."""
+    replace_file(folder / LEFT_FILE, _render_member(member), 0o644)
+
+
+def forget_left(folder: ReplicaFolder) -> None:
+    """Remove `left` from a member's folder, so that nobody deletes that for it. The file is a predecessor's, or is from
+    a change that a crash has interrupted. `enter` writes it again if that change is completed."""
+    if folder.is_member:
+        with suppress(OSError):
+            (folder.path / LEFT_FILE).unlink()
+
+
+def has_another_key(folder: Path, member: Member) -> bool:
+    """Whether a folder's private key is not this replica's. Of a key that cannot be opened, the public files tell."""
+    try:
+        return load_key(folder / KEY_FILE).public_key.hex() != member.public_key
+    except ConfigurationError:
+        return public_key_of(folder) != member.public_key
+
+
+def destroy_key(folder: Path, member: Member) -> None:
+    """Overwrite and remove a replica's private key. A disk may keep old copies of a block, and so may its backups."""
+    path = folder / KEY_FILE
+    if has_another_key(folder, member):
+        raise ConfigurationError(f"this replica has left the cluster; {path} is another replica's key, and is kept")
+    try:
+        if not path.is_symlink():
+            path.chmod(0o600)
+            with path.open("r+b") as file:
+                file.write(bytes(path.stat().st_size))
+                file.flush()
+                os.fsync(file.fileno())
+        path.unlink()
+        sync_folder(folder)
+    except OSError as error:
+        raise ConfigurationError(
+            f"this replica has left the cluster, but {path} cannot be destroyed: {error.strerror}; do that yourself"
+        ) from error

@@ -1,0 +1,1 @@
+"""Checks for non-determinism, in the source and at run time."""

@@ -1,0 +1,163 @@
+"""Refuses a call that changes a replicated class itself: a method, a constant, or the default of a field. No replica
+stores the class, so one that has restarted would answer otherwise than one that has not."""
+
+from __future__ import annotations
+
+import sys
+from collections import ChainMap, UserDict, UserList, deque
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from enum import Enum
+from io import IOBase
+from random import Random
+from types import FunctionType, SimpleNamespace
+from typing import Any, Final, NamedTuple
+
+from quorate.objects.checks.decimal_context import CHANGED_CONTEXT, Noted, put_context_back
+from quorate.objects.checks.default_arguments import CHANGED_DEFAULT, defaults_of
+from quorate.objects.checks.snapshots import OfClass, Snapshot, Watch, snapshots_of
+from quorate.objects.classes import Kind
+from quorate.objects.containers.base import Container
+from quorate.objects.rows import MemoryRows
+from quorate.objects.values.codec import ATOMS
+from quorate.objects.values.instances import layout_of
+
+_HAS_STATE: Final = (
+    "{cls}.{name} is no field, and its state would not be stored: keep that in a field, such as `last_id: int = 0`, "
+    "and take random numbers from `quorate.random()`"
+)
+_IS_DATA: Final = (
+    "{cls}.{name} is no field, and would not be stored: annotate it, `{name}: {type} = ...`, without `ClassVar`, and "
+    "use it as `self.{name}`; or, if an import changes it, move that to the top of the module"
+)
+_IS_DEFAULT: Final = (
+    "{cls}.{name} is only the default of a field, and would not be stored: use `self.{name}`, or keep what all objects "
+    "share in an object of its own (`quorate.open_object`)"
+)
+_IS_METHOD: Final = "the call has replaced {cls}.{name}, which would not be stored: choose what to do by a field"
+_IS_DESCRIPTOR: Final = "the descriptor {cls}.{name} keeps a value that would not be stored: keep it in the instance"
+_COLLECTIONS: Final = (list, deque, bytearray, set, dict, ChainMap, UserDict, UserList)
+_WITH_STATE: Final = (SimpleNamespace, Random, Container, MemoryRows)
+_OF_PYTHON: Final = ("builtins", "typing", "abc")
+
+
+class _Member(NamedTuple):
+    """An attribute of a class."""
+
+    cls: type
+    fields: Collection[str]
+    name: str
+    value: Any
+    is_argument: bool = False
+    """Whether the value is a default argument of the attribute."""
+
+    def refusal(self) -> TypeError:
+        value = self.value
+        if self.is_argument:
+            return TypeError(CHANGED_DEFAULT.format(name=f"{self.cls.__name__}.{self.name}"))
+        if hasattr(type(value), "__get__"):
+            text = _IS_METHOD if type(value) in (FunctionType, property, classmethod, staticmethod) else _IS_DESCRIPTOR
+        elif self.name in self.fields:
+            text = _IS_DEFAULT
+        else:
+            is_data = isinstance(value, (*ATOMS, *_COLLECTIONS, tuple, Container)) or layout_of(type(value)) is not None
+            text = _IS_DATA if is_data else _HAS_STATE
+        annotation = "Any" if value is None else type(value).__name__
+        return TypeError(text.format(cls=self.cls.__name__, name=self.name, type=annotation))
+
+
+class ClassValues:
+    """Snapshots of a service's replicated classes, of their bases, and of the mutable values that these hold at any
+    depth. The descriptors of its records are among them, as one may keep a field's value for itself."""
+
+    def __init__(self, kinds: Sequence[Kind]) -> None:
+        self._kinds: Final = kinds
+        self._modules: Final = {name for kind in kinds for name in kind.modules}
+        self._importing: Final = [kind for kind in kinds if kind.unimported]
+        self._note()
+
+    def accept_changes(self) -> None:
+        """Let the classes stay as they are now."""
+        if self._iterators or not self._watch.is_untouched():
+            self._note()
+
+    def refuse_changes(self, context: Noted) -> None:
+        """If anything has changed, put it back and raise TypeError. That includes the *context* of `decimal`, which
+        is only put back for the classes that are not watched, as state format 2 allowed it."""
+        has_changed_context = put_context_back(context)
+        if self._iterators or not self._watch.is_untouched():
+            self._put_back()
+        if has_changed_context and self._kinds:
+            _forget_modules(name for kind in self._importing for name in kind.unimported)  # as in `_put_back`
+            raise TypeError(CHANGED_CONTEXT)
+        for kind in self._importing:  # these imports have changed no class, and need never run again
+            kind.unimported[:] = [name for name in kind.unimported if name not in sys.modules]
+
+    def _note(self) -> None:
+        owners = {cls: kind for kind in reversed(self._kinds) for cls in kind.cls.__mro__}
+        owners |= {kind.cls: kind for kind in self._kinds}
+        self._classes = [(kind, OfClass(cls)) for cls, kind in owners.items() if cls.__module__ not in _OF_PYTHON]
+        members = [_Member(kind.cls, kind.fields, *one) for kind, own in self._classes for one in own.members.items()]
+        self._values: list[tuple[_Member, Snapshot]] = []
+        self._iterators: list[_Member] = []
+        """Their position cannot be seen, so they always count as changed."""
+        seen: dict[int, Any] = {}
+        for member in (*members, *_descriptors_of_records(self._kinds)):
+            self._note_parts(member, seen)
+        self._watch_again()
+
+    def _note_parts(self, member: _Member, seen: dict[int, Any]) -> None:
+        waiting = [member.value]
+        while waiting:
+            value = waiting.pop()
+            if type(value) in ATOMS or id(value) in seen:
+                continue
+            seen[id(value)] = value
+            for default in defaults_of(value, self._modules):
+                self._note_parts(member._replace(value=default, is_argument=True), seen)
+            if isinstance(value, tuple | frozenset):
+                waiting += value
+            elif isinstance(value, Iterator) and not isinstance(value, IOBase):
+                self._iterators.append(member)
+            elif self._is_looked_into(value):
+                snapshots, layout = snapshots_of(value), layout_of(type(value))
+                waiting += (part for one in snapshots for part in one.parts)
+                if layout is None or layout.is_mutable:
+                    self._values += ((member, one) for one in snapshots)
+
+    def _is_looked_into(self, value: Any) -> bool:
+        """The objects of libraries, such as loggers, change as they are used, and no result depends on that."""
+        if isinstance(value, type | Enum):
+            return False
+        is_data = isinstance(value, (*_COLLECTIONS, *_WITH_STATE)) or layout_of(type(value)) is not None
+        return is_data or type(value).__module__ in self._modules
+
+    def _watch_again(self) -> None:
+        self._watch = Watch(one for _, one in (*self._classes, *self._values))
+
+    def _put_back(self) -> None:
+        changed = [(member, one) for member, one in self._values if one.has_changed()]
+        members = [_Member(kind.cls, kind.fields, *one) for kind, own in self._classes for one in own.changes().items()]
+        members += [*(member for member, _ in changed), *self._iterators]
+        for _, snapshot in (*self._classes, *changed):
+            snapshot.put_back()
+        self._watch_again()
+        if members:
+            # A module that the call has imported may have made the change. It has to run again next time, as it would
+            # at a replica that has restarted.
+            _forget_modules(name for kind in self._importing for name in kind.unimported)
+            raise min(members, key=lambda member: (member.cls.__name__, member.name)).refusal()
+
+
+def _descriptors_of_records(kinds: Iterable[Kind]) -> Iterator[_Member]:
+    for layout in filter(None, map(layout_of, dict.fromkeys(cls for kind in kinds for cls in kind.classes))):
+        for name, descriptor in layout.descriptors.items():
+            yield _Member(layout.cls, layout.fields, name, descriptor)
+
+
+def _forget_modules(names: Iterable[str]) -> None:
+    """`objects.code.modules` reads `sys.modules` anew whenever it leaves a version, so it follows."""
+    for name in names:
+        package, _, last = name.rpartition(".")
+        module = sys.modules.pop(name, None)
+        if module is not None and getattr(sys.modules.get(package), "__dict__", {}).get(last) is module:
+            delattr(sys.modules[package], last)

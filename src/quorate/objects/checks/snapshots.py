@@ -1,0 +1,205 @@
+"""Shallow snapshots of mutable values. They compare by identity, so none of the user's code runs, and they put a value
+back in place, where all who refer to it see it."""
+
+from __future__ import annotations
+
+import operator
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from functools import cached_property
+from itertools import chain
+from random import Random
+from types import FunctionType, MemberDescriptorType
+from typing import Any, Final
+
+from quorate.objects.values.codec import ATOMS
+from quorate.objects.values.forms import pairs_in_a_row
+
+_END: Final = object()
+
+
+class Snapshot:
+    """What one value holds directly. This class itself is for a list, a `deque` or a `bytearray`."""
+
+    def __init__(self, value: Any) -> None:
+        self.value: Final = value
+        self.parts = self._parts()
+
+    def views(self) -> Iterable[Iterable[Any]]:
+        """They follow the value, and show another object somewhere after any change."""
+        return (self.value,)
+
+    def has_changed(self) -> bool:
+        """Whether a program could tell the difference."""
+        now = self._parts()
+        return len(now) != len(self.parts) or not all(map(_is_same, now, self.parts))
+
+    def put_back(self) -> None:
+        """Undo all changes."""
+        self.value.clear()
+        self.value.extend(self.parts)
+
+    def _parts(self) -> list[Any]:
+        return list(self.value)
+
+
+class _OfSet(Snapshot):
+    def has_changed(self) -> bool:
+        return bool(self.value != set(self.parts))
+
+    def put_back(self) -> None:
+        self.value.clear()
+        self.value.update(self.parts)
+
+
+class _OfDictionary(Snapshot):
+    def views(self) -> Iterable[Iterable[Any]]:
+        return self.value.keys(), self.value.values()
+
+    def put_back(self) -> None:
+        self.value.clear()
+        for key, item in zip(self.parts[::2], self.parts[1::2], strict=True):
+            self.value[key] = item
+
+    def _parts(self) -> list[Any]:
+        return list(pairs_in_a_row(self.value))
+
+
+class _OfAttributes(_OfDictionary):
+    """The `__dict__` of an instance. To fill a `cached_property` is no change."""
+
+    def __init__(self, instance: Any) -> None:
+        self._cls: Final = type(instance)
+        super().__init__(vars(instance))
+
+    def _parts(self) -> list[Any]:
+        own = (item for item in self.value.items() if not _is_cache(self._cls, item[0]))
+        return list(chain.from_iterable(own))
+
+
+class _OfSlots(Snapshot):
+    def __init__(self, instance: Any, slots: list[Any]) -> None:
+        self._slots: Final = slots
+        super().__init__(instance)
+
+    def views(self) -> Iterable[Iterable[Any]]:
+        return (_View(self._parts),)
+
+    def put_back(self) -> None:
+        for slot, now, before in zip(self._slots, self._parts(), self.parts, strict=True):
+            if now is not before:
+                slot.__delete__(self.value) if before is _END else slot.__set__(self.value, before)
+
+    def _parts(self) -> list[Any]:
+        return [_in_slot(slot, self.value) for slot in self._slots]
+
+
+class _OfRandom(Snapshot):
+    def views(self) -> Iterable[Iterable[Any]]:
+        return (_View(lambda: [self.has_changed()]),)
+
+    def has_changed(self) -> bool:
+        return self._parts() != self.parts
+
+    def put_back(self) -> None:
+        self.value.setstate(self.parts[0])
+
+    def _parts(self) -> list[Any]:
+        return [self.value.getstate()]
+
+
+class OfClass(Snapshot):
+    """The attributes of a class. Python adds special ones when they are needed, as `__slotnames__`: of these only
+    methods count."""
+
+    def __init__(self, cls: type) -> None:
+        super().__init__(cls)
+        self.members: Final = self._members()
+
+    def views(self) -> Iterable[Iterable[Any]]:
+        return (vars(self.value).values(),)
+
+    def changes(self) -> dict[str, Any]:
+        """By name what was replaced or deleted, as it was, and what was added."""
+        now, before = self._members(), self.members
+        return {
+            name: one
+            for name, one in (now | before).items()
+            if not _is_same(now.get(name, _END), before.get(name, _END))
+        }
+
+    def has_changed(self) -> bool:
+        return bool(self.changes())
+
+    def put_back(self) -> None:
+        for name in self.changes():
+            setattr(self.value, name, self.members[name]) if name in self.members else delattr(self.value, name)
+
+    def _members(self) -> dict[str, Any]:
+        found = vars(self.value).items()
+        return {name: one for name, one in found if not name.startswith("__") or _is_special_method(name, one)}
+
+    def _parts(self) -> list[Any]:
+        return list(self._members().values())
+
+
+def snapshots_of(value: Any) -> list[Snapshot]:
+    """Those of a value's items, attributes and slots. Nothing for what it has none of."""
+    if isinstance(value, Random):
+        return [_OfRandom(value)] if type(value).getstate is Random.getstate else []
+    found: list[Snapshot] = []
+    if isinstance(value, list | deque | bytearray | set | dict):
+        found.append(
+            (_OfDictionary if isinstance(value, dict) else _OfSet if isinstance(value, set) else Snapshot)(value)
+        )
+    if type(value).__dictoffset__:
+        found.append(_OfAttributes(value))
+    own = (member for cls in type(value).__mro__ if cls.__module__ != "builtins" for member in vars(cls).values())
+    if slots := [one for one in own if type(one) is MemberDescriptorType and one.__name__ != "__dict__"]:
+        found.append(_OfSlots(value, slots))
+    return found
+
+
+class Watch:
+    """Tells in one pass, without a Python call for each value, whether any of many values holds another object than it
+    did. Only then is it worth asking the snapshots."""
+
+    def __init__(self, snapshots: Iterable[Snapshot]) -> None:
+        self._views: Final = [view for one in snapshots for view in (*one.views(), (_END,))]
+        self._seen: Final = list(chain.from_iterable(self._views))
+
+    def is_untouched(self) -> bool:
+        """Whether all views show the very objects that they showed."""
+        return all(map(operator.is_, chain.from_iterable(self._views), self._seen))
+
+
+class _View:
+    """What a function returns whenever this is gone through."""
+
+    def __init__(self, read: Callable[[], list[Any]]) -> None:
+        self._read: Final = read
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self._read())
+
+
+def _is_same(one: Any, other: Any) -> bool:
+    """Whether equal numbers or texts are one object differs from process to process, so they count by value."""
+    if one is other or type(one) is not type(other) or type(one) not in ATOMS:
+        return one is other
+    return bool(one.hex() == other.hex() if type(one) is float else one == other)
+
+
+def _is_cache(cls: type, name: Any) -> bool:
+    return any(isinstance(vars(base).get(name), cached_property) for base in cls.__mro__)
+
+
+def _is_special_method(name: str, member: Any) -> bool:
+    return type(member) is FunctionType and not name.startswith("__annotate")
+
+
+def _in_slot(slot: Any, instance: Any) -> Any:
+    try:
+        return slot.__get__(instance)
+    except AttributeError:
+        return _END

@@ -1,0 +1,1 @@
+"""Keeps and imports the versions of a user's modules."""

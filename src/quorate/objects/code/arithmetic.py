@@ -1,0 +1,72 @@
+"""What a version of a service sets in the context of `decimal` when it is imported.
+
+`getcontext().prec = 6` changes the whole process. A replica imports several versions, in an order that depends on
+when it was started. So a version's settings hold only while it is in use, as its modules do (`objects.code.modules`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import Context, copy_context
+from decimal import DefaultContext, getcontext, setcontext
+from typing import Any, Final
+
+_NAMES: Final = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp")
+_Settings = dict[tuple[bool, str], Any]
+"""By whether they are those of `DefaultContext`, and by name."""
+
+
+class Arithmetic:
+    """The settings of one version. Most have none."""
+
+    def __init__(self) -> None:
+        self._other: _Settings = {}
+        """What the next `swap` puts in force: the version's own settings, or those that they have replaced."""
+
+    def swap(self) -> None:
+        """Put the settings into force, or take them back."""
+        if self._other:
+            present = _settings()
+            _change(self._other)
+            self._other = {name: present[name] for name in self._other}
+
+    @contextmanager
+    def importing(self, import_again: Callable[[], object]) -> Iterator[None]:
+        """Learn the settings from a block that imports the version. They are in force afterwards.
+
+        What a library sets has to stay in the process, since no later version will import it again. A second import
+        tells the two apart: it runs only the version's own modules."""
+        # Python makes the context at its first use, from `DefaultContext`. These two lines must not be that use.
+        before, context = copy_context().run(_settings), copy_context().run(getcontext)
+        try:
+            yield
+        finally:
+            after = _settings()
+            setcontext(context)
+            _change(before)
+        if after != before:
+            with suppress(Exception, SystemExit):  # an older Quorate imported a version only once
+                own = Context().run(_set_in_a_new_program, import_again)
+                self._other, after = {name: before[name] for name in own}, after | own
+            _change(after)
+
+
+def _set_in_a_new_program(import_again: Callable[[], object]) -> _Settings:
+    before = Context().run(_settings)
+    import_again()
+    return {name: value for name, value in _settings().items() if value != before[name]}
+
+
+def _settings() -> _Settings:
+    found: _Settings = {}
+    for is_default, context in ((False, getcontext()), (True, DefaultContext)):
+        found |= {(is_default, name): getattr(context, name) for name in _NAMES}
+        found[is_default, "traps"] = dict(context.traps)
+    return found
+
+
+def _change(settings: _Settings) -> None:
+    """The context is changed in place: another one would be forgotten when this callback of the event loop ends."""
+    for (is_default, name), value in settings.items():
+        setattr(DefaultContext if is_default else getcontext(), name, value)

@@ -1,0 +1,89 @@
+"""The files of one version of a service, and how they are told from libraries. `objects.code.modules` imports them."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Set
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+from quorate.objects.checks.outline import module_in
+from quorate.objects.code.sources import FILES_MAX, imports_of, is_users, root_of, split
+
+_SEARCHED_AT_START: Final = tuple(Path(os.path.abspath(entry)) for entry in sys.path)
+
+
+class KeptFiles:
+    """What a version's source says about its files. It never changes.
+
+    A version that *is_sealed* finds no module of the user's that it has not kept, since that one could change unseen.
+    One that may be of an older Quorate is not, because its results must stay as they were. From it only those modules
+    are hidden that its `import` statements name, and that were not there when it was kept.
+    """
+
+    def __init__(self, name: str, path: Path, source: bytes, taken: Set[str], *, is_sealed: bool) -> None:
+        own, others = split(source)
+        root = root_of(path)
+        files = {module_in(one): (root / one, text) for one, text in others.items()}
+        if any(one.startswith(f"{name}.") for one in files):  # it was a package, whatever it is on disk now
+            path = root.joinpath(*name.split("."), "__init__.py")
+        files = {one: files[one] for one in files if one.partition(".")[0] not in taken} | {name: (path, own)}
+        self.name: Final = name
+        self.root: Final = root
+        self.paths: Final = {one: file for one, (file, _) in files.items()}
+        """By the name of a module its file."""
+        self.sources: Final = dict(files.values())
+        self.folders: Final = {one for file in self.sources for one in file.parents if one.is_relative_to(root)}
+        self._first: Final = path.relative_to(root).as_posix()
+        is_complete = len(others) < FILES_MAX
+        self._is_sealed: Final = is_sealed and is_complete
+        sources = {self._first: own, **others} if is_complete else {}
+        self._named: Final = {one for file, text in sources.items() for one in imports_of(file, text)}
+        self._is_users_module: Final = cache(lambda name, file: self.is_users(file) and self._is_at(name, file))
+
+    def has_folder(self, folder: Path) -> bool:
+        """Whether this is a folder of the user's, now or when the version was kept."""
+        return folder in self.folders or (self.is_users(str(folder / "__init__.py")) and os.path.isdir(folder))
+
+    def names_in(self, folder: Path) -> set[str]:
+        """The names of the kept files and folders in a folder."""
+        return {one.stem for one in (*self.sources, *self.folders) if one.parent == folder} - {"__init__"}
+
+    def hides(self, name: str, origin: str) -> bool:
+        """Whether the version must not find a module of the user's that it has not kept."""
+        return self._is_sealed or (name in self._named and self._is_at(name, origin))
+
+    def named_and_imported(self) -> list[str]:
+        """The user's modules that its `import` statements name, and that this process has imported."""
+        return [name for name in sys.modules.keys() & self._named if self._is_users_module(name, file_of(name))]
+
+    def is_users(self, origin: str) -> bool:
+        """Whether a file is the user's source, and no library's, not even of an environment in the user's folder."""
+        if not origin.endswith(".py") or not (file := Path(origin)).is_relative_to(self.root):
+            return False
+        libraries = (folder for folder in _SEARCHED_AT_START if self.root in folder.parents)
+        path = file.relative_to(self.root).as_posix()
+        return is_users(path, self.root, self._first) and not any(map(file.is_relative_to, libraries))
+
+    def is_installed(self, folder: Path) -> bool:
+        """Whether a folder is in a library that was imported from below the root, as `pip install -e` arranges."""
+        packages = (one / "__init__.py" for one in (folder, *folder.parents) if self.root in one.parent.parents)
+        return any(file_of(file.parent.name) == str(file) and file not in self.sources for file in packages)
+
+    def is_library(self, name: str) -> bool:
+        """Whether an imported module comes from elsewhere than the user's folder."""
+        file = file_of(name)
+        if name == self.name or file == "" or Path(file) in self.sources:
+            return False
+        return not self.is_users(file) or self.is_installed(Path(file).parent)
+
+    def _is_at(self, name: str, origin: str) -> bool:
+        """Whether a file of the user's has this name when it is imported from the root."""
+        return module_in(Path(origin).relative_to(self.root).as_posix()) == name
+
+
+def file_of(name: str) -> str:
+    """The file of an imported module; "" if there is none."""
+    return getattr(sys.modules.get(name), "__file__", None) or ""

@@ -1,0 +1,216 @@
+"""The source of one version of a service: its module, and the user's other modules that it imports.
+
+It is one text, so that it has one digest and is kept as one file. That is the module's own source. If the module
+imports others of its folder, one comment follows, with their paths and sources in JSON. Libraries and data files are no
+part of it.
+
+What dynamic imports will load cannot be read off a source. So a version that has any keeps each file and folder that
+one of its strings names, and it never finds a module of the user's that it has not kept (`objects.code.modules`).
+"""
+
+from __future__ import annotations
+
+import ast
+import json
+import os
+import re
+import sys
+import warnings
+from collections import deque
+from collections.abc import Iterable, Iterator
+from functools import lru_cache
+from importlib.machinery import PathFinder, SourceFileLoader
+from pathlib import Path, PurePosixPath
+from typing import Final
+
+from quorate.objects.checks.outline import module_in
+
+_MARK: Final = b"\n# Quorate keeps the modules that this version imports here: "
+_PACKAGE: Final = "__init__.py"
+_LIBRARIES: Final = ("site-packages", "dist-packages")
+_DYNAMIC: Final = re.compile(
+    rb"import_module|__import__|__path__|addsitedir|resolve_name|run_module|sys\.path|from sys import .*\bpath\b"
+    rb"|find_spec|iter_modules|walk_packages"
+)
+FILES_MAX: Final = 1000
+"""So many imported modules are kept with a version, those that are imported most directly first."""
+
+
+def whole_source(module: Path, own: bytes | None = None) -> bytes:
+    """The source of the version that is on disk now; with *own* in the place of the module's own source, if it is
+    given. Raises OSError."""
+    root, own = root_of(module), split(own or module.read_bytes())[0]
+    first = module.relative_to(root).as_posix()
+    found = {first: own}
+    _gather(found, root, with_mentioned=False)
+    if is_dynamic := imports_dynamically(found.values()):
+        _gather(found, root, with_mentioned=True)
+    others = {path: source for path, source in found.items() if path != first}
+    return join(own, others) if others or is_dynamic else own
+
+
+def files_of(module: Path) -> dict[str, bytes]:
+    """The files of the version that is on disk now, by their paths below the root. Raises OSError."""
+    own, others = split(whole_source(module))
+    return {path_below_root(module): own, **others}
+
+
+def path_below_root(module: Path) -> str:
+    """The path by which messages name a module's file: `bank.py`, or `shop/__init__.py`."""
+    return module.relative_to(root_of(module)).as_posix()
+
+
+def syntax_errors(files: dict[str, bytes]) -> dict[str, SyntaxError]:
+    """By path why the import system cannot compile a file. Nothing is run."""
+    errors = {}
+    for path, source in files.items():
+        try:
+            with warnings.catch_warnings(action="ignore"):
+                SourceFileLoader(module_in(path), path).source_to_code(source, path)
+        except SyntaxError as error:
+            errors[path] = error
+        except (ValueError, RecursionError) as error:
+            errors[path] = SyntaxError(str(error))
+    return errors
+
+
+def imported_by_name(files: dict[str, bytes]) -> set[str]:
+    """Those of a version's files that an `import` statement names. Others may be kept only because a string does."""
+    names = {name for path, source in files.items() for name in imports_of(path, source)}
+    return {path for path in files if module_in(path) in names}
+
+
+def join(own: bytes, others: dict[str, bytes]) -> bytes:
+    """The module's own source, and those of the others by their paths below the root, as one text."""
+    texts = {path: source.decode("latin-1") for path, source in others.items()}
+    return own + _MARK + json.dumps(texts, sort_keys=True).encode() + b"\n"
+
+
+def _gather(found: dict[str, bytes], root: Path, *, with_mentioned: bool) -> None:
+    """Add what these files import, directly or not. The first of them is the service's module."""
+    first, unread = next(iter(found)), deque(found)
+    while unread and len(found) <= FILES_MAX:
+        importer = unread.popleft()
+        paths = [path for name in imports_of(importer, found[importer]) for path in _files_of(name, root, first)]
+        if with_mentioned:
+            paths += (path for path in _mentioned(importer, found[importer], root) if is_users(path, root, first))
+        for path in paths:
+            if path not in found and len(found) <= FILES_MAX:
+                found[path] = (root / path).read_bytes()
+                unread.append(path)
+    # A version knows its folders by their files. So an imported folder without any is kept as an empty package.
+    for name in sorted({name for path, source in found.items() for name in imports_of(path, source)}):
+        stem = name.replace(".", "/")
+        is_unknown = os.path.isdir(root / stem) and not any(
+            path.startswith((f"{stem}/", f"{stem}.py")) for path in found
+        )
+        if is_unknown and len(found) <= FILES_MAX and is_users(stem, root, first) and not _is_library(name, root):
+            found[f"{stem}/{_PACKAGE}"] = b""
+
+
+def _is_library(name: str, root: Path) -> bool:
+    """Whether a module is a library's, which Python prefers to a folder without `__init__.py`."""
+    top = name.partition(".")[0]
+    elsewhere = [entry for entry in sys.path if Path(os.path.abspath(entry)) != root]
+    return not (root / top / _PACKAGE).is_file() and (
+        top in sys.stdlib_module_names or PathFinder.find_spec(top, elsewhere) is not None
+    )
+
+
+def imports_dynamically(sources: Iterable[bytes]) -> bool:
+    """Whether any of these sources may import or look for modules by computed names, or changes where Python looks."""
+    return any(map(_DYNAMIC.search, sources))
+
+
+def is_whole(source: bytes) -> bool:
+    """Whether a version lists the modules that it imports. One that imports none does not, nor one of an older
+    Quorate."""
+    return split(source)[0] != source
+
+
+def split(source: bytes) -> tuple[bytes, dict[str, bytes]]:
+    """The module's own source, and those of the others by their paths below the root."""
+    own, mark, rest = source.rpartition(_MARK)
+    if not mark:
+        return source, {}
+    try:
+        others = {path: text.encode("latin-1") for path, text in json.loads(rest.partition(b"\n")[0]).items()}
+    except (ValueError, AttributeError):
+        return source, {}
+    is_below = all(not path.startswith("/") and ".." not in path.split("/") for path in others)
+    return (own, others) if is_below else (source, {})
+
+
+def root_of(module: Path) -> Path:
+    """The folder from which a module and its neighbours are imported."""
+    folders = module.parents[1:] if module.name == _PACKAGE else module.parents[:]
+    searched = {Path(os.path.abspath(entry)) for entry in ("", *sys.path)}
+    return next((folder for folder in folders if folder in searched), folders[0])
+
+
+def is_users(path: str, root: Path, first: str) -> bool:
+    """Whether a file below the root is the user's. Among libraries only the package of the service, *first*, is."""
+    top = module_in(path).partition(".")[0]
+    return top != "quorate" and (root.name not in _LIBRARIES or top == module_in(first).partition(".")[0])
+
+
+def _files_of(name: str, root: Path, first: str) -> list[str]:
+    """The file of a module below the root, if it is one of the user's; for `package.*` all files of the package."""
+    stem = name.replace(".", "/")
+    if not is_users(f"{stem}.py", root, first):
+        return []
+    paths = (f"{stem}/{_PACKAGE}", f"{stem}.py")
+    if name.endswith(".*"):
+        return sorted(file.relative_to(root).as_posix() for path in paths for file in root.glob(path))
+    return [path for path in paths if (root / path).is_file()][:1]
+
+
+@lru_cache(maxsize=FILES_MAX)  # `quorate status` asks again and again
+def imports_of(path: str, source: bytes) -> tuple[str, ...]:
+    """The names of all modules that a file may import, also in its functions, and of their packages and its own."""
+    package = PurePosixPath(path).parent.parts
+    try:
+        named = [package, *(parts for node in ast.walk(ast.parse(source)) for parts in _named(node, package))]
+    except (SyntaxError, ValueError, RecursionError):  # the import says so, if it ever comes to this file
+        named = [package]
+    return tuple(dict.fromkeys(".".join(parts[:end]) for parts in named for end in range(1, len(parts) + 1)))
+
+
+def _named(node: ast.AST, package: tuple[str, ...]) -> Iterator[tuple[str, ...]]:
+    if isinstance(node, ast.Import):
+        yield from (tuple(alias.name.split(".")) for alias in node.names)
+    elif isinstance(node, ast.ImportFrom):
+        above = package[: len(package) + 1 - node.level] if node.level else ()
+        yield from ((*above, *filter(None, (node.module or "").split(".")), alias.name) for alias in node.names)
+
+
+def _mentioned(path: str, source: bytes, root: Path) -> Iterator[str]:
+    """The files that a dynamic import in this file may mean: those of its package, and those that its strings name."""
+    package = PurePosixPath(path).parent
+    if package.parts:
+        yield from _files_below(root / package, root)
+    for folder in (package, *package.parents):
+        for word in _words_in(source):
+            if os.path.isfile(root / folder / f"{word}.py"):
+                yield f"{folder / word}.py"
+            yield from _files_below(root / folder / word, root)
+
+
+@lru_cache(maxsize=FILES_MAX)
+def _words_in(source: bytes) -> tuple[str, ...]:
+    """The parts of all strings that look like a path or a dotted name."""
+    try:
+        values = [node.value for node in ast.walk(ast.parse(source)) if isinstance(node, ast.Constant)]
+    except (SyntaxError, ValueError, RecursionError):
+        return ()
+    names = [value for value in values if isinstance(value, str) and len(value.split()) == 1]
+    return tuple(sorted({word for name in names for word in re.findall(r"[\w-]+", name)}))
+
+
+def _files_below(folder: Path, root: Path) -> Iterator[str]:
+    """The Python files in a folder, but for virtual environments, hidden folders and kept versions."""
+    for place, folders, files in os.walk(folder):
+        is_environment = "pyvenv.cfg" in files or "conda-meta" in folders
+        folders[:] = sorted(name for name in folders if "." not in name and not is_environment)
+        paths = (Path(place, name) for name in sorted(files) if name.endswith(".py") and not is_environment)
+        yield from (path.relative_to(root).as_posix() for path in paths if path.is_file())

@@ -1,0 +1,1 @@
+"""Migrations and conversions between versions of a class."""

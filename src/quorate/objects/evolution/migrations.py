@@ -1,0 +1,439 @@
+"""The catalogue: what the state remembers of the versions that its classes had.
+
+Each class has a list of its migrations, which only grows. A row says how many of them its class had when it was
+written. So an object, or an entry, goes through each later one exactly once, however many versions it has missed. That
+happens when it is used next, which keeps an upgrade quick at any size.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from copy import deepcopy
+from enum import Enum
+from typing import Any, Final
+from zlib import crc32
+
+import msgspec
+
+from quorate.objects.classes import Kind
+from quorate.objects.containers import Map
+from quorate.objects.evolution.conversions import Annotations, Stage, note_annotations
+from quorate.objects.evolution.fingerprints import LABEL, digest_of_code
+from quorate.objects.evolution.moves import homes_after, renamed_after
+from quorate.objects.evolution.near_misses import misplaced, near_misses
+from quorate.objects.format_2.classes import shape_of
+from quorate.objects.values.codec import write
+from quorate.objects.values.hints import Either, Type, classes_of, record_of
+from quorate.objects.values.instances import layout_of
+from quorate.objects.values.scopes import Homes, Renamed
+
+CATALOGUE: Final = b"\0classes"
+"""The key of its row."""
+ONLY_IN_METHODS: Final = "a migration uses no other objects and no timers, nor `name_of`: do that in an ordinary method"
+_FUNCTIONS_OF_METHODS: Final = frozenset({"open_object", "call_later", "call_at", "cancel_call", "name_of"})
+_FUNCTIONS_OF_CALLS: Final = frozenset({"now", "random", "caller"})
+_VERSIONS_MAX: Final = 100
+"""A migration remembers so many of its versions. Whoever goes back to an older one has to name the migration."""
+_UNCLEAR: Final = (
+    "{change}. If it is a correction, for objects that are not migrated yet, write "
+    '`@quorate.migration("{name}")` above it. If it is a new migration, for all objects, give it any other name there'
+)
+_BACK_OR_ON: Final = (
+    "{title} has the fields that it had before its last migration, and not that migration. To go back, use the files "
+    "of version {version} unchanged. To go on, keep the migration in this version"
+)
+_FOLLOWED: Final = (
+    "{title} is an earlier migration, and the one after it expects other fields. To correct it, go back to version "
+    "{version} with its files unchanged, correct it there, and then go forward again"
+)
+_NAMED_LATE: Final = (
+    '{title} would run again under its new name. To keep it the same migration, write `@quorate.migration("{name}")`. '
+    "To run it again, change its code too"
+)
+_ABANDONED: Final = (
+    "{title} was rolled back, and some objects have had it. To run it for all objects, give it a new name with "
+    "`@quorate.migration`"
+)
+
+
+class Declared(msgspec.Struct, array_like=True):
+    """A class as a version has it."""
+
+    version: str
+    level: int
+    fields: dict[str, int]
+    """With their stamps."""
+    step: int = 0
+    """See `conversions.Stage`."""
+
+
+class Migration(msgspec.Struct, array_like=True):
+    """A method `upgrade` or `upgrade_FIELD` that was in force."""
+
+    target: str
+    """The field whose entries it migrates; "": the object."""
+    name: str
+    before: int
+    after: int
+    """The shapes of the target in the version that was replaced, and in the last one that had this migration."""
+    version: str = ""
+    level: int = 0
+    """The version that brought it or last corrected it, and its number of migrations. That version runs it, so an
+    object that has slept is migrated as one that was used."""
+    of_format_2: tuple[str, list[str] | None] | None = None
+    """If it was in force under state format 2: the shape that this noted in migrated objects. And the names of their
+    fields, if that shape names the user's classes, as it then differed from process to process."""
+    replaced: Declared | None = None
+    """The class that it migrates from. Objects that were not used under that version may lack some of its fields, or
+    have them in an earlier form."""
+    is_abandoned: bool = False
+    """It was rolled back, and another migration followed. Nothing goes through it any more."""
+    code: str = ""
+    """A digest of the code that runs it."""
+    fields: list[str] = []
+    """Those of the class that runs it."""
+    kept_by: Declared | None = None
+    """The last version that has it unchanged and still fits it. That one runs it where it raises in its own version,
+    because the correction may lie in a class that it uses."""
+    contained_in: list[str] = []
+    """The latest versions that have it."""
+    without_names: str = ""
+    """A digest of its code that stays when a class or function in it is renamed."""
+    computation: list[str] = []
+    """See `fingerprints.computation_of`."""
+    step: int = 0
+    """That of the version that runs it (`conversions.Stage`)."""
+
+
+class History(msgspec.Struct, array_like=True):
+    """What is remembered of one class."""
+
+    module: str
+    migrations: list[Migration] = []
+    level: int = 0
+    """How many of them the version in force has behind it: all, unless an earlier version was put back."""
+    shapes: dict[str, int] = {}
+    """Those of the targets in that version."""
+    containers: dict[str, tuple[bool, list[int]]] = {}
+    """Each field that ever was a container: whether it is a Map, and checksums of what its keys may be."""
+    containers_of_format_2: list[str] = []
+    signatures: dict[str, list[list[str]]] = {}
+    """The parameters that each method had, the newest first, for clients whose arguments travel by position."""
+    declared: Declared | None = None
+    """The class in the version in force."""
+    inherited: dict[str, list[str]] = {}
+    """By target the names of the migrations that it or its bases ever had, also if they were overridden."""
+    former_modules: list[str] = []
+    annotations: Annotations = {}
+    step: int = 0
+    """That of the version in force (`conversions.Stage`)."""
+
+    def move_to(self, module: str) -> None:
+        """The class is in another module now."""
+        self.former_modules, self.module = sorted({*self.former_modules, self.module}), module
+
+    def needed_versions(self) -> set[str]:
+        """The versions that an object of the class may still have to go through."""
+        stages: list[Migration | Declared | Stage | None] = []
+        for migration in self.migrations:
+            stages += () if migration.is_abandoned else (migration, migration.replaced, migration.kept_by)
+        for annotation in (one for each in self.annotations.values() for one in each):
+            stages += () if annotation.converts_from is None else (annotation.converts_from, annotation.first)
+        return {stage.version for stage in stages if stage is not None and stage.version}
+
+
+class Catalogue(msgspec.Struct, array_like=True):
+    """What is remembered of all classes."""
+
+    version: str | None = None
+    """The version that it is up to date with."""
+    lenient: str | None = None
+    """The version that was in force under state format 2. It may go on with what that allowed and Python does not:
+    values are converted to their annotations, one value may be stored in two rows, and a Map may shrink in a loop."""
+    classes: dict[str, History] = {}
+    """By the name that the keys of its objects begin with."""
+    homes: Homes = {}
+    """Where the classes of values have been."""
+    renamed: Renamed = {}
+
+    def name_of(self, kind: Kind) -> str:
+        """The name under which the objects of a class are stored. It has a module in front if another class had the
+        short one, and stays when the class moves."""
+        namesakes = self.namesakes(kind.name).items()
+        return next((name for name, history in namesakes if history.module == kind.module), kind.name)
+
+    def namesakes(self, name: str) -> dict[str, History]:
+        """All classes that ever had this name."""
+        return {key: history for key, history in self.classes.items() if key.rpartition(":")[2] == name}
+
+
+read_catalogue: Final = msgspec.msgpack.Decoder(Catalogue).decode
+
+
+def updated(catalogue: Catalogue, kinds: Mapping[str, Kind], version: str) -> tuple[Catalogue, list[str]]:
+    """The catalogue once *version* is in force, and the reasons, if any, for which an upgrade to it is refused."""
+    new, own = deepcopy(catalogue), [kind for kind in kinds.values() if not kind.is_built_in]
+    new.version = version
+    new.homes, objections = homes_after(catalogue.homes, catalogue.renamed, own)
+    new.renamed = renamed_after(catalogue.renamed, catalogue.homes, new.homes)
+    for name in dict.fromkeys(kind.name for kind in own):
+        objections += _give_names(new, [kind for kind in own if kind.name == name], kinds[name], catalogue.version)
+    for kind in own:
+        history = new.classes[new.name_of(kind)]
+        is_of_format_2 = catalogue.version is None and catalogue.lenient == version
+        if history.declared is not None:  # a new class has nothing to migrate
+            objections += near_misses(kind, history.signatures, have_fields_changed=history.shapes != _shapes_of(kind))
+        objections += _note_migrations(history, kind, version, is_of_format_2)
+        objections += _note_containers(history, kind, is_of_format_2)
+        for target, chain in kind.chains.items():
+            history.inherited[target] = sorted({*history.inherited.get(target, ()), *(link.name for link in chain)})
+        objections += _forbidden_uses(kind)
+        for name, method in kind.methods.items():
+            history.signatures[name] = _with_signature(list(method.types), history.signatures.get(name, []))
+    return new, objections + misplaced(own)
+
+
+def _forbidden_uses(kind: Kind) -> Iterator[str]:
+    """A use that is hidden from this raises when it runs."""
+    if any(used & _FUNCTIONS_OF_METHODS for used in kind.used_by_migrations.values()):
+        yield f"{kind.cls.__name__}: {ONLY_IN_METHODS}"
+    for target, used in kind.used_by_migrations.items():
+        for name in sorted(used & _FUNCTIONS_OF_CALLS) if target else ():
+            yield f"{_title_of(kind, target)} cannot use `quorate.{name}()`, as it runs at each read: use a constant"
+
+
+def _with_signature(names: list[str], earlier: list[list[str]]) -> list[list[str]]:
+    """It replaces those of its length. But if one has a name in another place, that stays: a call could mean either."""
+    rivals = (one for one in earlier if len(one) == len(names))
+    moved = [one for one in rivals if any(name in names and names[place] != name for place, name in enumerate(one))]
+    return [names, *moved[:1], *(one for one in earlier if len(one) != len(names))]
+
+
+def history_of_built_in(kind: Kind) -> History:
+    """The classes that come with Quorate have no versions."""
+    history = History(kind.module)
+    _note_containers(history, kind, is_of_format_2=True)
+    return history
+
+
+def _give_names(catalogue: Catalogue, namesakes: list[Kind], last: Kind, replaced: str | None) -> list[str]:
+    """A class keeps the name of its objects when it moves to another module. It has moved if it is the only one of its
+    name that goes, and the only one that comes."""
+    known, modules = catalogue.namesakes(last.name).values(), {kind.module for kind in namesakes}
+    for one in (one for one in known if one.module not in modules):
+        for former in sorted(modules.intersection(one.former_modules) - {other.module for other in known})[:1]:
+            one.move_to(former)  # as an earlier version is put back
+    new = [kind for kind in namesakes if all(one.module != kind.module for one in known)]
+    # An only class may also come back elsewhere, some versions later.
+    in_force = [one for one in known if len(known) == 1 or (one.declared and one.declared.version) == replaced]
+    left = [one for one in in_force if one.module not in modules]
+    back = [one for one in known if one.module in modules and one not in in_force]
+    is_in_place_of_other = any(kind.module in one.former_modules for kind in new for one in known)
+    is_unclear = bool(left and (new or back)) or is_in_place_of_other
+    if len(left) == len(new) == 1 and not (back or is_in_place_of_other):
+        left[0].move_to(new[0].module)
+        return []
+    for kind in new:
+        name = kind.name if not known and kind is last else kind.full_name
+        while name in catalogue.classes:  # its class has moved away
+            name = f":{name}"
+        catalogue.classes[name] = History(kind.module)
+    remedy = "move, add or remove one at a time, and none to where another one was"
+    return [f"it is unclear which class {last.name} is the one that was here: {remedy}"] if is_unclear else []
+
+
+def _shapes_of(kind: Kind) -> dict[str, int]:
+    described = ", ".join(sorted(f"{name}: {declared.shape}" for name, declared in kind.types.items()))
+    return {"": crc32(described.encode())} | {name: kind.types[name].parts[-1].shape for name in kind.containers}
+
+
+def _note_migrations(history: History, kind: Kind, version: str, is_of_format_2: bool) -> list[str]:
+    shapes, migrations, objections, own = _shapes_of(kind), history.migrations, [], []
+    known = len(migrations)
+    for target, name in kind.migrations.items():
+        earlier = [one for one in migrations if one.target == target]
+        found = next((one for one in earlier if one.name == name), None)
+        if found is None and earlier and not _has_label(kind, target):
+            last = earlier[-1]
+            is_alike = shapes[target] == last.after or kind.migrations_without_names[target] == last.without_names
+            found = last if is_alike else None
+        if found is not None:
+            objections += _doubts(found, history, kind, version)
+        else:
+            objections += _repetition(earlier[-1], history, kind) if earlier else _no_entries(target, history, kind)
+            migrations.append(found := Migration(target, name, history.shapes.get(target, 0), shapes[target]))
+            found.replaced = history.declared
+        if is_of_format_2 and not target:
+            found.of_format_2 = shape_of(kind.hints), list(kind.fields) if _records_in(kind, kind.fields) else None
+        own.append(found)
+    if len(migrations) > known:
+        for one in migrations[history.level : known]:
+            one.is_abandoned = one.is_abandoned or one not in own
+    level, history.level = history.level, _level_of(history, own, shapes, version)
+    objections += _late_corrections(history, kind, own, shapes) or _unclear_direction(history, kind, own, shapes)
+    objections += _stranded_entries(history, kind, level)
+    replaced = None if history.declared is None else Stage(history.step, history.declared.version, level)
+    history.step += note_annotations(
+        history.annotations, kind, Stage(history.step + 1, version, history.level), replaced
+    )
+    for one in own:
+        _note_version(one, history, kind, version, is_new=one not in migrations[:level])
+        one.after = shapes[one.target]
+    fields = {name: history.annotations[name][-1].stamp for name in kind.types}
+    history.shapes, history.declared = shapes, Declared(version, history.level, fields, history.step)
+    return objections
+
+
+def _has_label(kind: Kind, target: str) -> bool:
+    return hasattr(kind.upgrades[target], LABEL)
+
+
+def _doubts(known: Migration, history: History, kind: Kind, version: str) -> list[str]:
+    """The reasons to refuse an upgrade whose migration could be either the *known* one, corrected, or a new one."""
+    title, replaced = _title_of(kind, known.target), history.declared and history.declared.version
+    if known.is_abandoned and known.name == kind.migrations[known.target]:
+        return [_ABANDONED.format(title=title)]
+    if _has_label(kind, known.target):
+        return []
+    if known.name != kind.migrations[known.target]:
+        is_renamed = known.without_names == kind.migrations_without_names[known.target]
+        change = f"{title} has changed" + (" only in names" if is_renamed else ", and the fields have not")
+    elif known.code != kind.code_of_migrations[known.target]:
+        change = f"code that {title} uses has changed"
+    elif known in history.migrations[: history.level] and {replaced, version}.isdisjoint(known.contained_in):
+        change = f"{title} has the code of an earlier migration"
+    else:
+        return []
+    return [_UNCLEAR.format(change=change, name=known.name)]
+
+
+def _repetition(last: Migration, history: History, kind: Kind) -> list[str]:
+    """The reason to refuse a new migration that would repeat the one in force: that has only got a name, which is meant
+    to protect it, or it was edited and still computes all that it did."""
+    target, title = last.target, _title_of(kind, last.target)
+    if history.declared is None or history.declared.version not in last.contained_in:
+        return []
+    if last.name == digest_of_code(kind.upgrades[target]) and last.code == kind.code_of_migrations[target]:
+        return [_NAMED_LATE.format(title=title, name=last.name)]
+    if not _has_label(kind, target) and last.computation and set(last.computation) <= set(kind.computations[target]):
+        return [_UNCLEAR.format(change=f"{title} has changed, and still computes what it did", name=last.name)]
+    return []
+
+
+def _no_entries(target: str, history: History, kind: Kind) -> list[str]:
+    """The reason to refuse a migration of entries that comes with a renamed field: it would never see them."""
+    before = {} if history.declared is None else history.declared.fields
+    gone = [name for name in before if name not in kind.fields]
+    if not target or target in before or target in history.containers or not gone:
+        return []
+    return [
+        f"{_title_of(kind, target)} would never run, as `{target}` is a new field: remove it, and fill the field in "
+        f'`upgrade`, as from `old["{gone[0]}"]`'
+    ]
+
+
+def _note_version(migration: Migration, history: History, kind: Kind, version: str, *, is_new: bool) -> None:
+    """Note that this version contains a migration. It *is_new* if the replaced version had not run it."""
+    migration.contained_in = [*(one for one in migration.contained_in if one != version), version][-_VERSIONS_MAX:]
+    migration.without_names = kind.migrations_without_names[migration.target]
+    migration.computation = kind.computations[migration.target]
+    code = kind.code_of_migrations[migration.target]
+    later = history.migrations[migration.level : history.level] if migration.version and not migration.target else []
+    changes_types = any(one.before != one.after for one in later)
+    lacks_fields = not migration.target and not set(migration.fields) <= set(kind.fields)
+    level = migration.level if later and not changes_types else history.level
+    if is_new or code != migration.code:
+        migration.version, migration.level, migration.code = version, level, code
+        migration.fields, migration.kept_by, migration.step = list(kind.fields), None, history.step
+    elif not changes_types and not lacks_fields:
+        migration.kept_by = Declared(version, level, {}, history.step)
+
+
+def _stranded_entries(history: History, kind: Kind, level_before: int) -> list[str]:
+    """Entries do not move into their object's row by themselves."""
+    if history.level < level_before or any(not one.target for one in history.migrations[level_before : history.level]):
+        return []
+    return [
+        f'{kind.cls.__name__}.{name} is no Map or Log any more: set it from `old["{name}"]` in a new `upgrade`'
+        for name in kind.fields
+        if name in history.shapes and name not in kind.containers
+    ]
+
+
+def _title_of(kind: Kind, target: str) -> str:
+    return f"{kind.cls.__name__}.{kind.upgrades[target].__name__}"
+
+
+def _level_of(history: History, own: list[Migration], shapes: dict[str, int], version: str) -> int:
+    """How many migrations a version has behind it. It has those that it contains, and those whose fields it has. Only
+    the very version that a migration replaced goes back to before that migration."""
+    migrations, level = history.migrations, history.level
+    for number, one in enumerate(migrations):
+        if one in own or (not one.is_abandoned and one.before != one.after == shapes.get(one.target)):
+            level = max(level, number + 1)
+    for number, one in reversed(list(enumerate(migrations[:level]))):
+        if one in own:
+            break
+        if one.replaced is not None and one.replaced.version == version != "":
+            level = number
+    return level
+
+
+def _late_corrections(history: History, kind: Kind, own: list[Migration], shapes: dict[str, int]) -> list[str]:
+    """A correction runs with the class of its own version. A migration after it would get fields that it never knew."""
+    objections = []
+    for one in own:
+        later = history.migrations[history.migrations.index(one) + 1 : history.level]
+        following = next((other for other in later if other.target == one.target and not other.is_abandoned), None)
+        if following is not None and following.replaced is not None and following.before != shapes[one.target]:
+            objections.append(_FOLLOWED.format(title=_title_of(kind, one.target), version=following.replaced.version))
+    return objections
+
+
+def _unclear_direction(history: History, kind: Kind, own: list[Migration], shapes: dict[str, int]) -> list[str]:
+    """A version that drops the last migration, and has the fields from before it, may mean to go back or to go on."""
+    last = {one.target: one for one in history.migrations[: history.level] if not one.is_abandoned}
+    return [
+        _BACK_OR_ON.format(title=kind.cls.__name__, version=one.replaced.version)
+        for target, one in last.items()
+        if one not in own and one.replaced is not None
+        if shapes.get(target) == one.before != history.shapes.get(target) and one.before != one.after
+    ]
+
+
+def _records_in(kind: Kind, fields: tuple[str, ...]) -> list[type]:
+    return [cls for cls in classes_of(kind.types[name] for name in fields) if layout_of(cls) is not None]
+
+
+def _note_containers(history: History, kind: Kind, is_of_format_2: bool) -> list[str]:
+    objections = []
+    for name, cls in kind.containers.items():
+        form = cls is Map, _kinds_of_keys(kind.types[name].parts[0]) if cls is Map else []
+        was_map, before = history.containers.get(name, form)
+        if was_map != form[0] or (form[1] and not set(before) <= set(form[1])):
+            objections.append(
+                f"the entries of {kind.cls.__name__}.{name} would not be found, as its keys are of another type now: "
+                f'give the field a new name, and fill it from `old["{name}"]` in `upgrade`'
+            )
+        history.containers[name] = form
+    if is_of_format_2:
+        history.containers_of_format_2 = list(kind.containers)
+    return objections
+
+
+def _alternatives(hint: Type) -> list[str]:
+    names = (one.name for one in (hint.parts if isinstance(hint, Either) else [hint]) if type(one) is not Type)
+    return ["str" if name.startswith("'") else name for name in names]  # a Literal may gain values
+
+
+def _kinds_of_keys(key: Type) -> list[int]:
+    """A checksum for each type that a key may have, each record, field and enum member in it. Empty: any type."""
+    records = [record_of(one) for one in classes_of([key]) if (layout := layout_of(one)) is not None and layout.fields]
+    names = _alternatives(key)
+    for record in records:
+        names += [
+            f"{record.name}.{name}: {one}" for name, field in record.fields.items() for one in _alternatives(field)
+        ]
+    enums: list[Any] = [one for one in classes_of([key]) if issubclass(one, Enum)]
+    names += [f"{one.__name__}.{member.name} {write(member.value).hex()}" for one in enums for member in one]
+    return sorted({crc32(text.encode()) for text in (*names, *(" ".join((one.name, *one.fields)) for one in records))})

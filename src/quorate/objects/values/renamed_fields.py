@@ -1,0 +1,23 @@
+"""Tells a record whose sender has another name for one of its fields. The receiver would read that field's default."""
+
+from __future__ import annotations
+
+from functools import cache
+
+from quorate.objects.values.instances import EXTRA, FIELDS_SET, PRIVATE, Layout, Parts
+
+
+def has_renamed_field(layout: Layout, parts: Parts) -> bool:
+    """Whether a record lacks a field of this class, and has an attribute that the class knows nothing of."""
+    names = (parts.attributes or {}).keys()
+    if layout.base is not None or names >= layout.fields.keys():
+        return False
+    return bool(names - layout.fields.keys() - {EXTRA, FIELDS_SET, PRIVATE} - _names_in_methods(layout))
+
+
+@cache
+def _names_in_methods(layout: Layout) -> frozenset[str]:
+    """A method such as `__post_init__` may set an attribute that is no field."""
+    members = (member for base in layout.cls.__mro__ for member in vars(base).values())
+    codes = [code for member in members if (code := getattr(member, "__code__", None)) is not None]
+    return frozenset(name for code in codes for name in (*code.co_names, *code.co_consts) if type(name) is str)

@@ -1,0 +1,74 @@
+"""Repeats the checks of an argument's constructor at a replica, as a client need not have run them.
+
+Constructors are written for clients, where they may well look at the clock. At a replica the verdict would then differ
+from that of the others, or of a replay. So a check ends, and counts as passed, where it begins to do that.
+"""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from traceback import walk_stack
+from typing import Any, Final
+
+from quorate.objects.values.instances import Layout
+from quorate.objects.values.records import is_model
+
+_DIFFER: Final = frozenset({
+    *("time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "localtime", "gmtime"),
+    *("datetime.now", "datetime.utcnow", "datetime.today", "date.today"),
+    *("urandom", "Random.random", "Random.getrandbits", "open", "stat", "lstat", "listdir", "scandir", "getaddrinfo"),
+})  # fmt: skip
+"""The built-in functions behind clocks, random numbers and files."""
+
+
+class _WouldDiffer(BaseException):
+    """It is no `Exception`, so that a check which catches those does not go on."""
+
+
+def validate(layout: Layout, made: Any, missing: Collection[str]) -> Any:
+    """Raise what the checks raise. They may spoil the instance. Returns it as they leave it. The *missing* fields were
+    not given."""
+    check, results = layout.validate, [made]
+    assert check is not None
+    try:
+        if is_model(layout.cls):
+            _run_while_deterministic(lambda model: results.append(check(model, set(missing))), made)
+        else:
+            _run_while_deterministic(check, made)
+    except AttributeError:
+        raise TypeError(
+            f"replicas check a {layout.name} again, and its `__post_init__` or a validator fails on what it has made "
+            "itself: let it accept that"
+        ) from None
+    except (ValueError, TypeError) as error:
+        if isinstance(error, ValueError) and type(error).__module__.startswith("pydantic"):  # its text has its version
+            raise ValueError(f"an argument is no valid {layout.name}: make it with its constructor") from None
+        error.add_note(f"replicas check a {layout.name} again: let its constructor accept what it has made itself")
+        raise
+    return results[-1]
+
+
+def _run_while_deterministic(check: Callable[[Any], object], made: Any) -> None:
+    before, was_collecting = sys.getprofile(), gc.isenabled()
+    gc.disable()  # its callbacks and finalizers may read the clock, and at another moment at each replica
+    with suppress(_WouldDiffer):
+        sys.setprofile(_watch)
+        try:
+            check(made)
+        finally:
+            sys.setprofile(before if callable(before) else None)
+            if was_collecting:
+                gc.enable()
+
+
+def _watch(frame: Any, event: str, function: Any) -> None:
+    if event == "c_call" and getattr(function, "__qualname__", "") in _DIFFER and not _is_importing(frame):
+        raise _WouldDiffer
+
+
+def _is_importing(frame: Any) -> bool:
+    """Only the first import of a module reads files, so that must not count."""
+    return any(one.f_code.co_filename.startswith("<frozen importlib") for one, _ in walk_stack(frame))

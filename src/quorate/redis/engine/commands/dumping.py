@@ -1,0 +1,168 @@
+"""DUMP and RESTORE: values in the format of Redis, which `quorate.redis.rdb` reads and writes."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Any, Final
+
+from quorate.redis import rdb
+from quorate.redis.engine.arguments import integer_argument
+from quorate.redis.engine.command import Call, Command, Kind
+from quorate.redis.engine.errors import SYNTAX, CommandError
+from quorate.redis.engine.numbers import INTEGER_MAX
+from quorate.redis.engine.paged.large_list import LargeList
+from quorate.redis.engine.paged.large_records import LargeHash
+from quorate.redis.engine.paged.large_string import LargeString
+from quorate.redis.engine.reply import OK, bulk
+from quorate.redis.engine.sorted_set import SortedSet
+from quorate.redis.engine.stream import Group, Pending, Stream
+from quorate.redis.engine.values import MemberSet
+from quorate.redis.engine.work import A_NEW_BYTE, OutOfWork
+from quorate.redis.rdb.payload import KNOWN, OF_REDIS, open_payload, value_in
+from quorate.redis.rdb.source import TooSlow
+
+WRONG_CHECKSUM: Final = "ERR DUMP payload version or checksum are wrong"
+_A_STEP: Final = 450
+"""The work of a step of `rdb.Source`. What DUMP can write within a budget, RESTORE can read within it."""
+_FORMS_OF_FORMAT_2: Final = frozenset({*range(6), *range(10, 22)})
+"""Replicas of format 2 read only these, and no payload of Valkey 9."""
+
+
+def as_plain(value: Any) -> rdb.Value:
+    """The value of a key for `quorate.redis.rdb`."""
+    match value:
+        case LargeString() | LargeHash():
+            return as_plain(value.copy())
+        case deque() | LargeList():
+            return rdb.List(list(value))
+        case MemberSet():
+            return rdb.Set(value.members)
+        case dict():
+            return rdb.Hash(value)
+        case SortedSet():
+            return rdb.SortedSet({member: score for score, member in value.ordered})
+        case Stream():
+            entries = [(identity, value.entries[identity]) for identity in value.ids]
+            groups = [_plain_group(name, value.groups[name]) for name in sorted(value.groups)]
+            return rdb.Stream(entries, value.last, value.deleted, value.added, groups)
+    text: bytes = value
+    return text
+
+
+def _plain_group(name: bytes, group: Group) -> rdb.Group:
+    pending = [rdb.Pending(identity, *group.pending[identity]) for identity in sorted(group.pending)]
+    return rdb.Group(name, group.last, group.read, dict(sorted(group.consumers.items())), pending)
+
+
+def from_plain(value: rdb.Value) -> object:
+    """A value from `quorate.redis.rdb` as a key holds it."""
+    match value:
+        case rdb.List(elements):
+            return deque(elements)
+        case rdb.Set(members):
+            return MemberSet(members)
+        case rdb.Hash(fields):
+            return fields
+        case rdb.SortedSet(scores):
+            return SortedSet(scores.items())
+        case rdb.Stream():
+            return _stream(value)
+    return value
+
+
+def _stream(plain: rdb.Stream) -> Stream:
+    stream = Stream()
+    stream.entries = dict(plain.entries)
+    stream.ids = list(stream.entries)
+    stream.last, stream.deleted, stream.added = plain.last, plain.deleted, plain.added
+    for name, last, read, consumers, pending in plain.groups:
+        group = stream.groups[name] = Group(last, read)
+        group.consumers = consumers
+        group.pending = {each.identity: Pending(each.consumer, each.delivered, each.deliveries) for each in pending}
+    return stream
+
+
+def dump(call: Call, arguments: list[bytes]) -> bytes:
+    """DUMP key"""
+    entry = call.database.find(arguments[1])
+    return call.dialect.null if entry is None else bulk(rdb.dump(as_plain(entry.value)))
+
+
+def restore(call: Call, arguments: list[bytes]) -> bytes:
+    """RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]"""
+    _, key, time, payload, *rest = arguments
+    options = _options(rest)
+    present = call.database.find(key)
+    if present is not None and b"REPLACE" not in options:
+        raise CommandError("BUSYKEY Target key name already exists.")
+    deadline = integer_argument(time)
+    if deadline < 0:
+        raise CommandError("ERR Invalid TTL value, must be >= 0")
+    now = call.keyspace.clock.milliseconds
+    if deadline and b"ABSTTL" not in options:
+        deadline += now
+    if deadline > INTEGER_MAX:
+        raise CommandError("ERR invalid expire time in 'restore' command")
+    value = _value_in(payload, call)
+    if not deadline or deadline > now:
+        call.database.put(key, value, deadline)
+    elif present is not None:
+        call.database.delete(key)
+    return OK
+
+
+def _read(payload: bytes, call: Call) -> rdb.Value:
+    """Only reading shows what a payload costs, so it is charged step by step, also if it turns out to be damaged."""
+    source = open_payload(payload, call.longest_string, KNOWN)
+    source.steps = steps = call.work.left // _A_STEP
+    try:
+        value = value_in(payload, source)
+    except TooSlow:
+        raise OutOfWork from None
+    finally:
+        call.work.owe(_A_STEP * (steps - source.steps))
+    if isinstance(value, rdb.Stream):  # names that the payload has once are stored with each entry
+        size = sum(sum(map(len, fields)) for _, fields in value.entries)
+        size += sum(len(each.consumer) for group in value.groups for each in group.pending)
+        call.work.spend(A_NEW_BYTE * max(0, size - len(payload)))
+    return value
+
+
+def _value_in(payload: bytes, call: Call) -> object:
+    longest = call.longest_string
+    try:
+        if not call.is_counted and open_payload(payload, longest, OF_REDIS).byte() not in _FORMS_OF_FORMAT_2:
+            raise rdb.MalformedData
+        return from_plain(_read(payload, call))
+    except rdb.WrongChecksum:
+        raise CommandError(WRONG_CHECKSUM) from None
+    except rdb.TooLarge:
+        raise CommandError(f"ERR quorate: the value in the payload is larger than {longest} bytes") from None
+    except rdb.Unsupported as what:
+        raise CommandError(f"ERR quorate: cannot keep {what}") from None
+    except rdb.MalformedData:
+        raise CommandError("ERR Bad data format") from None
+
+
+def _options(arguments: list[bytes]) -> set[bytes]:
+    """The options of RESTORE. How long ago, and how often, a key was used is checked and not kept."""
+    options: set[bytes] = set()
+    rest = iter(arguments)
+    for argument in rest:
+        name = argument.upper()
+        others = {b"IDLETIME": b"FREQ", b"FREQ": b"IDLETIME"}
+        if name in others and others[name] not in options and (text := next(rest, None)) is not None:
+            number = integer_argument(text)
+            if number < 0 or (name == b"FREQ" and number > 255):
+                end = " and <= 255" if name == b"FREQ" else ""
+                raise CommandError(f"ERR Invalid {name.decode()} value, must be >= 0{end}")
+        elif name not in (b"REPLACE", b"ABSTTL"):
+            raise CommandError(SYNTAX)
+        options.add(name)
+    return options
+
+
+COMMANDS: list[Command] = [
+    Command("dump", dump, 2, Kind.READ, state_format=2),
+    Command("restore", restore, -4, Kind.WRITE, state_format=2),
+]

@@ -1,0 +1,288 @@
+"""Large hashes, sets and sorted sets. Each is a row of records: names with their contents.
+
+A new record goes to the end, and the last one takes the place of one that is removed. So a change concerns two pages at
+most. What finds a record by its name or by its rank is only in memory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import chain
+from typing import Any, Final
+
+from sortedcontainers import SortedList
+
+from quorate.redis.engine.paged.pages import Paged, same_as
+from quorate.redis.engine.sorted_set import SortedSet
+from quorate.redis.engine.values import MemberSet
+from quorate.state.compaction import compact
+
+RECORDS_A_PAGE = 16
+_A_REMOVED_RECORD: Final = 2000
+_A_KEPT_RECORD: Final = 500
+"""The work of removing many records one by one, or else of keeping the others."""
+_A_LOOK_BY_RANK: Final = 2000
+
+
+class Records(Paged):
+    """Names with contents. A subclass may keep an index of them."""
+
+    names: list[Any]
+    positions: dict[Any, int]
+    contents: dict[Any, Any]
+    """Never iterate over it, since its order may differ between replicas."""
+    index: Any
+
+    def __len__(self) -> int:
+        return len(self.names)
+
+    def __contains__(self, name: object) -> bool:
+        return name in self.positions
+
+    # Changes
+
+    def _set(self, name: Any, contents: Any) -> None:
+        place = self.positions.get(name)
+        if place is None:
+            place = len(self.names)
+            self._note((self._take_out, name), place // RECORDS_A_PAGE)
+            self._put_in(place, name, contents)
+        else:
+            self._note((self._assign, name, self.contents[name]), place // RECORDS_A_PAGE)
+            self._assign(name, contents)
+
+    def _remove(self, name: Any) -> bool:
+        place = self.positions.get(name)
+        if place is None:
+            return False
+        self._note((self._put_in, place, name, self.contents[name]), place // RECORDS_A_PAGE)
+        self.dirty.add((len(self.names) - 1) // RECORDS_A_PAGE)
+        self._take_out(name)
+        return True
+
+    def _is_quicker_to_refill(self, removed: int) -> bool:
+        """Whether so many records are best removed by starting over with the others. Either way is paid for here."""
+        one_by_one, at_once = _A_REMOVED_RECORD * removed, _A_KEPT_RECORD * (len(self) - removed)
+        self.store.work.owe(min(one_by_one, at_once))
+        if at_once < one_by_one:
+            self._note((self._use, self.names, self.positions, self.contents, self.index))
+            self.dirty.update(self.page_numbers())
+        return at_once < one_by_one
+
+    # Changes that note nothing
+
+    def _put_in(self, place: int, name: Any, contents: Any) -> None:
+        """The record that has this place goes to the end."""
+        names, positions = self.names, self.positions
+        names.append(name)
+        if (other := names[place]) is not name:
+            names[place], names[-1], positions[other] = name, other, len(names) - 1
+        positions[name] = place
+        self.contents[name] = contents
+        self._has_come(name, contents)
+
+    def _take_out(self, name: Any) -> None:
+        self._has_gone(name, self.contents.pop(name))
+        place, last = self.positions.pop(name), self.names.pop()
+        if place < len(self.names):
+            self.names[place], self.positions[last] = last, place
+        compact(self.contents)
+        compact(self.positions)
+
+    def _assign(self, name: Any, contents: Any) -> None:
+        self._has_gone(name, self.contents[name])
+        self.contents[name] = contents
+        self._has_come(name, contents)
+
+    def _has_come(self, name: Any, contents: Any) -> None:
+        self._add_to_index(name, contents)
+        if self.element_bytes is not None:
+            self.element_bytes += self._bytes_of(name, contents)
+
+    def _has_gone(self, name: Any, contents: Any) -> None:
+        self._remove_from_index(name, contents)
+        if self.element_bytes is not None:
+            self.element_bytes -= self._bytes_of(name, contents)
+
+    def _bytes_of(self, name: Any, contents: Any) -> int:
+        return len(name)
+
+    def _fill(self, names: list[Any], contents: dict[Any, Any], index: Any = None) -> None:
+        self._use(names, dict(zip(names, range(len(names)), strict=True)), contents, index)
+
+    def _use(self, names: list[Any], positions: dict[Any, int], contents: dict[Any, Any], index: Any) -> None:
+        self.names, self.positions, self.contents, self.index = names, positions, contents, index
+        self.element_bytes = None
+
+    def _add_to_index(self, name: Any, contents: Any) -> None:
+        """A record has come."""
+
+    def _remove_from_index(self, name: Any, contents: Any) -> None:
+        """A record has gone."""
+
+    # Pages
+
+    def head(self) -> Any:
+        """The number of records."""
+        return len(self.names)
+
+    def page_numbers(self) -> Iterable[int]:
+        """See `Paged`."""
+        return range(-(-len(self.names) // RECORDS_A_PAGE))
+
+    def page(self, number: int) -> Any:
+        """The names, and their contents."""
+        names = tuple(self.names[number * RECORDS_A_PAGE : (number + 1) * RECORDS_A_PAGE])
+        return (names, tuple(map(self.contents.__getitem__, names))) if names else None
+
+    def _stored(self, count: int) -> tuple[list[Any], list[Any]]:
+        """All names in the table, and their contents."""
+        pages = [self.store.row(self.number, page) for page in range(-(-count // RECORDS_A_PAGE))]
+        names, contents = (list(chain.from_iterable(page[column] for page in pages)) for column in (0, 1))
+        return names, contents
+
+
+class LargeHash(Records):
+    """It has the methods of a dict that commands use."""
+
+    kind = dict
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self.names)
+
+    def __getitem__(self, name: Any) -> Any:
+        return self.contents[name]
+
+    def __setitem__(self, name: Any, contents: Any) -> None:
+        self._set(name, contents)
+
+    def __delitem__(self, name: Any) -> None:
+        self._remove(name)
+
+    def get(self, name: Any, default: Any = None) -> Any:
+        """See `dict`."""
+        return self.contents.get(name, default)
+
+    def pop(self, name: Any, default: Any) -> Any:
+        """See `dict`."""
+        contents = self.contents.get(name, default)
+        self._remove(name)
+        return contents
+
+    def update(self, pairs: Iterable[tuple[Any, Any]]) -> None:
+        """See `dict`."""
+        for name, contents in pairs:
+            self._set(name, contents)
+
+    def values(self) -> Iterator[Any]:
+        """See `dict`."""
+        return map(self.contents.__getitem__, self.names)
+
+    def items(self) -> Iterator[tuple[Any, Any]]:
+        """See `dict`."""
+        return zip(self.names, self.values(), strict=True)
+
+    def between(self, start: int, stop: int) -> list[bytes]:
+        """The fields from number *start* up to, not including, *stop*."""
+        return self.names[start:stop]
+
+    def copy(self) -> dict[Any, Any]:
+        """See `Paged`."""
+        return dict(self.items())
+
+    def _bytes_of(self, name: bytes, contents: bytes) -> int:
+        return len(name) + len(contents)
+
+    def _take_over(self, whole: dict[Any, Any]) -> None:
+        self._fill(list(whole), whole.copy())
+
+    def _read(self, head: int) -> None:
+        names, contents = self._stored(head)
+        self._fill(names, dict(zip(names, contents, strict=True)))
+
+
+class LargeSet(Records, MemberSet):
+    """Its order is that of a `MemberSet` with the same history."""
+
+    kind = MemberSet
+    members = same_as("names")
+
+    def add(self, member: bytes) -> bool:
+        """See `MemberSet`."""
+        if member in self.positions:
+            return False
+        self._set(member, None)
+        return True
+
+    def remove(self, member: bytes) -> bool:
+        """See `MemberSet`."""
+        return self._remove(member)
+
+    def copy(self) -> MemberSet:
+        """See `Paged`."""
+        return MemberSet.copy(self)
+
+    def _take_over(self, whole: MemberSet) -> None:
+        self._use(whole.members.copy(), whole.positions.copy(), dict.fromkeys(whole.positions), None)
+
+    def _read(self, head: int) -> None:
+        names, _ = self._stored(head)
+        self._fill(names, dict.fromkeys(names))
+
+
+class LargeSortedSet(Records, SortedSet):
+    """Its order is in a list of short lists, so a member that comes or goes shifts few others."""
+
+    kind = SortedSet
+    scores, ordered = same_as("contents"), same_as("index")
+
+    def set(self, member: bytes, score: float) -> None:
+        """See `SortedSet`."""
+        self._set(member, score + 0.0)
+
+    def remove(self, member: bytes) -> bool:
+        """See `SortedSet`."""
+        return self._remove(member)
+
+    def remove_range(self, start: int, stop: int) -> int:
+        """See `SortedSet`."""
+        count = len(range(len(self))[start:stop])
+        if count and self._is_quicker_to_refill(count):
+            kept = self.index[:start] + self.index[stop:]
+            contents = {member: score for score, member in kept}
+            self._fill(list(contents), contents, SortedList(kept))
+        else:
+            for _, member in self.index[start:stop]:
+                self._remove(member)
+        return count
+
+    def count_before(self, bound: tuple[float, bytes]) -> int:
+        """See `SortedSet`."""
+        count: int = self.index.bisect_left(bound)
+        return count
+
+    def count_names_before(self, member: bytes) -> int:
+        """See `SortedSet`."""
+        if self.index and self.index[0][0] == self.index[-1][0]:
+            return self.count_before((self.index[0][0], member))
+        self.store.work.owe(_A_LOOK_BY_RANK * len(self).bit_length())
+        return super().count_names_before(member)
+
+    def copy(self) -> SortedSet:
+        """See `Paged`."""
+        twin = SortedSet()
+        twin.scores, twin.ordered = self.contents.copy(), list(self.index)
+        return twin
+
+    def _add_to_index(self, name: bytes, contents: float) -> None:
+        self.index.add((contents, name))
+
+    def _remove_from_index(self, name: bytes, contents: float) -> None:
+        self.index.remove((contents, name))
+
+    def _take_over(self, whole: SortedSet) -> None:
+        self._fill([member for _, member in whole.ordered], whole.scores.copy(), SortedList(whole.ordered))
+
+    def _read(self, head: int) -> None:
+        names, scores = self._stored(head)
+        self._fill(names, dict(zip(names, scores, strict=True)), SortedList(zip(scores, names, strict=True)))

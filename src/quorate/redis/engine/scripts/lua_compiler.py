@@ -1,0 +1,109 @@
+"""Compiles scripts, and keeps the results. What that costs is charged alike whether a result was kept or not."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cache
+from importlib.resources import files
+from typing import Any, Final, NamedTuple
+
+from lupa import lua51
+
+from quorate.redis.engine.scripts.free_memory import require_free_memory
+from quorate.redis.engine.scripts.lua_bytecode import Unsafe, guarded
+from quorate.redis.engine.scripts.lua_source import ZERO_BYTE, has_misread_zero, without_constant_powers
+
+_KEPT_BYTES_MAX: Final = 32 << 20
+_AROUND_A_RESULT: Final = 300
+
+_START: Final = 300_000
+_A_BYTE: Final = 100
+_A_LEXED_BYTE: Final = 1000
+_A_BYTE_OF_BYTECODE: Final = 300
+"""The work of compiling. Only a source with `^` or a zero byte goes through the lexer."""
+_JUMPING: Final = (b"and", b"or", b"break", b"elseif")
+"""Lua needs time with the square of the number of these, if they are in one statement."""
+_DUMP: Final = b"local chunk, problem = loadstring(...) return chunk and string.dump(chunk) or '', problem or ''"
+
+
+class Compiled(NamedTuple):
+    """A script that is ready to run."""
+
+    bytecode: bytes
+    """Empty: it cannot be compiled."""
+    problem: bytes
+    work: int
+
+
+def new_state(memory_max: int | None = None) -> Any:
+    """A Lua state that has no way into Python but the functions that it is given."""
+    return lua51.LuaRuntime(
+        encoding=None,
+        register_eval=False,
+        register_builtins=False,
+        attribute_filter=_refuse,
+        unpack_returned_tuples=True,
+        max_memory=memory_max,
+    )
+
+
+def _refuse(owner: object, name: object, is_setting: bool) -> object:
+    raise AttributeError("scripts have no access to this")
+
+
+def _dump(source: bytes, name: bytes) -> tuple[bytes, bytes]:
+    """The bytecode, or what is wrong. A new state has the same room for nested expressions every time."""
+    require_free_memory((1 << 20) + 16 * len(source))
+    bytecode, problem = new_state().execute(_DUMP, source, name)
+    if problem == b"not enough memory":
+        raise MemoryError("a script cannot be compiled")
+    return bytecode, problem
+
+
+@cache
+def own_file(name: str, pays_for_strings: bool) -> bytes:
+    """A file of the folder `lua`, as bytecode."""
+    bytecode, problem = _dump((files("quorate.redis.engine") / "lua" / f"{name}.lua").read_bytes(), b"=sandbox")
+    assert bytecode, problem
+    return guarded(bytecode, is_trusted=True) if pays_for_strings else bytecode
+
+
+def compile_script(source: bytes, name: bytes, spend: Callable[[int], None]) -> Compiled:
+    """Compile a client's script, which error messages call *name*. *spend* is told of work before it is done."""
+    is_lexed = b"^" in source or b"\0" in source
+    work = _START + len(name) + len(source) * (_A_LEXED_BYTE if is_lexed else _A_BYTE)
+    work += 2 * sum(map(source.count, _JUMPING)) ** 2
+    spend(work)
+    if source.startswith(b"\x1b"):
+        source = b"\\" + source[1:]  # no bytecode: it could do anything. This is a syntax error
+    bytecode, problem = _dump(source, name)
+    if bytecode and b"^" in source:
+        bytecode, problem = _dump(without_constant_powers(source), name)
+    guarding = _A_BYTE_OF_BYTECODE * len(bytecode)
+    spend(guarding)
+    try:
+        if bytecode and has_misread_zero(source):
+            raise Unsafe(ZERO_BYTE)
+        return Compiled(bytecode and guarded(bytecode), problem, work + guarding)
+    except Unsafe as error:
+        return Compiled(b"", str(error).encode(), work + guarding)
+
+
+class CompiledScripts:
+    """The newest results, by a digest of their sources."""
+
+    def __init__(self) -> None:
+        self._kept: dict[bytes, Compiled] = {}
+        self._bytes = 0
+        self.get = self._kept.get
+
+    def keep(self, digest: bytes, compiled: Compiled) -> None:
+        """Keep a result, and forget the oldest if there are too many."""
+        self._kept[digest] = compiled
+        self._bytes += _size_of(compiled)
+        while self._bytes > _KEPT_BYTES_MAX:
+            self._bytes -= _size_of(self._kept.pop(next(iter(self._kept))))
+
+
+def _size_of(compiled: Compiled) -> int:
+    return len(compiled.bytecode) + len(compiled.problem) + _AROUND_A_RESULT

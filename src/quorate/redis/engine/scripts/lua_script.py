@@ -1,0 +1,230 @@
+"""Runs the Lua scripts that clients send, with the same result at every replica.
+
+Scripts share a Lua state, which `lua/sandbox.lua` prepares and which they cannot change. Its garbage collector stands
+still, since it would change the order of `pairs`. The state is replaced when it holds too much garbage.
+
+What a script may use is counted, never timed. Its work does not depend on earlier scripts, but its memory does: Lua
+keeps equal strings once. So only a new state may decide that a script needs too much. A script that needs half of that
+in the shared state is undone, and runs again in a new one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from hashlib import sha1
+from typing import Any, Final, Protocol
+
+from lupa import lua51
+
+from quorate.redis.engine import portable_math
+from quorate.redis.engine.errors import CommandError
+from quorate.redis.engine.limits import SCRIPT_MEMORY
+from quorate.redis.engine.scripts.free_memory import require_free_memory
+from quorate.redis.engine.scripts.lua_compiler import CompiledScripts, compile_script, new_state, own_file
+from quorate.redis.engine.scripts.lua_numbers import Random, operate, pack, unpack
+from quorate.redis.engine.work import OutOfMemory, OutOfWork, Work
+
+_GARBAGE_MAX: Final = 8 << 20
+_LONG: Final = 64 << 10
+"""The binding cannot recover if it finds no memory for a string. So that is checked before it gets one this long."""
+_START: Final = 20_000
+_AN_ARGUMENT: Final = 200
+_A_BYTE: Final = 4
+"""The work of starting a script."""
+_LISTED_MAX: Final = 32
+_HASHED_BYTES: Final = 32
+_EARLY: Final = 64
+_A_COMPARISON: Final = 8
+"""The work of comparing two strings that differ in their first `_EARLY` bytes."""
+_PARTS: Final = ("limits", "arguments", "guards", "replies", "redis", "strings", "tables", "numbers", "basics")
+_MODULES: Final = ("bit", "cjson", "cmsgpack", "library", "patterns", "struct")
+_OUT_OF_WORK, _OUT_OF_MEMORY = 1, 2
+"""Why the sandbox has ended a script."""
+
+
+class Surroundings(Protocol):
+    """What a script may do."""
+
+    work: Work
+
+    def execute(self, protocol: int, words: list[bytes]) -> bytes:
+        """The reply to a command of the script, which speaks this version of the protocol."""
+
+    def is_allowed(self, words: list[bytes]) -> bool | None:
+        """Whether the client may run a command; None: there is none of this name."""
+
+    def seed(self) -> int:
+        """A random number that all replicas agree on."""
+
+
+class _Host:
+    """Answers the sandbox. Only text and numbers pass, and no exception: it ends the script, and is raised later."""
+
+    def __init__(self) -> None:
+        self.surroundings: Any = None
+        self.failure: BaseException | None = None
+        self.random: Random | None = None
+
+    def command(self, left: int, protocol: int, *words: Any) -> tuple[bytes, int] | None:
+        """The reply to a command, and the work that is left then. Many words come in a table."""
+        try:
+            work = self.surroundings.work
+            work.left = left
+            reply = self.surroundings.execute(protocol, [*words] if len(words) > 1 else _listed(words))
+            if len(reply) > _LONG:
+                require_free_memory(2 * SCRIPT_MEMORY)
+            return reply, work.left
+        except BaseException as error:  # noqa: BLE001 - raised again by `Sandbox.run`
+            self.failure = error
+            return None
+
+    def answer(self, left: int, question: bytes, *values: Any) -> tuple[object, int] | None:
+        """The same for all other questions."""
+        try:
+            work = self.surroundings.work
+            work.left = left
+            return _ANSWERS[question](self, *values), work.left
+        except BaseException as error:  # noqa: BLE001 - as above
+            self.failure = error
+            return None
+
+    def _allowed(self, *words: Any) -> int:
+        is_allowed = self.surroundings.is_allowed(_listed(words))
+        return 0 if is_allowed is None else 1 if is_allowed else 2
+
+    def _compile(self, source: bytes, name: bytes) -> bytes:
+        """Bytecode begins with the escape character. Anything else is the problem."""
+        compiled = compile_script(source, name, self.surroundings.work.spend)
+        return compiled.bytecode or b" " + compiled.problem
+
+    def _draw(self) -> int:
+        self.random = self.random or Random(self.surroundings.seed())
+        return self.random.draw()
+
+    def _seed(self, seed: float) -> None:
+        self.random = Random(int(seed))
+
+
+def _listed(words: tuple[Any, ...]) -> list[bytes]:
+    return list(words if type(words[0]) is bytes else words[0].values())
+
+
+def _unpack(option: bytes, size: float, is_big: bool, data: bytes) -> float | None:
+    return unpack(option, size, is_big, data) if len(data) == size else None
+
+
+_ANSWERS: Final[dict[bytes, Callable[..., object]]] = {
+    b"allowed": _Host._allowed,
+    b"compile": _Host._compile,
+    b"random": _Host._draw,
+    b"seed": _Host._seed,
+    b"free memory": lambda _: require_free_memory(2 * SCRIPT_MEMORY),
+    b"sha1": lambda _, text: sha1(text).hexdigest().encode(),
+    b"bit": lambda _, name, *numbers: operate(name, numbers),
+    b"pack": lambda _, *values: pack(*values),
+    b"unpack": lambda _, *values: _unpack(*values),
+    b"math": lambda _, name, *texts: getattr(portable_math, name.decode())(*map(float, texts)),
+}
+
+
+def _work_of_equal_hashes(texts: set[bytes]) -> int:
+    """The work of giving these keys and arguments to Lua, which hashes at most 32 bytes of a string and compares it
+    with all earlier ones of the same hash. A comparison is short if they differ early, and else may read them whole.
+
+    Strings that a script makes are charged by `guard made` (lua/guards.lua), at rates of its own."""
+    by_hash: dict[tuple[int, bytes], list[bytes]] = {}
+    for text in texts:
+        if (step := len(text) // _HASHED_BYTES + 1) > 1:
+            by_hash.setdefault((len(text), text[: step - 2 : -step]), []).append(text)
+    work = 0
+    for (size, _), alike in by_hash.items():
+        if len(alike) > 1:
+            differ_early = len({text[:_EARLY] for text in alike}) == len(alike)
+            work += len(alike) ** 2 // 2 * (_A_COMPARISON + (0 if differ_early else size // 8))
+    return work
+
+
+class Sandbox:
+    """Runs the scripts of one service, one at a time."""
+
+    def __init__(self) -> None:
+        self._host = _Host()
+        self._compiled = CompiledScripts()
+        self._state: Any = None
+        self._main: Any = None
+        self._loaded: set[bytes] = set()
+        """The scripts that the state has."""
+
+    def compile(self, source: bytes, digest: bytes, is_library: bool, work: Work) -> tuple[bytes, bytes]:
+        """The bytecode for `run`, or else the error reply. An operation pays once for each script."""
+        compiled = self._compiled.get(digest)
+        is_paid = digest in work.paid_for
+        if compiled is None:
+            name = b"@user_function" if is_library else b"@user_script"
+            compiled = compile_script(source, name, (lambda _: None) if is_paid else work.spend)
+            self._compiled.keep(digest, compiled)
+        elif not is_paid:
+            work.spend(compiled.work)
+        work.paid_for.add(digest)
+        if compiled.bytecode:
+            return compiled.bytecode, b""
+        what = b"function" if is_library else b"script (new function)"
+        return b"", CommandError(b"ERR Error compiling %b: %b" % (what, compiled.problem)).reply
+
+    def run(
+        self,
+        surroundings: Surroundings,
+        script: tuple[bytes, bytes, bytes | None],
+        given: tuple[list[bytes], list[bytes]] | None,
+        protocol: int,
+        is_alone: bool,
+    ) -> bytes:
+        """The reply of a script: its digest, its bytecode, and the name of the function if it is a library. *given* are
+        its keys and arguments. Without them a library is only loaded, and the reply lists its functions.
+
+        *is_alone* gives it a new state and all the memory. Raises OutOfWork and OutOfMemory."""
+        host, work, (digest, bytecode, function) = self._host, surroundings.work, script
+        keys, arguments = given or ((), ())
+        size = sum(map(len, keys)) + sum(map(len, arguments))
+        work.spend(_START + _AN_ARGUMENT * (len(keys) + len(arguments)) + _A_BYTE * size)
+        if len(keys) + len(arguments) > _LISTED_MAX:
+            work.spend(_work_of_equal_hashes({*keys, *arguments}))
+        if is_alone or self._state is None:
+            self._begin_anew()
+        if size + len(bytecode) > _LONG:
+            require_free_memory(2 * SCRIPT_MEMORY + size)
+        host.surroundings, memory, garbage = surroundings, SCRIPT_MEMORY // (1 if is_alone else 2), _GARBAGE_MAX + 1
+        try:
+            words = () if given is None else self._words(*given)
+            new = None if digest in self._loaded else bytecode
+            reply, work.left, garbage = self._main(digest, new, function, protocol, work.left, memory, *words)
+            self._loaded.add(digest)
+            if host.failure is not None:
+                garbage = _GARBAGE_MAX + 1
+                raise host.failure
+            if type(reply) is int:
+                raise OutOfWork if reply == _OUT_OF_WORK else OutOfMemory
+            return reply if type(reply) is bytes else b"".join(reply.values())
+        except lua51.LuaError as error:
+            if "not enough memory" in str(error):  # a script's own errors never get here
+                raise MemoryError("a script cannot be run") from error
+            raise
+        finally:
+            host.surroundings = host.failure = host.random = None
+            if garbage > _GARBAGE_MAX:
+                self._state = self._main = None
+
+    def _words(self, keys: list[bytes], arguments: list[bytes]) -> tuple[object, ...]:
+        if len(keys) + len(arguments) <= _LISTED_MAX:  # quicker than two tables
+            return len(keys), *keys, *arguments
+        return self._state.table_from(keys), self._state.table_from(arguments)
+
+    def _begin_anew(self) -> None:
+        self._state = self._main = None
+        self._loaded.clear()
+        require_free_memory(2 * SCRIPT_MEMORY)
+        state = new_state()
+        parts = state.table_from([own_file(name, False) for name in _PARTS])
+        modules = state.table_from({name.encode(): own_file(name, True) for name in _MODULES})
+        self._main = state.execute(own_file("sandbox", False), self._host.command, self._host.answer, parts, modules)
+        self._state = state

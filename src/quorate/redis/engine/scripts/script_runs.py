@@ -1,0 +1,168 @@
+"""Runs a script or a function within an operation, in the way that the format of the state asks for.
+
+From format 3 on, a script that Quorate ends changes nothing. One that raises an error keeps its changes, as in Redis.
+Only who runs scripts pays for the import of Lua.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, NamedTuple
+
+from quorate.redis.engine.command import Call, Command, Kind
+from quorate.redis.engine.commands.streams import reading_of
+from quorate.redis.engine.errors import CommandError, ReplyTooLarge
+from quorate.redis.engine.limits import LONGEST_NUMBER, SCRIPT_MEMORY, SCRIPT_STEPS_A_START, SCRIPT_STEPS_AN_OPERATION
+from quorate.redis.engine.memory import WITHOUT_MEMORY
+from quorate.redis.engine.reply import RESP2, RESP3
+from quorate.redis.engine.work import OutOfMemory
+
+if TYPE_CHECKING:
+    from quorate.redis.engine.scripts.old_lua_script import OldLuaScript
+
+NOT_IN_SCRIPTS = frozenset(
+    {
+        *("blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin"),
+        *("config", "eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro", "function", "script"),
+    }
+)
+_AN_ERROR = 5000
+"""The work of a command that fails, also before it has run."""
+_LONGEST_SUBCOMMAND = 32
+_TOO_MUCH_MEMORY = f"ERR the script needs more than {SCRIPT_MEMORY >> 20} MB of memory, and has changed nothing"
+
+Given = tuple[list[bytes], list[bytes]]
+"""The keys and the other arguments of a script."""
+
+
+class Script(NamedTuple):
+    """Something to run."""
+
+    source: bytes
+    digest: bytes
+    function: bytes | None = None
+    """Of a library: the function that is called."""
+
+
+def check_script(call: Call, script: Script) -> bytes:
+    """The error reply to a source that is no Lua; empty if there is nothing wrong with it."""
+    if not call.is_counted:
+        return _run_old(call, False, lambda lua: lua.check(script.source))
+    call.keyspace.denied_scripts.check(call.client)
+    return call.interpreter.sandbox.compile(script.source, script.digest, False, call.work)[1]
+
+
+def run_script(call: Call, script: Script, given: Given | None, may_write: bool) -> bytes:
+    """The reply of a script or function. If nothing is *given*, a library is only loaded, and the reply is an array of
+    its functions: name, description or null, flags. Raises CommandError and OutOfWork."""
+    source, digest, function = script
+    protocol, work = 2 if given is None else call.dialect.version, call.work
+    if not call.is_counted:
+        if given is None:
+            return _run_old(call, may_write, lambda lua: lua.load(source))
+        if function is None:
+            return _run_old(call, may_write, lambda lua: lua.evaluate(source, digest, *given, protocol))
+        return _run_old(call, may_write, lambda lua: lua.call(source, function, *given, protocol))
+    call.keyspace.denied_scripts.check(call.client)
+    sandbox = call.interpreter.sandbox
+    bytecode, problem = sandbox.compile(source, digest, function is not None, work)
+    if problem:
+        return problem
+    call.scripts += 1
+    call.keyspace.memory.settle()  # that is charged, and a second attempt would not pay for it
+    before = work.left, work.largest_split
+
+    def run(is_alone: bool) -> bytes:
+        inside = _Inside(call.for_script(call.scripts), may_write)
+        reply = sandbox.run(inside, (digest, bytecode, function), given, protocol, is_alone)
+        if given is not None and len(reply) > LONGEST_NUMBER:
+            call.check_room(reply)  # else what it has taken would reach nobody
+        return reply
+
+    for is_alone in (False, True):
+        try:
+            return call.keyspace.atomically(run, is_alone)
+        except OutOfMemory:
+            work.left, work.largest_split = before  # how far the first attempt gets differs between replicas
+    work.left = 0
+    raise CommandError(_TOO_MUCH_MEMORY)
+
+
+def _run_old(call: Call, may_write: bool, run: Callable[[OldLuaScript], bytes]) -> bytes:
+    from quorate.redis.engine.scripts.old_lua_script import OldLuaScript
+
+    inside = _Inside(call, may_write)
+    if call.script_steps <= 0:
+        raise CommandError(
+            f"ERR the scripts before this one needed {SCRIPT_STEPS_AN_OPERATION} steps: send fewer at once"
+        )
+    lua = OldLuaScript(inside.execute, inside.is_allowed)
+    database, dialect, room = call.database, call.dialect, call.room
+    call.room = max(call.limits.largest_reply, call.longest_string)  # the replies go to the script
+    try:
+        return run(lua)
+    finally:
+        call.script_steps -= lua.used + SCRIPT_STEPS_A_START
+        call.database, call.dialect, call.room = database, dialect, room
+
+
+class _Inside:
+    """What a script may do. Satisfies `lua_script.Surroundings`."""
+
+    def __init__(self, call: Call, may_write: bool) -> None:
+        self._call = call
+        self._may_write = may_write
+        self.work = call.work
+
+    def execute(self, protocol: int, words: list[bytes]) -> bytes:
+        """The reply to a command of the script."""
+        call, is_write = self._call, False
+        call.dialect = RESP3 if protocol == 3 else RESP2
+        try:
+            command = self._find(words)
+            is_write = Kind.WRITE in command.kind
+            if is_write and not self._may_write:
+                raise CommandError("ERR Write commands are not allowed from read-only scripts.")
+            reply = call.interpreter.run(call, command, words)
+        except CommandError as error:
+            if call.is_counted and isinstance(error, ReplyTooLarge):
+                raise  # the limit is Quorate's, so the script is ended and undone
+            call.work.owe(_AN_ERROR)
+            reply = error.reply
+        watcher = call.keyspace.clock.watcher
+        if watcher is not None and is_write and call.is_counted and reply != WITHOUT_MEMORY:
+            watcher.is_full = False  # as in Redis, `maxmemory` ends no script that has begun to write
+        return reply
+
+    def is_allowed(self, words: list[bytes]) -> bool | None:
+        """Whether the client may run a command; None: there is none of this name."""
+        command = self._call.interpreter.find(words[0])
+        if command is None:
+            return None
+        try:
+            self._call.interpreter.check(self._call, command, words)
+        except CommandError:
+            return False
+        return not self._is_denied(command, words)
+
+    def seed(self) -> int:
+        """A random number that all replicas agree on."""
+        return self._call.choices.below(1 << 32)
+
+    def _is_denied(self, command: Command, words: list[bytes]) -> bool:
+        subcommand = b"".join(words[1:2])[:_LONGEST_SUBCOMMAND].lower().decode("latin-1")
+        return not self._call.denied.isdisjoint((command.name, f"{command.name}|{subcommand}"))
+
+    def _find(self, words: list[bytes]) -> Command:
+        command = self._call.interpreter.find(words[0])
+        if command is None:
+            raise CommandError("ERR Unknown Redis command called from script")
+        if len(words) != command.arity and not command.accepts(len(words)):
+            raise CommandError("ERR Wrong number of args calling Redis command from script")
+        if command.name in NOT_IN_SCRIPTS:
+            raise CommandError("ERR This Redis command is not allowed from script")
+        if self._call.denied and self._is_denied(command, words):
+            raise CommandError("ERR The user executing the script can't run this command or subcommand")
+        if command.name in ("xread", "xreadgroup") and reading_of(words).milliseconds is not None:
+            raise CommandError(f"ERR {command.name} command is not allowed with BLOCK option from scripts")
+        return command

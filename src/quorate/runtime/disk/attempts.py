@@ -1,0 +1,252 @@
+"""Which batch is being executed, in a file that outlives the process.
+
+An operation may kill the process: it never ends until somebody ends the process, it takes all memory, or it crashes the
+interpreter. The batch is ordered, so it is executed again after the restart, and kills the process again, for ever.
+This file ends that: after DEATHS_MAX deaths in the same batch it is not executed any more (GUARD-4). The deaths may
+have had another cause, which is mended by now. So each restart of a replica that refuses the batch tries it once more.
+
+The file `executing` in a replica's folder is mapped into memory. To write to it costs less than a microsecond and no
+system call, and the system keeps what was written when the process dies. A power cut may lose it; then the deaths are
+counted anew. Its layout, in bytes, integers in little-endian order:
+
+      0   8  the name and version of the format
+      8  16  the incarnation of the cluster; the file of another one counts as empty
+     24  40  PRESENT: sequence number and digest of the batch that is being executed, zeros when none is
+     64  40  DONE: of the highest batch that was executed
+    104  40  SUSPECT: of the batch that the process died in last, or that the service could not execute
+    144   8  how many times in a row the process died in it
+    152 256  the operation that is being executed: its client, its length, its first bytes
+    408 256  the operation of SUSPECT
+"""
+
+from __future__ import annotations
+
+import mmap
+import os
+from pathlib import Path
+from struct import Struct
+from typing import Final, NamedTuple
+
+from quorate.errors import ConfigurationError
+from quorate.runtime.disk.skipped import FILE as SKIPPED_FILE
+from quorate.runtime.disk.skipped import Batch, read_skipped
+
+FILE: Final = "executing"
+DEATHS_MAX: Final = 3
+"""So many deaths in one batch are no accident. If somebody kills replicas at random, it rarely happens twice during
+the same batch, as a batch takes milliseconds."""
+WARY: Final = 256
+"""After a death, batches are executed only once they are decided, for so many sequence numbers."""
+_MAGIC: Final = b"QUOREXE1"
+_SIZE: Final = 664
+_BATCH: Final = Struct("<Q32s")
+_COUNT: Final = Struct("<Q")
+_OPERATION: Final = Struct("<32sI220s")
+_PRESENT_AT, _DONE_AT, _SUSPECT_AT, _DEATHS_AT, _OPERATION_AT, _LAST_WORDS_AT = 24, 64, 104, 144, 152, 408
+_NOTHING: Final = bytes(_BATCH.size)
+_SHOWN_MAX: Final = 120
+"""So many characters of an operation are shown."""
+
+
+class Suspect(NamedTuple):
+    """The batch during which the process died last, or that it is executing now, or that the service could not
+    execute."""
+
+    batch: Batch
+    deaths: int
+    client: bytes
+    operation: bytes
+    """The first bytes of the operation that was being executed; empty if there was none yet."""
+    operation_bytes: int
+    is_present: bool = False
+    """Whether the process is executing it now, or ended during it."""
+
+    def describe(self) -> str:
+        """For people: the operation and its client."""
+        if not self.operation_bytes:
+            return "no operation: it is the service's `tick`"
+        return f"{show_operation(self.operation, self.operation_bytes)} of client {self.client.hex()[:8]}"
+
+
+class Notes(NamedTuple):
+    """What the file says."""
+
+    done: int
+    """The highest sequence number that was executed."""
+    suspect: Suspect | None
+
+
+def show_operation(operation: bytes, size: int | None = None) -> str:
+    """An operation as text, shortened, with everything escaped that cannot be printed. Example: b'SET greeting
+    hello' (18 bytes)."""
+    text = repr(operation[:_SHOWN_MAX])
+    text = f"{text[:_SHOWN_MAX]}..." if len(text) > _SHOWN_MAX else text
+    return f"{text} ({len(operation) if size is None else size} bytes)"
+
+
+def note_operation(words: memoryview, client: bytes, operation: bytes) -> None:
+    """Note an operation that is about to be executed, in the words of `Executing`."""
+    _OPERATION.pack_into(words, 0, client, len(operation), operation[:220])
+
+
+class Executing:
+    """The open file of one replica. It satisfies `core.guard.Attempts`."""
+
+    def __init__(self, folder: Path, incarnation: str) -> None:
+        self._folder = folder
+        self._incarnation = incarnation
+        self._skipped_path = os.fspath(folder / SKIPPED_FILE)
+        self._skipped_stamp = self._stamp()
+        self._skipped = read_skipped(folder, incarnation)
+        self._map = _open(folder / FILE, bytes.fromhex(incarnation))
+        self._has_died = self._count_death()
+        notes = _read(self._map)
+        self.words: Final = memoryview(self._map)[_OPERATION_AT:_LAST_WORDS_AT]
+        """Where the operation that is next is noted, with `note_operation`."""
+        self._suspect = notes.suspect
+        self._wary_until = 0 if notes.suspect is None else notes.suspect.batch.sequence_number + WARY
+
+    @property
+    def quiet_file(self) -> mmap.mmap | None:
+        """The file, if nothing speaks against any batch. Then compiled code does there what `begin` and `end` would."""
+        is_quiet = self._suspect is None and not self._skipped_now() and self._done() >= self._wary_until
+        return self._map if is_quiet else None
+
+    def begin(self, sequence_number: int, digest: bytes) -> None:
+        """A batch is executed from now on."""
+        self._map[_OPERATION_AT:_LAST_WORDS_AT] = _NO_OPERATION
+        _BATCH.pack_into(self._map, _PRESENT_AT, sequence_number, digest)
+
+    def end(self, is_executed: bool) -> None:
+        """The process survived the batch."""
+        present = self._map[_PRESENT_AT:_DONE_AT]
+        batch = Batch(*_BATCH.unpack(present))
+        if not is_executed:
+            self._suspect_present(0)
+            self._suspect = _read(self._map).suspect
+        elif self._suspect is not None and self._suspect.batch == batch:
+            self._map[_SUSPECT_AT:_OPERATION_AT] = bytes(_OPERATION_AT - _SUSPECT_AT)
+            self._suspect = None
+        if is_executed and batch.sequence_number >= self._done():
+            self._map[_DONE_AT:_SUSPECT_AT] = present
+        self._map[_PRESENT_AT:_DONE_AT] = _NOTHING
+
+    def objection(self, sequence_number: int, digest: bytes) -> str | None:
+        """Why a batch may not be executed: the process died of it too often, and no operator had it skipped. Else
+        None."""
+        suspect = self._suspect
+        if suspect is None or self.deadly(sequence_number) != digest or self.is_skipped(sequence_number, digest):
+            return None
+        remedy = (
+            "Clients may know its results: remove the cause, such as changed code, and restart the replica"
+            if sequence_number <= self._done()
+            else f"If all replicas say so, have it skipped with `quorate skip DIR {sequence_number}`; if only this one "
+            "does, it will fetch the others' state"
+        )
+        return (
+            f"the process died {suspect.deaths} times when it executed batch {sequence_number}, last at "
+            f"{suspect.describe()}. It does not execute it again until it is restarted. {remedy}"
+        )
+
+    def deadly(self, sequence_number: int) -> bytes | None:
+        """The digest of the batch of this number, if the process died of it too often."""
+        suspect = self._suspect if self._has_died else None
+        if suspect is None or suspect.deaths < DEATHS_MAX or suspect.batch.sequence_number != sequence_number:
+            return None
+        return suspect.batch.digest
+
+    def is_skipped(self, sequence_number: int, digest: bytes) -> bool:
+        """Whether an operator had the batch skipped."""
+        return Batch(sequence_number, digest) in self._skipped_now()
+
+    def _skipped_now(self) -> frozenset[Batch]:
+        """The file is read again if it has changed."""
+        stamp = self._stamp()
+        if stamp != self._skipped_stamp:
+            self._skipped, self._skipped_stamp = read_skipped(self._folder, self._incarnation), stamp
+        return self._skipped
+
+    def _stamp(self) -> tuple[int, int, int] | None:
+        """What changes whenever the list of skipped batches is written; None: there is none."""
+        if not os.access(self._skipped_path, os.F_OK):  # the usual case, without the cost of an exception
+            return None
+        try:
+            status = os.stat(self._skipped_path)
+        except OSError:
+            return None
+        return status.st_ino, status.st_mtime_ns, status.st_size
+
+    def is_wary(self, sequence_number: int) -> bool:
+        """Whether the process died shortly before this number."""
+        return sequence_number < self._wary_until
+
+    def _done(self) -> int:
+        """The number of the highest batch that was executed."""
+        done: int = _BATCH.unpack_from(self._map, _DONE_AT)[0]
+        return done
+
+    def _count_death(self) -> bool:
+        """Return whether the last process ended during a batch. If so, count that against the batch."""
+        present = self._map[_PRESENT_AT:_DONE_AT]
+        if present == _NOTHING:
+            return False
+        is_same = present == self._map[_SUSPECT_AT:_DEATHS_AT]
+        self._suspect_present(1 + (_COUNT.unpack_from(self._map, _DEATHS_AT)[0] if is_same else 0))
+        self._map[_PRESENT_AT:_DONE_AT] = _NOTHING
+        return True
+
+    def _suspect_present(self, deaths: int) -> None:
+        self._map[_SUSPECT_AT:_DEATHS_AT] = self._map[_PRESENT_AT:_DONE_AT]
+        _COUNT.pack_into(self._map, _DEATHS_AT, deaths)
+        self._map[_LAST_WORDS_AT:_SIZE] = self._map[_OPERATION_AT:_LAST_WORDS_AT]
+
+
+_NO_OPERATION: Final = bytes(_OPERATION.size)
+
+
+def read_notes(folder: Path, incarnation: str) -> Notes:
+    """What the file of a replica says, whether the replica runs or not. A batch that it is executing now is its
+    suspect."""
+    path = folder / FILE
+    try:
+        data = path.read_bytes()
+    except FileNotFoundError:
+        return Notes(0, None)
+    except OSError as error:
+        raise ConfigurationError(f"{path} cannot be read: {error.strerror}") from error
+    if len(data) != _SIZE or data[:_PRESENT_AT] != _MAGIC + bytes.fromhex(incarnation):
+        return Notes(0, None)
+    notes = _read(data)
+    present = Batch(*_BATCH.unpack_from(data, _PRESENT_AT))
+    if not present.sequence_number:
+        return notes
+    return notes._replace(suspect=_suspect(present, 0, data[_OPERATION_AT:_LAST_WORDS_AT])._replace(is_present=True))
+
+
+def _read(data: bytes | mmap.mmap) -> Notes:
+    suspect = Batch(*_BATCH.unpack_from(data, _SUSPECT_AT))
+    deaths = _COUNT.unpack_from(data, _DEATHS_AT)[0]
+    found = _suspect(suspect, deaths, data[_LAST_WORDS_AT:_SIZE]) if suspect.sequence_number else None
+    return Notes(_BATCH.unpack_from(data, _DONE_AT)[0], found)
+
+
+def _suspect(batch: Batch, deaths: int, words: bytes) -> Suspect:
+    client, size, operation = _OPERATION.unpack(words)
+    return Suspect(batch, deaths, client, operation[:size], size)
+
+
+def _open(path: Path, incarnation: bytes) -> mmap.mmap:
+    """Map the file. A new one, or one of another incarnation or size, begins with zeros."""
+    head = _MAGIC + incarnation
+    try:
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        try:
+            if os.read(descriptor, len(head)) != head or os.fstat(descriptor).st_size != _SIZE:
+                os.ftruncate(descriptor, 0)
+                # Written, not only made longer: a disk that is full must refuse now, not when the map is written to.
+                os.pwrite(descriptor, head.ljust(_SIZE, b"\0"), 0)
+            return mmap.mmap(descriptor, _SIZE)
+        finally:
+            os.close(descriptor)
+    except (OSError, ValueError) as error:
+        raise ConfigurationError(f"{path} cannot be written: {error}; a replica writes to its folder") from error

@@ -1,0 +1,188 @@
+"""DISK-6: whether a replica can go on from its records with the `cluster.toml` that it has now.
+
+A setting is taken if nothing that is stored depends on it. Otherwise the replica does not start: it would drop votes,
+or execute acknowledged requests in another way. Without side effects.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from hashlib import sha256
+from typing import Final, NamedTuple
+
+import msgspec
+
+from quorate.config import OPERATION_WORK_MS, Settings
+from quorate.core.tables import decode_snapshot
+from quorate.errors import ConfigurationError, MalformedMessage
+from quorate.folders.folder import CLUSTER_FILE, ReplicaFolder
+from quorate.messages.records import (
+    CheckpointRecord,
+    DecidedRecord,
+    PreparedRecord,
+    PrePreparedRecord,
+    Record,
+    RecoveryRecord,
+    StableRecord,
+    ViewRecord,
+)
+from quorate.services.registry import describe
+
+_BY_BACKUP: Final = (
+    "To change it, run `quorate backup` with the old value and without clients; then stop the replicas, edit "
+    "cluster.toml, and run `quorate restore FILE DIR --replace`. If the other replicas run with the new value "
+    "already, `quorate recover {folder} --clean` lets this one fetch their state"
+)
+_TO_MEMORY: Final = (
+    "To change it and keep the data, stop one replica at a time, edit its cluster.toml, run `quorate recover {folder}` "
+    "and start it. To begin empty, run `quorate init DIR --renew`"
+)
+_ANOTHER_SERVICE: Final = "For another service, make another cluster with `quorate init`"
+
+Numbered = PrePreparedRecord | PreparedRecord | DecidedRecord | CheckpointRecord
+
+
+class Stored(NamedTuple):
+    """A replica's records, sorted by what may depend on a setting."""
+
+    stable: int
+    """The stable checkpoint; 0: there is none."""
+    log: list[Numbered]
+    """The records above it. Their batches are executed again."""
+    has_views: bool
+    """Whether a VIEW-CHANGE or NEW-VIEW is kept. It is sent again to replicas that lack it, and they check it."""
+    has_recoveries: bool
+    """Whether a replica has recovered in this incarnation. Its recovery point follows from the checkpoint interval."""
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the replica has never voted."""
+        return not (self.stable or self.log or self.has_views)
+
+
+def stored_in(records: Sequence[Record]) -> Stored:
+    """Sort the records. A replica that recovers uses only its stable checkpoint."""
+    stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
+    checkpoints = (record for record in records if isinstance(record, CheckpointRecord))
+    has_recoveries = any(map(_has_recoveries, checkpoints))
+    if RecoveryRecord(False) in records:
+        return Stored(stable, [], False, has_recoveries)
+    log = [record for record in records if isinstance(record, Numbered) and record.sequence_number > stable]
+    return Stored(stable, log, any(isinstance(record, ViewRecord) for record in records), has_recoveries)
+
+
+def _has_recoveries(checkpoint: CheckpointRecord) -> bool:
+    try:
+        return bool(decode_snapshot(checkpoint.tables).recoveries)
+    except MalformedMessage:  # `core.restart` deals with that
+        return False
+
+
+def _has_log(stored: Stored) -> bool:
+    return bool(stored.log)
+
+
+def _has_votes(stored: Stored) -> bool:
+    return bool(stored.log) or stored.has_views
+
+
+def _begins_empty(stored: Stored) -> bool:
+    """A checkpoint has its own access table and state format. Only without one `cluster.toml` provides them."""
+    return not stored.stable and _has_votes(stored)
+
+
+DEPENDS_ON: Final[dict[str, Callable[[Stored], bool]]] = {
+    "checkpoint_interval": lambda stored: _has_votes(stored) or stored.has_recoveries,
+    "replica_authentication": _has_votes,
+    "batch_requests_max": _has_log,
+    "batch_bytes_max": _has_log,
+    "request_bytes_max": _has_log,
+    "reply_bytes_max": _has_log,
+    "operation_work_ms": _has_log,
+    "sessions_per_client": _has_log,
+    "recovery_pause_ms": _has_log,
+    "state_format": _begins_empty,
+    "clients": _begins_empty,
+    "replicas": lambda stored: not stored.is_empty,
+    "replica_id": lambda stored: not stored.is_empty,
+}
+"""For each fixed setting, and what else is fixed in a replica's files: whether stored records depend on it."""
+MAY_GROW: Final = frozenset({"batch_requests_max", "batch_bytes_max"})
+"""Limits that execution does not see. What was stored under a lower one fits a higher one."""
+
+
+def values_of(folder: ReplicaFolder) -> dict[str, str]:
+    """What the files of a replica say, by name, as it is shown to people."""
+    configuration = folder.configuration
+    values = msgspec.structs.asdict(configuration.settings) | {
+        "service": configuration.service,
+        "state_format": configuration.state_format,
+        "replicas": configuration.replica_count,
+        "replica_id": folder.replica_id,
+        **({"configuration": configuration.number} if configuration.chain else {}),
+    }
+    clients = sorted(configuration.clients, key=lambda client: client.public_key)
+    names = ", ".join(client.name for client in clients[:8])
+    digest = sha256(msgspec.json.encode(clients)).hexdigest()[:16]
+    shown = {name: msgspec.json.encode(value).decode() for name, value in values.items()}
+    return shown | {"clients": f"[{names}] (digest of their keys and rights: {digest})"}
+
+
+def refuse_unsafe_changes(folder: ReplicaFolder, before: Mapping[str, str], stored: Stored) -> None:
+    """DISK-6: raise ConfigurationError if the records depend on a value that has changed. *before* has the values that
+    they were written under. It is empty if these were not recorded."""
+    now = values_of(folder)
+    stored_number, number = int(before.get("configuration", 0)), folder.configuration.number
+    if stored_number > number:
+        raise ConfigurationError(
+            f"{folder.path / CLUSTER_FILE} is of configuration {number}, but this replica has been in {stored_number}. "
+            "Nothing was changed: copy that file from another replica"
+        )
+    transition = folder.configuration.transition
+    if transition is not None and (stored.stable < transition.border or (before and stored_number < number)):
+        return  # it has cast no vote in this configuration
+    if before:  # versions that did not record this setting had no other value
+        before = {"operation_work_ms": str(OPERATION_WORK_MS), **before}
+    if folder.configuration.settings.durability == "memory" and not stored.is_empty:
+        old = before.get("durability", '"sync" or "async"')
+        raise _refusal(folder, "durability", old, "and what it holds would be lost", _TO_MEMORY)
+    old = before.get("service", now["service"])
+    if not stored.is_empty and len({_state_of(old), _state_of(now["service"])} - {None}) > 1:
+        raise _refusal(folder, "service", old, "whose state the other service cannot read", _ANOTHER_SERVICE)
+    for name, depends in DEPENDS_ON.items():
+        old = before.get(name, now[name])
+        if old != now[name] and depends(stored) and not (name in MAY_GROW and int(now[name]) > int(old)):
+            raise _refusal(folder, name, old, "and what it holds depends on that", _BY_BACKUP)
+    for name, evidence in _misfits(folder.configuration.settings, stored):
+        old = before.get(name, now[name])
+        raise _refusal(folder, name, "another value" if old == now[name] else old, f"as {evidence}", _BY_BACKUP)
+
+
+def _state_of(shown: str) -> str | None:
+    """What kind of state a service has. Modules of replicated classes have the same, so one may be renamed. None: it is
+    a user's class, which may be derived from any other."""
+    service = shown.strip('"')
+    if ":" in service:
+        return None
+    return service if ":" in describe(service).service else "objects"
+
+
+def _misfits(settings: Settings, stored: Stored) -> Iterator[tuple[str, str]]:
+    """Settings under which the records cannot have been written, and how that shows."""
+    taken = [record.sequence_number for record in stored.log if isinstance(record, CheckpointRecord)]
+    for number in (stored.stable, *taken):
+        if number % settings.checkpoint_interval:
+            yield "checkpoint_interval", f"it holds the checkpoint {number}"
+    highest = max((record.sequence_number for record in stored.log), default=0)
+    if highest > stored.stable + settings.window:
+        yield "checkpoint_interval", f"it holds votes up to {highest}, beyond the window above {stored.stable}"
+    are_signed = {bool(record.certificate) for record in stored.log if isinstance(record, PreparedRecord)}
+    if are_signed == {settings.replica_authentication != "signature"}:
+        yield "replica_authentication", f"its votes are {'signed' if True in are_signed else 'not signed'}"
+
+
+def _refusal(folder: ReplicaFolder, name: str, old: str, why: str, remedy: str) -> ConfigurationError:
+    return ConfigurationError(
+        f"{folder.path / CLUSTER_FILE}: {name} is {values_of(folder)[name]}, but this replica's storage was written "
+        f"with {old}, {why}. Nothing was changed: set it back. {remedy.format(folder=folder.path)}"
+    )

@@ -1,0 +1,75 @@
+"""A keeper whose votes are written by compiled code, at once or in a thread that does not need Python's lock."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future
+from typing import Any
+
+from quorate.messages.records import Record
+from quorate.messages.tree import Path
+from quorate.runtime.disk.disk_writer import VOTES, Keeper, States
+from quorate.storage.compiled_votes import CompiledJournal
+
+
+class CompiledKeeper(Keeper):
+    """Commits votes to a `CompiledJournal`."""
+
+    def __init__(self, journal: CompiledJournal, states: States) -> None:
+        super().__init__(journal, states)
+        self._journal = journal
+        self.writer = journal.writer
+        """The compiled part."""
+        self._unfinished: deque[tuple[int, Callable[[], None]]] = deque()
+        """The numbers of the commits in progress, and what is to be called after each."""
+        self._trouble = 0
+        self._stable = 0
+        self.is_listening = False
+        """Whether the event loop calls this keeper when the disk has news, and not a compiled driver."""
+
+    def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
+        """Write *records*, as `Keeper.commit` says."""
+        number, is_finished = self._journal.commit(records)
+        if is_finished and not self._unfinished:
+            then()
+            return
+        self._unfinished.append((number, then))
+        if not self.is_listening:
+            self.is_listening = True
+            asyncio.get_running_loop().add_reader(self.writer.fileno(), self._hear)
+
+    def keep_state(self, sequence_number: int, leaves: Mapping[Any, bytes]) -> Future[list[Path]]:
+        """Write a state. Records that name one wait for it."""
+        self.writer.announce_state()
+        state = super().keep_state(sequence_number, leaves)
+        state.add_done_callback(self._end_state)
+        return state
+
+    def detach(self) -> None:
+        """Call nobody any more, and leave the event loop."""
+        super().detach()
+        self._unfinished.clear()
+        asyncio.get_running_loop().remove_reader(self.writer.fileno())
+
+    def _end_state(self, state: Future[list[Path]]) -> None:
+        if not state.cancelled() and state.exception() is None:
+            self.writer.state_written()
+
+    def _hear(self) -> None:
+        finished, trouble, stable = self.writer.news()
+        while self._unfinished and self._unfinished[0][0] <= finished:
+            _, then = self._unfinished.popleft()
+            then()
+        self.learn(trouble, stable)
+
+    def learn(self, trouble: int, stable: int) -> None:
+        """The disk refuses with this error; 0: it does not. The stable checkpoint with this number is on it."""
+        if trouble != self._trouble:
+            self._trouble = trouble
+            self._tell(VOTES, OSError(trouble, os.strerror(trouble)) if trouble else None)
+        if stable > self._stable:
+            self._stable = stable
+            self._forget_states(stable)

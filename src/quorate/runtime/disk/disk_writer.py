@@ -1,0 +1,304 @@
+"""Writes to the disk in threads of its own, so that a slow disk does not stop the replica.
+
+One thread writes votes, and another one checkpoints, which may be large. If the disk refuses, both try again for as
+long as it takes. `trouble` says so meanwhile, and the replica takes part in nothing. If the settings say that nobody
+waits for the disk, votes are given to the system at once, on the event loop, and synced in the background.
+
+With the compiled parts, `runtime.disk.compiled_writer` writes the votes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from threading import Event
+from typing import Any, Final, Protocol
+
+from quorate.messages.records import CheckpointRecord, Record, StableRecord
+from quorate.messages.tree import Path as TreePath
+from quorate.storage.patrol import Damage
+from quorate.storage.votes import FileJournal
+
+RETRY_SECONDS: Final = 0.5
+"""So long after a refusal the disk is asked again."""
+ASYNC_SECONDS: Final = 0.005
+"""If nobody waits for the disk, votes are synced after so many seconds at the latest."""
+VOTES_A_LOOK: Final = 128 << 10
+STATE_A_LOOK: Final = 1 << 20
+"""So many bytes of the files are read at a time. Votes that have to be written wait for that."""
+VOTES: Final = "votes"
+STATE: Final = "state"
+
+
+class GivenUp(Exception):
+    """The replica is stopping, and the disk still refuses a state."""
+
+
+class CheckedFile(Protocol):
+    """What a keeper needs of a journal to check its file."""
+
+    path: Path
+
+    def look(self, size: int) -> Damage | None:
+        """Check the next piece of the file."""
+
+    def rewrite(self) -> None:
+        """Write the file anew."""
+
+    def close(self) -> None:
+        """Use the file no more."""
+
+
+class States(Protocol):
+    """Where a keeper writes checkpoints: `storage.state.StateLog`, or `runtime.disk.stored_state.StoredStates`."""
+
+    def write(self, sequence_number: int, changes: Mapping[Any, bytes], /) -> list[TreePath]:
+        """Write what changed. Returns the leaves that have to be written once more."""
+
+    def stabilise(self, sequence_number: int) -> None:
+        """Nobody will go back behind this checkpoint."""
+
+    def look(self, size: int) -> Damage | None:
+        """Check the next piece of the files."""
+
+    def close(self) -> None:
+        """Use the files no more."""
+
+
+class Keeper:
+    """The journal and the states of one replica. Its methods are called on the event loop."""
+
+    def __init__(self, journal: CheckedFile, states: States) -> None:
+        self._file = journal
+        self._states = states
+        self._writers = {name: ThreadPoolExecutor(1, name) for name in (VOTES, STATE)}
+        self._closing = Event()
+        self._is_closed = False
+        self._troubles: dict[str, str] = {}
+        self._newest_state: Future[list[TreePath]] | None = None
+        self._next_look: asyncio.TimerHandle | None = None
+        self._looks = 0
+        """The threads that are checking their files."""
+        self.damages: Counter[str] = Counter()
+        """What was found damaged while the replica ran."""
+        self.when_damaged: Callable[[str], None] = lambda what: None
+        """Called on the event loop when something is found damaged."""
+        self.when_changed: Callable[[], None] = lambda: None
+        """Called on the event loop when trouble begins or ends."""
+
+    @property
+    def trouble(self) -> str | None:
+        """Why nothing can be written at the moment; None: it can."""
+        return next(iter(self._troubles.values()), None)
+
+    def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
+        """Write *records*, and call *then* on the event loop once they are as durable as the setting promises.
+        Records that name a state are written after that state. The calls come in the order of the commits."""
+        raise NotImplementedError
+
+    def keep_state(self, sequence_number: int, leaves: Mapping[Any, bytes]) -> Future[list[TreePath]]:
+        """Write what changed up to a checkpoint. Returns what `StateLog.write` returns, once it is on disk."""
+        loop = asyncio.get_running_loop()
+        self._newest_state = self._writers[STATE].submit(self._write_state, sequence_number, leaves, loop)
+        return self._newest_state
+
+    def look(self, every: float) -> None:
+        """Check a little of what is on the disk, every so many seconds. Another call replaces the interval."""
+        if self._next_look is not None:
+            self._next_look.cancel()
+        if self._closing.is_set() or not every:
+            return
+        loop = asyncio.get_running_loop()
+        self._next_look = loop.call_later(every, self.look, every)
+        if self._looks == 0 and not self._troubles:
+            self._looks = 2
+            for name, look, size in (
+                (VOTES, self._file.look, VOTES_A_LOOK),
+                (STATE, self._states.look, STATE_A_LOOK),
+            ):
+                self._writers[name].submit(self._look, name, partial(look, size), loop)
+
+    def close(self) -> None:
+        """Stop. What is being written is finished. What the disk refuses is given up."""
+        if self._is_closed:
+            return
+        self._is_closed = True
+        self._closing.set()
+        for thread in self._writers.values():
+            thread.shutdown(wait=True, cancel_futures=True)
+        self._file.close()
+        self._states.close()
+
+    def detach(self) -> None:
+        """Call nobody any more, so that a closed keeper and its replica can be freed."""
+        self.look(0)
+        self.when_damaged, self.when_changed = lambda what: None, _nothing
+
+    def _forget_states(self, stable: int) -> None:
+        """No state before this checkpoint is needed any more."""
+        if not self._closing.is_set():
+            self._writers[STATE].submit(self._stabilise, stable, asyncio.get_running_loop())
+
+    # ---------------------------------------------------------------------------------------- in the threads
+
+    def _write_state(
+        self, sequence_number: int, leaves: Mapping[TreePath, bytes], loop: asyncio.AbstractEventLoop
+    ) -> list[TreePath]:
+        wanted: list[TreePath] = []
+
+        def write() -> None:
+            wanted[:] = self._states.write(sequence_number, leaves)
+
+        if not self._insist(STATE, write, write, loop):
+            raise GivenUp
+        return wanted
+
+    def _look(self, name: str, look: Callable[[], Damage | None], loop: asyncio.AbstractEventLoop) -> None:
+        found: list[Damage] = []
+
+        def work() -> None:
+            found.extend(filter(None, (look(),)))
+
+        again = self._file.rewrite if name == VOTES else work
+        self._insist(name, work, again, loop)
+        _call(loop, partial(self._end_look, name, found))
+
+    def _stabilise(self, sequence_number: int, loop: asyncio.AbstractEventLoop) -> None:
+        drop = partial(self._states.stabilise, sequence_number)
+        self._insist(STATE, drop, drop, loop)
+
+    def _insist(
+        self, name: str, work: Callable[[], None], again: Callable[[], None], loop: asyncio.AbstractEventLoop
+    ) -> bool:
+        """Do some work on the disk, and after each refusal *again*. Returns False if it was given up."""
+        while True:
+            try:
+                work()
+            except OSError as refusal:
+                error = refusal
+            else:
+                if name in self._troubles:
+                    _call(loop, partial(self._tell, name, None))
+                return True
+            _call(loop, partial(self._tell, name, error))
+            if self._closing.wait(RETRY_SECONDS):
+                return False
+            work = again
+
+    # ---------------------------------------------------------------------------------------- on the loop again
+
+    def _end_look(self, name: str, found: list[Damage]) -> None:
+        self._looks -= 1
+        for damage in found:
+            remedy = "is written anew" if name == VOTES else "goes, what it holds is written once more"
+            self.damages[f"STORAGE: {damage.path.name} was damaged; it {remedy}"] += 1
+            self.when_damaged(str(damage))
+
+    def _tell(self, name: str, error: OSError | None) -> None:
+        before = self.trouble
+        if error is None:
+            self._troubles.pop(name, None)
+        else:
+            path = self._file.path if name == VOTES else self._file.path.parent
+            self._troubles[name] = f"{path} cannot be written: {error.strerror or os.strerror(error.errno or 0)}"
+        if self.trouble != before:
+            self.when_changed()
+
+
+class PythonKeeper(Keeper):
+    """Writes votes in a thread of Python."""
+
+    def __init__(self, journal: FileJournal, states: States, is_synced: bool) -> None:
+        super().__init__(journal, states)
+        self._journal = journal
+        self._is_synced = is_synced
+        self._syncer = ThreadPoolExecutor(1, "sync")
+        self._is_syncing = False
+        self._committing = 0
+        """The commits that are not finished."""
+
+    def commit(self, records: Sequence[Record], then: Callable[[], None]) -> None:
+        """Write *records*, as `Keeper.commit` says."""
+        loop = asyncio.get_running_loop()
+        if self._is_appended_at_once(records):
+            then()
+            self._after_commit(records, loop)
+            return
+        state = self._newest_state if _speak_of_a_state(records) else None
+        work = self._writers[VOTES].submit(self._commit, records, state, loop)
+        self._committing += 1
+
+        def end() -> None:
+            self._committing -= 1
+            if not work.cancelled() and work.result():
+                then()
+                self._after_commit(records, loop)
+
+        work.add_done_callback(lambda _: _call(loop, end))
+
+    def close(self) -> None:
+        """Stop, and give up what the disk refuses."""
+        self._closing.set()
+        self._syncer.shutdown(wait=True, cancel_futures=True)
+        super().close()
+
+    def _is_appended_at_once(self, records: Sequence[Record]) -> bool:
+        """Write records at once if they need not be synced, the thread is idle, and no state has to be written
+        before."""
+        is_free = self._committing + self._looks == 0 and self._journal.is_ready and not _speak_of_a_state(records)
+        if self._is_synced or not is_free:
+            return False
+        try:
+            self._journal.append(records)
+        except OSError as error:
+            self._tell(VOTES, error)
+            return False
+        return True
+
+    def _after_commit(self, records: Sequence[Record], loop: asyncio.AbstractEventLoop) -> None:
+        if not self._is_synced and not self._is_syncing and not self._closing.is_set():
+            self._is_syncing = True
+            self._syncer.submit(self._sync, loop)
+        for record in records:
+            if isinstance(record, StableRecord):
+                self._forget_states(record.sequence_number)
+
+    # ---------------------------------------------------------------------------------------- in the threads
+
+    def _commit(
+        self, records: Sequence[Record], state: Future[list[TreePath]] | None, loop: asyncio.AbstractEventLoop
+    ) -> bool:
+        if state is not None and state.exception() is not None:
+            return False
+        return self._insist(VOTES, lambda: self._journal.append(records), self._journal.rewrite, loop)
+
+    def _sync(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._closing.wait(ASYNC_SECONDS)
+        self._is_syncing = False
+        try:
+            self._journal.sync()
+        except OSError as error:
+            _call(loop, partial(self._tell, VOTES, error))
+            _call(loop, partial(self.commit, (), _nothing))
+
+
+def _call(loop: asyncio.AbstractEventLoop, what: Callable[[], None]) -> None:
+    """Call on the event loop, unless the replica has stopped meanwhile."""
+    with suppress(RuntimeError):
+        loop.call_soon_threadsafe(what)
+
+
+def _speak_of_a_state(records: Sequence[Record]) -> bool:
+    """Whether a state has to be on disk before these records. The state of a checkpoint is already there. A fetched
+    one is on its way."""
+    return any(isinstance(record, CheckpointRecord | StableRecord) for record in records)
+
+
+def _nothing() -> None:
+    """There is nothing to do then."""

@@ -1,0 +1,297 @@
+"""The folders in which a replica keeps its votes and its state, and what it finds there when it starts."""
+
+from __future__ import annotations
+
+import re
+import shutil
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from quorate import native
+from quorate.core.effects import Trace
+from quorate.core.ports import Service
+from quorate.core.quorum import quorums_of
+from quorate.errors import ConfigurationError, InvariantViolation, StorageDamaged
+from quorate.folder_sync import sync_folder
+from quorate.folders.folder import ReplicaFolder
+from quorate.messages.records import KeyRecord, Record, RecoveryRecord, StableRecord
+from quorate.messages.tree import Path as TreePath
+from quorate.net.framing import frame_bytes_max_of
+from quorate.runtime.disk.changed_settings import refuse_unsafe_changes, stored_in
+from quorate.runtime.disk.compiled_writer import CompiledKeeper
+from quorate.runtime.disk.disk_writer import Keeper, PythonKeeper, States
+from quorate.runtime.disk.durable_service import KeptService
+from quorate.runtime.disk.history import keep_classes, record_conditions, record_configuration
+from quorate.runtime.disk.results_file import RESULTS_FILE
+from quorate.runtime.disk.stored_state import StoredStates
+from quorate.runtime.driver import Driver, Outlet, PatientDriver
+from quorate.runtime.hand_over import take_over
+from quorate.runtime.lifetime import has_started, mark_started
+from quorate.runtime.open_links import Roster
+from quorate.services.loading import load_service, resume_service
+from quorate.services.store import tree_of
+from quorate.storage.compiled_votes import CompiledJournal
+from quorate.storage.conditions import Conditions, read_conditions
+from quorate.storage.log_file import Owner
+from quorate.storage.memory import MemoryJournal
+from quorate.storage.state import StateLog
+from quorate.storage.votes import VOTES_FILE, FileJournal
+from quorate.store import lmdb_engine
+
+STORAGE_FOLDER: Final = "storage"
+DAMAGED_FILE: Final = "votes.damaged"
+"""What is left of votes that cannot be believed any more."""
+_HISTORY: Final = re.compile("[0-9a-f]{32}")
+"""A folder in `storage` is named after the incarnation of the cluster that it belongs to."""
+_NOT_THIS_NEWCOMER: Final = "it became a member, but not from this folder"
+NOT_RESTORED: Final = "what this incarnation began with is not here: copy the folder that `quorate restore` made"
+
+
+class Found(NamedTuple):
+    """What a replica begins with."""
+
+    service: Service
+    records: list[Record]
+    votes_lost: str | None
+    """Why it does not know its old votes; None: it knows them. If it does not, it recovers."""
+    damage: str | None
+    """Which file of its state is damaged, and how."""
+    keeper: Keeper | None
+    """Writes to the disk; None where nothing is written."""
+    conditions: Conditions | None = None
+    """What its storage is written under; None where nothing is written."""
+
+    def driver(self, roster: Roster, trace: Callable[[Trace], None]) -> Outlet:
+        """Carries out what the rules want done."""
+        if self.keeper is not None:
+            return PatientDriver(self.keeper, roster, trace)
+        return Driver(MemoryJournal() if native.is_used else None, roster, trace)  # see `runtime.hand_over`
+
+
+def storage_of(folder: ReplicaFolder) -> Path:
+    """The folder in which a replica keeps what belongs to the present incarnation of the cluster. Each incarnation
+    has its own, so histories are never mixed."""
+    return folder.path / STORAGE_FOLDER / folder.configuration.incarnation
+
+
+def owner_of(folder: ReplicaFolder) -> Owner:
+    """Whose files these are: the replica's, in its present incarnation."""
+    configuration = folder.configuration
+    return Owner(
+        bytes.fromhex(configuration.cluster_id), bytes.fromhex(configuration.incarnation), folder.key_pair.public_key
+    )
+
+
+def find(folder: ReplicaFolder) -> Found:
+    """Read what the replica left, and get ready to go on. Raises ConfigurationError."""
+    configuration = folder.configuration
+    frame_bytes_max_of(configuration)  # settings that cannot run are never recorded, as some could not be taken back
+    was_started = has_started(folder.path, configuration.incarnation)
+    is_founder = folder.is_member and not configuration.chain
+    was_there = was_started or (folder.is_member and (configuration.restored or not is_founder))
+    load = resume_service if was_there else load_service
+    service = load(configuration.service, configuration.settings)
+    if configuration.settings.durability == "memory":
+        return _in_memory(folder, service, was_there)
+    place = storage_of(folder)
+    owner = owner_of(folder)
+    is_synced = configuration.settings.durability == "sync"
+    journal = FileJournal(place, owner, is_synced)
+    lost = _load(journal, was_there) or _why_not_this_newcomer(folder, journal.records())
+    if lost is None:
+        _check_settings(folder, journal.records())
+    elif quorums_of(configuration.replica_count).faults == 0 and folder.is_member:
+        return Found(service, [], lost, None, None)
+    else:
+        journal = FileJournal(place, owner, is_synced)
+        _begin_recovery(place, journal)
+    conditions = record_conditions(folder, place, owner, service, journal.records())
+    if lost is None and RecoveryRecord(False) in journal.records():
+        lost = "a recovery that was asked for, or begun before, has not ended"
+    return _with_state(Found(service, journal.records(), lost, None, None, conditions), folder, journal)
+
+
+def _in_memory(folder: ReplicaFolder, service: Service, was_there: bool) -> Found:
+    check_settings(folder)
+    keep_classes(service)
+    _put_aside(storage_of(folder))
+    lost = "it was started before in this incarnation and its votes were in memory" if was_there else None
+    lost = NOT_RESTORED if folder.configuration.restored else lost
+    handed = take_over(service)
+    return Found(service, handed or [], lost if handed is None else None, None, None)
+
+
+def _why_not_this_newcomer(folder: ReplicaFolder, records: Sequence[Record]) -> str | None:
+    """MEMBER-11 at a start, for a newcomer that had written down its configuration and nothing else."""
+    first = folder.configuration.first()
+    is_founder = folder.settings.replica_id is not None or (first and folder.key_pair.public_key in first.member_keys())
+    was_newcomer = folder.is_member and not is_founder
+    has_records = any(not isinstance(record, KeyRecord) for record in records)
+    return _NOT_THIS_NEWCOMER if was_newcomer and not has_records else None
+
+
+def go_on_with(found: Found, folder: ReplicaFolder, has_lost_votes: bool) -> Found:
+    """What the replica of an ended configuration leaves to that of the next one in the same process. The storage stays
+    open, so a change does not take longer for a large state."""
+    lost = (found.votes_lost or _NOT_THIS_NEWCOMER) if has_lost_votes else None
+    conditions = None if found.keeper is None else record_configuration(folder, storage_of(folder), owner_of(folder))
+    return Found(found.service, [], lost, None, found.keeper, conditions)
+
+
+def _with_state(found: Found, folder: ReplicaFolder, journal: FileJournal) -> Found:
+    """Give the service the state of the stable checkpoint, and a keeper for the next ones."""
+    service, records, lost = found.service, found.records, found.votes_lost
+    place, owner, is_synced = storage_of(folder), owner_of(folder), folder.configuration.settings.durability == "sync"
+    if (tree := tree_of(service)) is not None:
+        stored = StoredStates(tree, place, records, is_synced)
+        keeper = _keeper_of(journal, stored, place, owner, is_synced)
+        stored.write_with(keeper)
+        return found._replace(damage=tree.damage, keeper=keeper)
+    states = StateLog(place, owner)
+    keeper = _keeper_of(journal, states, place, owner, is_synced)
+    kept = KeptService(service, keeper.keep_state)
+    stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
+    loaded = states.load(stable)
+    if stable:
+        _begin_with(kept, stable, loaded.leaves, keeper)
+    return Found(kept, records, lost, loaded.damage if stable or lost is None else None, keeper, found.conditions)
+
+
+def _begin_with(kept: KeptService, stable: int, leaves: Mapping[TreePath, bytes], keeper: Keeper) -> None:
+    """Give the service its stored state. `changed_settings` cannot tell whether a user's class can read it."""
+    try:
+        kept.begin(stable, leaves)
+    except InvariantViolation as error:
+        keeper.close()
+        raise ConfigurationError(
+            f"the service cannot read the stored state ({error}): if `service` in cluster.toml was changed, set it back"
+        ) from error
+
+
+def check_settings(folder: ReplicaFolder) -> None:
+    """Raise ConfigurationError if the replica's storage depends on a setting that was changed (DISK-6). Nothing is
+    written. Votes that are missing or damaged depend on nothing."""
+    journal = FileJournal(storage_of(folder), owner_of(folder))
+    if _load(journal, was_there=True) is None:
+        _check_settings(folder, journal.records())
+
+
+def _check_settings(folder: ReplicaFolder, records: Sequence[Record]) -> None:
+    recorded = read_conditions(storage_of(folder), owner_of(folder))
+    refuse_unsafe_changes(folder, {} if recorded is None else recorded.settings, stored_in(records))
+
+
+def _keeper_of(journal: FileJournal, states: States, place: Path, owner: Owner, is_synced: bool) -> Keeper:
+    """Writes what is kept from now on, as quickly as it can be done here."""
+    if not native.is_used:
+        return PythonKeeper(journal, states, is_synced)
+    journal.close()
+    return CompiledKeeper(CompiledJournal(place, owner, journal.records(), is_synced), states)
+
+
+def _load(journal: FileJournal, was_there: bool) -> str | None:
+    """Read the votes, or make the file for the first ones. Returns why they are lost; None: they are not."""
+    try:
+        journal.load()
+    except FileNotFoundError:
+        if was_there:
+            return f"{journal.path}: is missing"
+        _make(journal.path.parent, journal)
+    except StorageDamaged as error:
+        return str(error)
+    return None
+
+
+def let_recover(folder: ReplicaFolder, is_clean: bool) -> None:
+    """Make the replica recover at its next start, whatever it kept. It keeps the stable checkpoint of its state,
+    whose certificate and digest are checked then; with *is_clean* it keeps nothing. Raises ConfigurationError."""
+    configuration = folder.configuration
+    if quorums_of(configuration.replica_count).faults == 0:
+        raise ConfigurationError(f"{folder.path}: with fewer than four replicas none can be spared while it recovers")
+    mark_started(folder.path, configuration.incarnation)
+    place, owner = storage_of(folder), owner_of(folder)
+    if configuration.settings.durability == "memory":
+        _put_aside(place)
+        return
+    before = FileJournal(place, owner)
+    whole = _load(before, was_there=True) is None and not is_clean
+    records: list[Record] = [record for record in before.records() if isinstance(record, KeyRecord)]
+    stable = next((record for record in before.records() if isinstance(record, StableRecord)), None)
+    if whole and stable is not None:
+        key = ("checkpoint", stable.sequence_number)
+        records += [record for record in before.records() if record.key() == key or record is stable]
+    journal = FileJournal(place, owner)
+    _begin_recovery(place, journal, records if whole else [])
+    journal.close()
+    if is_clean:
+        _put_store_aside(place)
+
+
+def _put_store_aside(place: Path) -> None:
+    """A recovery checks the nodes of a store, and keeps those that are right. But the file may be what is wrong."""
+    try:
+        lmdb_engine.put_aside(place)
+    except OSError as error:
+        raise ConfigurationError(f"{error.filename} cannot be put aside: {error.strerror}; mend its folder") from error
+
+
+def _begin_recovery(place: Path, journal: FileJournal, records: Sequence[Record] = ()) -> None:
+    """Put what is left of the votes aside, and begin a new file with the record that says so, and *records*. If the
+    process dies in between there is no file, which means the same."""
+    _put_aside(place)
+    _make(place, journal, (RecoveryRecord(False), *records))
+
+
+def _put_aside(place: Path) -> None:
+    """Let no later start believe the votes in *place*, or compare with the results that followed from them. A replica
+    that votes in memory does so too: they would be stale if its durability is changed back."""
+    path = place / VOTES_FILE
+    try:
+        if path.exists():
+            path.replace(place / DAMAGED_FILE)
+            sync_folder(place)
+        (place / RESULTS_FILE).unlink(missing_ok=True)
+    except OSError as error:
+        raise ConfigurationError(f"{path} cannot be put aside: {error.strerror}; mend its folder") from error
+
+
+def forget_storage(folder: Path) -> None:
+    """Remove everything that a replica kept, of all incarnations: the cluster starts again, empty.
+
+    `storage` may be a link to a folder on a quicker disk, or a disk that is mounted there. It stays, and only the
+    folders in it are removed."""
+    storage = folder / STORAGE_FOLDER
+    try:
+        if storage.is_symlink() or storage.is_mount():
+            for history in storage.iterdir():
+                if _HISTORY.fullmatch(history.name):
+                    shutil.rmtree(history)
+        else:
+            shutil.rmtree(storage)
+    except FileNotFoundError:
+        return
+    except OSError as error:
+        raise ConfigurationError(
+            f"{storage} cannot be removed: {error.strerror or error}; remove it yourself"
+        ) from error
+
+
+def make_place(place: Path) -> None:
+    """Make the folder of one incarnation in `storage`. Only the owner may enter the two folders, whatever the umask
+    is."""
+    place.parent.mkdir(mode=0o700, exist_ok=True)  # `parents=True` would give this mode to the last folder alone
+    place.mkdir(mode=0o700, exist_ok=True)
+
+
+def _make(place: Path, journal: FileJournal, records: Sequence[Record] = ()) -> None:
+    """Make a journal without votes. It is on disk before the first vote."""
+    try:
+        make_place(place)
+        for parent in (place.parent, place.parent.parent):
+            sync_folder(parent)
+        journal.append(records)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{journal.path} cannot be written: {error.strerror}; a replica writes to its folder"
+        ) from error

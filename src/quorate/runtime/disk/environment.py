@@ -1,0 +1,83 @@
+"""What executes a replica's batches: the service's source, Python, Quorate and the settings. When a replay gives other
+results (DISK-7), the differences from the first execution are the probable cause."""
+
+from __future__ import annotations
+
+import platform
+import sys
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+import quorate
+from quorate import native
+from quorate.folders.folder import ReplicaFolder
+from quorate.objects.code.versions import version_of
+from quorate.runtime.disk.changed_settings import values_of
+from quorate.runtime.disk.skipped import read_skipped
+from quorate.services.loading import source_of
+from quorate.services.registry import BUILT_IN
+from quorate.storage.conditions import Period
+
+_FILES_MAX: Final = 256
+_PERIODS_MAX: Final = 8
+_NAMED_MAX: Final = 6
+_UNKNOWN: Final = (
+    "Nothing that Quorate records has changed: the service is not deterministic, a library that it imports has "
+    "changed, or this machine's memory is bad"
+)
+
+
+def environment_of(folder: ReplicaFolder) -> dict[str, str]:
+    """By name what results may depend on. The service has to be imported."""
+    skipped = read_skipped(folder.path, folder.configuration.incarnation)
+    return {
+        **_sources_of(folder.configuration.service),
+        "Python": platform.python_version(),
+        "Quorate": quorate.__version__,
+        "the native extension": "used" if native.is_used else "not used",
+        "the list of skipped batches": str(sorted(batch.sequence_number for batch in skipped)),
+        **values_of(folder),
+    }
+
+
+def _sources_of(service: str) -> dict[str, str]:
+    """The digests of a user's service, and of the imported modules beside it. A file of replicated classes is left
+    out, as its versions are kept."""
+    origin = getattr(sys.modules.get(service.partition(":")[0]), "__file__", None)
+    if service in BUILT_IN or origin is None:
+        return {}
+    place, versioned = Path(origin).parent, source_of(service)
+    files = (getattr(module, "__dict__", {}).get("__file__") for module in list(sys.modules.values()))
+    paths = {Path(file) for file in files if isinstance(file, str) and file.startswith(f"{place}/")}
+    sources = {}
+    for path in sorted(paths - {versioned}, key=lambda path: (len(path.parts), path))[:_FILES_MAX]:
+        name = path.relative_to(place)
+        if "site-packages" not in name.parts:
+            with suppress(OSError):
+                sources[f"the source of {name}"] = version_of(path.read_bytes())
+    return sources
+
+
+def with_period(periods: Sequence[Period], present: Period) -> tuple[Period, ...]:
+    """The periods after a start. One in which no batch was executed for the first time is dropped."""
+    kept = [period for period in periods if period.since < present.since]
+    if not kept or kept[-1].environment != present.environment:
+        kept.append(present)
+    return tuple(kept[-_PERIODS_MAX:])
+
+
+def probable_cause(periods: Sequence[Period], sequence_number: int) -> str:
+    """What has changed since a batch was executed first. The last period is the present one."""
+    first = next((period for period in reversed(periods) if period.since <= sequence_number), None)
+    changes = [] if first is None else _changes(first.environment, periods[-1].environment)
+    return f"Changed since then: {'; '.join(changes[:_NAMED_MAX])}" if changes else _UNKNOWN
+
+
+def _changes(before: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
+    return [
+        f"{name} (was {before.get(name, 'absent')}, is {now.get(name, 'absent')})"
+        for name in {**now, **before}
+        if before.get(name) != now.get(name)
+    ]

@@ -1,0 +1,90 @@
+"""Keeps history as it was: before a replica votes, its storage records what a replay will need."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from pathlib import Path
+
+from quorate.core.ports import Service
+from quorate.errors import ConfigurationError
+from quorate.folders.folder import ReplicaFolder
+from quorate.messages.records import BatchRecord, Record
+from quorate.objects.code.versions import last_used, staged
+from quorate.runtime.disk.changed_settings import values_of
+from quorate.runtime.disk.environment import environment_of, with_period
+from quorate.runtime.disk.results_file import highest_noted
+from quorate.runtime.lifetime import LOCK_FILE, has_started
+from quorate.services.loading import source_of
+from quorate.services.objects import ObjectsService
+from quorate.storage.conditions import CONDITIONS_FILE, Conditions, Period, read_conditions, write_conditions
+from quorate.storage.log_file import Owner
+from quorate.storage.votes import VOTES_FILE
+
+
+def first_version_of(service: str, place: Path, owner: Owner, records: Sequence[Record]) -> str | None:
+    """The version of the replicated classes with which the execution of the *records* in *place* began. None: nothing
+    speaks against the present one, or the service has no versions."""
+    recorded = read_conditions(place, owner)
+    path, batches = source_of(service), [record.batch for record in records if isinstance(record, BatchRecord)]
+    if recorded is not None and recorded.first_version is not None:
+        is_same_service = recorded.settings.get("service") == f'"{service}"'
+        return recorded.first_version if batches or is_same_service else None
+    folder = place.parent.parent
+    if path is None or not (batches or has_started(folder, place.name)):
+        return None
+    lock = folder / LOCK_FILE
+    started = (lock if lock.exists() else place / VOTES_FILE).stat().st_mtime_ns
+    version = last_used(path, started, lambda version: any(version.encode() in batch for batch in batches))
+    # Without batches it counts too: older replicas of this cluster will write that version into the state.
+    return version if batches or version in staged(path) else None
+
+
+def keep_classes(service: Service) -> None:
+    """Keep the source with which a service of replicated classes starts, or warn."""
+    try:
+        if isinstance(service, ObjectsService):
+            service.keep_classes()
+    except OSError as error:
+        why = f"{error.filename}: {error.strerror}; without a copy, do not edit the classes while the state needs them"
+        logging.getLogger("quorate").warning("classes-not-kept", extra={"fields": {"why": why}})
+
+
+def _use_first_version(service: Service, name: str, version: str | None) -> str | None:
+    """Let a service of replicated classes begin with *version*, or the present one. Returns which that is."""
+    if source_of(name) is None or not isinstance(service, ObjectsService):
+        return None
+    service.first_version = version or service.first_version
+    keep_classes(service)
+    return service.first_version
+
+
+def record_conditions(
+    folder: ReplicaFolder, place: Path, owner: Owner, service: Service, records: Sequence[Record]
+) -> Conditions:
+    """Record what the storage in *place* is written under from now on. Raises ConfigurationError."""
+    recorded, name = read_conditions(place, owner), folder.configuration.service
+    first_version = _use_first_version(service, name, first_version_of(name, place, owner, records))
+    return _record(folder, place, owner, recorded, first_version)
+
+
+def record_configuration(folder: ReplicaFolder, place: Path, owner: Owner) -> Conditions:
+    """The same for a running replica whose configuration has changed."""
+    recorded = read_conditions(place, owner)
+    return _record(folder, place, owner, recorded, None if recorded is None else recorded.first_version)
+
+
+def _record(
+    folder: ReplicaFolder, place: Path, owner: Owner, recorded: Conditions | None, first_version: str | None
+) -> Conditions:
+    present = Period(highest_noted(place) + 1, environment_of(folder))
+    periods = with_period(() if recorded is None else recorded.periods, present)
+    conditions = Conditions(values_of(folder), first_version, periods)
+    try:
+        if conditions != recorded:
+            write_conditions(place, owner, conditions)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{place / CONDITIONS_FILE} cannot be written: {error.strerror}; a replica writes to its folder"
+        ) from error
+    return conditions

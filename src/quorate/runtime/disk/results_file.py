@@ -1,0 +1,82 @@
+"""The file `results` in a replica's storage: the notes of `core.replay` (DISK-7).
+
+It is mapped into memory. So a note costs no system call, and survives the process from the moment that it is written,
+which is before its batch is answered. No answer waits for the disk because of it: a power cut may lose the notes of the
+last second, and their batches are then replayed unchecked.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import mmap
+import os
+from array import array
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from quorate.core.replay import Replay, ring_bytes
+from quorate.errors import ConfigurationError
+from quorate.runtime.crashes import raise_if_failed
+from quorate.runtime.disk.environment import probable_cause
+from quorate.storage.conditions import Period
+
+RESULTS_FILE: Final = "results"
+SYNC_SECONDS: Final = 1.0
+_REMEDY: Final = (
+    "If only this replica says so, it fetches the state of the others. If all do, nothing is lost: start them as they "
+    "were before, and run `quorate backup` before you change them, so that nothing is left to replay. To accept the "
+    "new results instead, stop each replica and remove its {path}"
+)
+
+
+def highest_noted(place: Path) -> int:
+    """The highest sequence number of which the storage in *place* has a note; 0: there is none."""
+    try:
+        return Replay(memoryview((place / RESULTS_FILE).read_bytes())).until
+    except OSError:
+        return 0
+
+
+class ResultsFile:
+    """The open file of one replica. *periods* say what executed its batches, and *stored* is the service's sum of
+    its writes."""
+
+    def __init__(self, place: Path, window: int, periods: Sequence[Period], stored: array[int] | None = None) -> None:
+        self._path = place / RESULTS_FILE
+        self._periods = periods
+        self._map = _open(self._path, ring_bytes(window))
+        self.replay: Final = Replay(memoryview(self._map), self._explain, raise_if_failed, stored)
+
+    async def keep_on_disk(self) -> None:
+        """Write new notes to the disk now and then, for ever."""
+        synced = b""
+        while True:
+            await asyncio.sleep(SYNC_SECONDS)
+            if self._map[:] != synced:
+                synced = self._map[:]
+                await asyncio.to_thread(self.sync)
+
+    def sync(self) -> None:
+        """Wait until the notes are on disk. A disk that fails is reported by the journal."""
+        with suppress(OSError), self._path.open("rb") as file:
+            os.fdatasync(file.fileno())  # `mmap.flush` would hold Python's lock meanwhile
+
+    def _explain(self, sequence_number: int) -> str:
+        return f"{probable_cause(self._periods, sequence_number)}. {_REMEDY.format(path=self._path)}"
+
+
+def _open(path: Path, size: int) -> mmap.mmap:
+    try:
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        try:
+            os.posix_fallocate(descriptor, 0, size)  # a full disk must refuse now, not when the map is written to
+            os.ftruncate(descriptor, size)
+            return mmap.mmap(descriptor, size)
+        finally:
+            os.close(descriptor)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{path} cannot be written: {error.strerror}; a replica writes to its folder"
+        ) from error

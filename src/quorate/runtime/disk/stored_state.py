@@ -1,0 +1,68 @@
+"""Opens the store of a service at a replica's start, and lets the replica's keeper write it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+
+from quorate.errors import ConfigurationError
+from quorate.folder_sync import sync_folder
+from quorate.messages.records import CheckpointRecord, Record, StableRecord
+from quorate.messages.tree import EMPTY
+from quorate.messages.tree import Path as TreePath
+from quorate.runtime.disk.disk_writer import Keeper
+from quorate.storage.votes import VOTES_FILE
+from quorate.store.engine import Changes
+from quorate.store.lmdb_engine import STORE_FILE, LmdbEngine
+from quorate.store.tree import Tree
+
+
+class StoredStates:
+    """The checkpoints of a store in *place*. It satisfies `runtime.disk.disk_writer.States`. Raises
+    ConfigurationError."""
+
+    def __init__(self, tree: Tree, place: Path, records: Sequence[Record], is_synced: bool) -> None:
+        self._tree = tree
+        self._place = place
+        self._is_synced = is_synced
+        stable = next((record.sequence_number for record in records if isinstance(record, StableRecord)), 0)
+        roots = {one.sequence_number: one.service_digest for one in records if isinstance(one, CheckpointRecord)}
+        if stable and not (place / STORE_FILE).exists() and any(place.glob("state-*.log")):
+            raise ConfigurationError(
+                f"{place} has the state of a service without a store: if `service` in cluster.toml or the base of its "
+                "class was changed, set it back"
+            )
+        try:
+            tree.open(LmdbEngine(place), stable, roots.get(stable, EMPTY))
+        except OSError as error:
+            tree.nodes.engine.close()
+            raise ConfigurationError(
+                f"{place / STORE_FILE} cannot be opened: {error.strerror}; a replica writes to its folder, and maps "
+                "this file into memory"
+            ) from error
+
+    def write_with(self, keeper: Keeper) -> None:
+        """From now on the keeper's thread writes the store."""
+        self._tree.nodes.writer = partial(keeper.keep_state, 0)
+
+    def write(self, sequence_number: int, changes: Changes, /) -> list[TreePath]:
+        """Add and remove nodes. They belong to no single checkpoint, and none has to be written once more."""
+        self._tree.nodes.write(changes)
+        return []
+
+    def stabilise(self, sequence_number: int) -> None:
+        """Earlier checkpoints become garbage, once not even a power cut can take back the record of this one."""
+        if not self._is_synced:
+            with (self._place / VOTES_FILE).open("rb") as votes:
+                os.fdatasync(votes.fileno())
+            sync_folder(self._place)
+        self._tree.stabilise(sequence_number)
+
+    def look(self, size: int) -> None:
+        """The rules have the store scrubbed, as only they can repair it."""
+
+    def close(self) -> None:
+        """Use the file no more."""
+        self._tree.nodes.engine.close()

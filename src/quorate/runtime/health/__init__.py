@@ -1,0 +1,1 @@
+"""What a replica knows and reports about its own health."""

@@ -1,0 +1,227 @@
+"""How a replica is: the answer to INSPECT. The process gives it, not the rules."""
+
+from __future__ import annotations
+
+import os
+import platform
+from collections.abc import Callable, Mapping
+from hashlib import sha256
+from typing import Final, NamedTuple
+
+import msgspec
+
+import quorate
+from quorate import native
+from quorate.auth.authenticator import ReplicaAuthenticator
+from quorate.compiled_replica import CompiledReplica
+from quorate.config import ClusterConfiguration
+from quorate.core.ports import Service
+from quorate.core.quorum import quorums_of
+from quorate.core.replica import Replica
+from quorate.folders.folder import ReplicaFolder
+from quorate.messages.protocol import Inspect, Inspection
+from quorate.net.handshake import NO_HALF, Refusal, names_halves
+from quorate.net.links import Dialer
+from quorate.objects.code.versions import kept_versions
+from quorate.runtime.disk.durability import Found
+from quorate.runtime.driver import Outlet
+from quorate.runtime.health.disk_probe import Disk
+from quorate.runtime.health.hearing import Heard, is_silent
+from quorate.runtime.health.lookout import Lookout
+from quorate.runtime.health.monitors import Monitors, without_data
+from quorate.runtime.health.readiness import Report, batches_behind, why_not_ready
+from quorate.runtime.moving import may_save_configuration, unwrapped
+from quorate.runtime.open_links import Roster
+from quorate.runtime.ports import Clock, Link
+from quorate.runtime.reception import Refusals
+from quorate.services.loading import source_of
+from quorate.services.objects import ObjectsService
+
+CONNECTED: Final = "connected"
+STRANGERS: Final = "strangers"
+"""Who opened a connection without proving an identity."""
+_OUTDATED_MAX: Final = 16
+_REPORT_US: Final = 10_000
+"""A report is made at most this often, however often somebody asks."""
+_HANDSHAKE_REASONS: Final = frozenset(refusal.text for refusal in Refusal if refusal is not Refusal.MOVED)
+
+
+class Parts(NamedTuple):
+    """What the answer is made of."""
+
+    folder: ReplicaFolder
+    replica: Replica
+    authenticator: ReplicaAuthenticator
+    roster: Roster
+    refusals: Refusals
+    driver: Outlet
+    clock: Clock
+    found: Found
+    lookout: Lookout
+
+
+class Inspector:
+    """Answers INSPECT."""
+
+    def __init__(self, parts: Parts, heard: Callable[[], Mapping[int, Heard]], monitors: Monitors) -> None:
+        self._parts = parts
+        self._heard = heard
+        self._monitors = monitors
+        self._started = parts.clock.now()
+        self._latest = b""
+        self._latest_for_monitors = b""
+        self._latest_until = self._started
+        self._connections: Mapping[str, int] = {}
+        self._dialers: Mapping[int, Dialer] = {}
+        self._settings = settings_of(parts.folder.configuration)
+
+    def watch(self, connections: Mapping[str, int], dialers: Mapping[int, Dialer]) -> None:
+        """Report on these too: the counters of connections by reason, and the replicas to which this one connects."""
+        self._connections = connections
+        self._dialers = dialers
+
+    def answer(self, link: Link, inspect: Inspect) -> None:
+        """Send the report to whoever asked. A monitor gets no data with it, and one that was removed gets nothing."""
+        is_client = self._parts.replica.core.tables.may_use(inspect.client)
+        if not is_client and self._monitors.name_of(inspect.client) is None:
+            link.close("its key may not ask any more")
+            return
+        now = self._parts.clock.now()
+        if now >= self._latest_until:
+            report = self.report()
+            self._latest, self._latest_for_monitors = map(msgspec.json.encode, (report, without_data(report)))
+            self._latest_until = now + _REPORT_US
+        told = self._latest if is_client else self._latest_for_monitors
+        inspection = Inspection(inspect.nonce, told, self._parts.folder.replica_id)
+        link.send(self._parts.authenticator.seal_inspection(inspection, inspect.client))
+
+    def report(self) -> dict[str, object]:
+        """How this replica is, as a JSON object."""
+        folder, replica, _, roster, refusals, driver, clock, found, lookout = self._parts
+        own = folder.replica_id
+        others = [other for other in range(folder.configuration.replica_count) if other != own]
+        told = replica.report()
+        wall, (turns, native_turns) = clock.wall(), driver.turn_counts or (None, None)
+        return {
+            **msgspec.structs.asdict(told),
+            **_place_of(folder, told.change),
+            "checkpoints": {str(number): digest for number, digest in told.checkpoints.get(own, {}).items()},
+            "incidents": {**told.incidents, **driver.damages},
+            "pid": os.getpid(),
+            "uptime_seconds": (clock.now() - self._started) / 1_000_000,
+            "links": {str(other): self._link_state(other) for other in others},
+            "client_links": roster.client_link_count(),
+            "configuration_read_only": not may_save_configuration(folder.path),
+            "outdated_clients": self._outdated_clients(),
+            "dropped_frames": driver.dropped_frames,
+            "storage_trouble": driver.trouble,
+            "votes_lost": found.votes_lost if replica.core.succession.has_lost_votes else None,
+            "refused": refusals.rows() + self._refused_handshakes(),
+            "version": quorate.__version__,
+            "python": platform.python_version(),
+            "core": "compiled" if isinstance(replica, CompiledReplica) else "python",
+            "compiled_parts": native.why_not or "used",
+            "turns": turns,
+            "native_turns": native_turns,
+            "settings": self._settings,
+            "clock_us": wall,
+            "agreed_time_ahead_us": max(0, told.agreed_time - wall),
+            "stalled_seconds": lookout.stalled / 1_000_000,
+            "recent_view_changes": lookout.recent_view_changes,
+            "certificate_expires": lookout.certificate_expires,
+            "certificate_refused": lookout.certificate_refused,
+            **_classes_of(folder, found.service, replica),
+            "disk": lookout.disk._asdict(),
+            "conditions": lookout.conditions,
+            **self._among_the_others(told, lookout.disk),
+        }
+
+    def _outdated_clients(self) -> list[str]:
+        """Some of the connected clients that cannot follow a change. After the first change none can connect."""
+        configuration = self._parts.folder.configuration
+        if configuration.number or not names_halves(configuration):
+            return []
+        names = {link.peer.name for link in self._parts.roster.client_links() if link.peer.half == NO_HALF}
+        return sorted(names)[:_OUTDATED_MAX]
+
+    def _among_the_others(self, told: Report, disk: Disk) -> dict[str, object]:
+        """What it hears by its open links, and what follows from that for itself."""
+        configuration = self._parts.folder.configuration
+        quorums, interval = quorums_of(configuration.replica_count), configuration.settings.status_interval_ms
+        peers, lately = {}, []
+        for other, heard in self._heard().items():
+            if (link := self._parts.roster.replica(other)) is not None:
+                measured = {"round_trip_seconds": link.round_trip, "brings_bytes": link.brings_bytes}
+                peers[str(other)] = heard._asdict() | measured
+                if not is_silent(heard.silent_seconds, interval):
+                    lately.append(heard)
+        return {
+            "peers": peers,
+            "batches_behind": batches_behind(told, lately, quorums),
+            "not_ready": why_not_ready(told, self._parts.driver.trouble, disk, lately, quorums),
+        }
+
+    def _link_state(self, replica_id: int) -> str:
+        """`connected`, or why not."""
+        if self._parts.roster.replica(replica_id) is not None:
+            return CONNECTED
+        dialer = self._dialers.get(replica_id)
+        return "has not connected to us" if dialer is None else dialer.failure
+
+    def _refused_handshakes(self) -> list[dict[str, object]]:
+        """Connections whose other end did not prove to be anybody known."""
+        return [
+            {"peer": STRANGERS, "reason": reason, "count": count}
+            for reason, count in sorted(self._connections.items())
+            if reason in _HANDSHAKE_REASONS
+        ]
+
+
+def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
+    """The settings that have to be equal at all members, so that `quorate status` can name those that differ. For
+    the addresses and clients, which are many, there is a digest."""
+    return {
+        **msgspec.structs.asdict(configuration.settings),
+        "service": configuration.service,
+        "replicas": _digest_of(configuration.replicas),
+        "clients": _digest_of(() if configuration.chain else configuration.clients),  # a newcomer may list others
+    }
+
+
+def _place_of(folder: ReplicaFolder, change: object) -> dict[str, object]:
+    return {
+        "change": msgspec.to_builtins(change),
+        "replica_count": folder.configuration.replica_count,
+        "address": f"{folder.member.host}:{folder.member.port}",
+        "durability": folder.configuration.settings.durability,
+    }
+
+
+def _classes_of(folder: ReplicaFolder, service: Service, replica: Replica) -> dict[str, object]:
+    return {
+        "class_versions": _versions_of(folder.configuration.service),
+        "class_version": _version_in_force(service, replica),
+        "approved_version": replica.core.tables.approvals.permitted_version or None,
+    }
+
+
+def _versions_of(service: str) -> list[str]:
+    """The versions of the replicated classes that this machine has kept. A file that was only put here is untried."""
+    path = source_of(service)
+    try:
+        return [] if path is None else kept_versions(path)
+    except OSError:
+        return []
+
+
+def _version_in_force(service: Service, replica: Replica) -> str | None:
+    """The version of the replicated classes that executes the next call. None: the service has no versions, or a
+    tentative batch may have changed it."""
+    service = unwrapped(service)
+    if not isinstance(service, ObjectsService) or replica.core.tentative is not None:
+        return None
+    return service.version_in_force or service.first_version
+
+
+def _digest_of(entries: object) -> str:
+    return sha256(msgspec.json.encode(entries)).hexdigest()[:16]

@@ -1,0 +1,208 @@
+"""Checks a replica now and then, and logs what an operator has to know.
+
+What it finds is a *condition*: something that begins, lasts and ends, such as a full disk. A condition is logged as
+a warning or an error when it begins, again after ten minutes if it still lasts, and once more when it has ended.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple, Protocol
+
+from quorate.core.quorum import Quorums
+from quorate.errors import InvariantViolation
+from quorate.runtime.health.agreement import describe_cause, describe_disagreement, find_disagreement
+from quorate.runtime.health.disk_probe import HANGS_SECONDS, Disk
+from quorate.runtime.ports import Clock
+from quorate.runtime.telemetry import Fields, Telemetry
+
+LOOK_SECONDS: Final = 0.25
+"""So often it checks. A disk that refuses is asked again after half a second, so no trouble is missed."""
+SECOND: Final = 1_000_000
+REMIND: Final = 600 * SECOND
+MINUTE: Final = 60 * SECOND
+STALLED: Final = 10 * SECOND
+"""If something waits and nothing is executed for so long, that is logged."""
+RESTLESS: Final = 6
+"""So many view changes within a minute are logged. f faulty primaries cost f views, and then it is quiet."""
+AHEAD: Final = 2 * SECOND
+"""The agreed time may be so far ahead of the clock before that is logged."""
+INVARIANTS: Final = 10 * SECOND
+"""So often the invariants are checked. That reads the whole log."""
+DAY: Final = 24 * 3600
+EXPIRY: Final = 30 * DAY
+"""So many seconds before its end, a certificate should be renewed."""
+
+
+class Report(Protocol):
+    """The part of a replica's report that it checks."""
+
+    @property
+    def last_executed(self) -> int:
+        """Every batch up to this number is executed."""
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether something waits for execution."""
+
+    @property
+    def view_changes(self) -> int:
+        """How many views were left since the start."""
+
+    @property
+    def agreed_time(self) -> int:
+        """In microseconds since 1970."""
+
+    @property
+    def checkpoints(self) -> dict[int, dict[int, str]]:
+        """By replica and sequence number the digests that were signed."""
+
+
+class Sources(NamedTuple):
+    """What it asks."""
+
+    report: Callable[[], Report]
+    trouble: Callable[[], str | None]
+    """Why nothing can be written; None: it can."""
+    certificate_expires: Callable[[], int | None]
+    """When the replica's certificate ends, in seconds since 1970; None without TLS."""
+    check_invariants: Callable[[], None]
+    """Raises InvariantViolation."""
+    disk: Callable[[], Disk] = Disk
+    certificate_refused: Callable[[], str | None] = lambda: None
+    """Why its changed certificate files are not in use."""
+
+
+class Condition(NamedTuple):
+    """Something that an operator has to know."""
+
+    event: str
+    level: int
+    fields: Fields
+
+
+class Lookout:
+    """Looks at one replica."""
+
+    def __init__(
+        self, sources: Sources, quorums: Quorums, clock: Clock, telemetry: Telemetry, service: str = ""
+    ) -> None:
+        self._sources = sources
+        self._quorums = quorums
+        self._clock = clock
+        self._telemetry = telemetry
+        self._service = service
+        self._executed = -1
+        self._moved_at = clock.now()
+        self._changes = 0
+        self._changed_at: deque[int] = deque(maxlen=1000)
+        self._checked_at = clock.now()
+        self._broken: str | None = None
+        """The invariant that did not hold then."""
+        self._standing: dict[str, tuple[int, int]] = {}
+        """By event the conditions that last: when each began, and when it was logged last."""
+
+    @property
+    def certificate_expires(self) -> int | None:
+        """When the replica's certificate ends, in seconds since 1970; None without TLS."""
+        return self._sources.certificate_expires()
+
+    @property
+    def certificate_refused(self) -> str | None:
+        """Why the replica's changed certificate files are not in use; None: they are, or there are none."""
+        return self._sources.certificate_refused()
+
+    @property
+    def disk(self) -> Disk:
+        """What is known of the replica's disk."""
+        return self._sources.disk()
+
+    @property
+    def conditions(self) -> list[str]:
+        """The events of the conditions that last."""
+        return sorted(self._standing)
+
+    @property
+    def stalled(self) -> int:
+        """For how many microseconds nothing was executed although something waited."""
+        return max(0, self._clock.now() - self._moved_at)
+
+    @property
+    def recent_view_changes(self) -> int:
+        """How many views were left within the last minute."""
+        since = self._clock.now() - MINUTE
+        return sum(1 for moment in self._changed_at if moment >= since)
+
+    async def watch(self) -> None:
+        """Check now and then, for ever."""
+        while True:
+            self.look()
+            await asyncio.sleep(LOOK_SECONDS)
+
+    def look(self) -> None:
+        """Check once, and log what is new."""
+        now = self._clock.now()
+        report = self._sources.report()
+        if report.last_executed != self._executed or not report.is_waiting:
+            self._executed, self._moved_at = report.last_executed, now
+        for _ in range(min(report.view_changes - self._changes, 1000)):
+            self._changed_at.append(now)
+        self._changes = report.view_changes
+        present = {condition.event: condition for condition in self._conditions(report)}
+        for event, condition in present.items():
+            began, logged = self._standing.get(event, (now, None))
+            if logged is None or now - logged >= REMIND:
+                self._telemetry.say(condition.level, event, condition.fields)
+                logged = now
+            self._standing[event] = (began, logged)
+        for event in self._standing.keys() - present.keys():
+            began, _ = self._standing.pop(event)
+            self._telemetry.say(logging.WARNING, f"{event}-ended", {"after_seconds": (now - began) // SECOND})
+
+    def _conditions(self, report: Report) -> Iterator[Condition]:
+        trouble = self._sources.trouble()
+        if trouble is not None:
+            remedy = "mend that; until then this replica takes part in nothing, then it goes on by itself"
+            yield Condition("storage-trouble", logging.ERROR, {"why": trouble, "remedy": remedy})
+        elif self.stalled >= STALLED:
+            fields = {"for_seconds": self.stalled // SECOND, "next": report.last_executed + 1}
+            yield Condition("nothing-is-ordered", logging.WARNING, fields | {"remedy": "`quorate status` shows why"})
+        if (waiting := self.disk.waiting_seconds) >= HANGS_SECONDS:
+            remedy = "look at the disk of `storage`, and at the kernel's log"
+            yield Condition("disk-hangs", logging.ERROR, {"for_seconds": int(waiting), "remedy": remedy})
+        if self.recent_view_changes >= RESTLESS:
+            fields = {"in_the_last_minute": self.recent_view_changes}
+            yield Condition("views-keep-changing", logging.WARNING, fields)
+        found = find_disagreement(report.checkpoints, self._quorums)
+        if found is not None:
+            what = describe_disagreement(found, self._quorums)
+            yield Condition("states-differ", logging.WARNING, {"what": what, "cause": describe_cause(self._service)})
+        yield from self._conditions_of_time(report)
+        yield from self._conditions_of_invariants()
+
+    def _conditions_of_invariants(self) -> Iterator[Condition]:
+        """A broken invariant is logged, and the replica goes on: it might be broken at all replicas alike."""
+        if self._clock.now() - self._checked_at >= INVARIANTS:
+            self._checked_at, self._broken = self._clock.now(), None
+            try:
+                self._sources.check_invariants()
+            except InvariantViolation as error:
+                self._broken = str(error)
+        if self._broken is not None:
+            remedy = "this is a defect of Quorate: keep the log, report it, and start this replica again"
+            yield Condition("invariant-broken", logging.ERROR, {"which": self._broken, "remedy": remedy})
+
+    def _conditions_of_time(self, report: Report) -> Iterator[Condition]:
+        wall = self._clock.wall()
+        ahead = report.agreed_time - wall
+        if ahead >= AHEAD:
+            meaning = "this machine's clock is behind, or the others' clocks were ahead: compare them"
+            yield Condition("agreed-time-ahead", logging.WARNING, {"by_seconds": ahead // SECOND, "remedy": meaning})
+        expires = self.certificate_expires
+        if expires is not None and expires - wall // SECOND < EXPIRY:
+            days = max(0, expires - wall // SECOND) // DAY
+            remedy = "`quorate init DIR --renew-certificates` makes new ones"
+            yield Condition("certificate-expires", logging.WARNING, {"in_days": days, "remedy": remedy})
