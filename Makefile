@@ -6,16 +6,16 @@ VENV := .venv
 BIN := $(VENV)/bin
 ARGS ?=
 WORKERS = $$(($$(nproc) + 1)) # one of them runs clusters, which often wait for something
-SHORT_IN_PYTHON := tests/messages tests/state tests/gateways tests/runtime tests/services/redis/test_service.py
-TESTS_IN_PYTHON := tests/messages tests/state tests/gateways tests/runtime tests/services tests/auth tests/client
-LONG_IN_PYTHON := $(patsubst %,tests/%.py,runtime/test_changed_settings $(addprefix gateways/resp/test_,clients waiting))
+SHORT_IN_PYTHON := tests/messages tests/state tests/redis/gateway tests/runtime tests/redis/engine/test_service.py
+TESTS_IN_PYTHON := tests/messages tests/state tests/redis/gateway tests/runtime tests/services tests/auth tests/client
+LONG_IN_PYTHON := $(patsubst %,tests/%.py,runtime/disk/test_changed_settings $(addprefix redis/gateway/test_,clients waiting))
 DEBIAN_PYTHON := 3.13
 NEWEST_PYTHON := 3.15
 ON_OTHER_PYTHONS := tests/messages/test_codec.py tests/paper/test_4_2_normal_case.py tests/core/test_guard.py \
-  tests/core/test_compiled_nesting.py tests/client/test_sync.py tests/end_to_end/test_watch.py tests/test_api_reference.py
+  tests/core/test_compiled_nesting.py tests/client/test_sync.py tests/end_to_end/test_watch.py tests/repository/test_api_reference.py
 SOME_OBJECTS := $(patsubst %,tests/objects/test_%.py,objects direct_calls containers annotations versions second_steps)
 ALL_OBJECTS := tests/objects --ignore tests/objects/test_types.py \
-  --deselect tests/objects/test_imported_modules.py::test_a_backup_of_folders \
+  --deselect tests/objects/code/test_imported_modules.py::test_a_backup_of_folders \
   --deselect tests/objects/like_python/test_generated_programs.py::test_a_fault_is_noticed
 on_python = $(LOCKED) tools/other_python.sh $(VENV) $(1) -m 'not long' --quiet $(ON_OTHER_PYTHONS) $(2)
 WITHOUT_CLUSTERS := -m 'not processes and not long'
@@ -141,7 +141,7 @@ nfs-guest: $(VENV)/.installed native packages-for-nfs-guest  ## pjdfstest throug
 .PHONY: random-scripts
 random-scripts: $(VENV)/.installed-for-development native  ## 100,000 random Lua scripts at replicas with other hash seeds, libraries and free memory; ARGS=5000 runs fewer.
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --upgrade --no-deps --target $(VENV)/oldest lupa==2.4 hiredis==3.0.0 msgspec==0.19.0
-	@QUORATE_RANDOM_SCRIPTS=$(or $(ARGS),100000) QUORATE_OTHER_LIBRARIES=$(abspath $(VENV)/oldest) nice -n 10 $(BIN)/pytest -q -s tests/services/redis/test_random_scripts.py
+	@QUORATE_RANDOM_SCRIPTS=$(or $(ARGS),100000) QUORATE_OTHER_LIBRARIES=$(abspath $(VENV)/oldest) nice -n 10 $(BIN)/pytest -q -s tests/redis/engine/test_random_scripts.py
 
 .PHONY: rolling-upgrade
 rolling-upgrade: $(VENV)/.installed native  ## Upgrade a cluster of an earlier commit under load, and check that nothing is lost; ARGS="--from COMMIT".

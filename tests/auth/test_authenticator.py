@@ -9,7 +9,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from core.group import configuration_of, key_pair
 from quorate.auth.authenticator import (
     KNOWN_CLIENTS_MAX,
     MAC_BYTES,
@@ -47,6 +46,7 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from quorate.messages.reads import Await, Read, ReadReply
+from support.core.group import configuration_of, key_pair
 
 D = b"d" * 32
 MACS = Settings(request_authentication="mac")

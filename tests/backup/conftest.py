@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from backup.making import Made, make_backup, make_cluster
 from quorate.folders.folder import ClusterFolder
+from support.backups import Made, make_backup, make_cluster
 
 
 @pytest.fixture(scope="module")

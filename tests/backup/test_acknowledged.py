@@ -11,7 +11,6 @@ from random import Random
 
 import pytest
 
-from core.group import Group, total_of
 from quorate.auth.keyfile import render_key
 from quorate.backup.gathering import digest_of, nodes_of
 from quorate.backup.offline import back_up_folders
@@ -38,6 +37,7 @@ from quorate.runtime.lifetime import mark_started
 from quorate.services.counter import CounterService
 from quorate.storage.state import StateLog
 from quorate.storage.votes import FileJournal
+from support.core.group import Group, total_of
 
 SETTINGS = Settings(durability="sync", checkpoint_interval=4, view_change_timeout_ms=200)
 SEEDS = range(25)

@@ -11,7 +11,6 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from backup.making import NUMBER, TIME, Made, certificate_of, make_backup, make_cluster, recovered, tables_of
 from quorate.backup.certificate import fingerprint
 from quorate.backup.file import FORMAT, HEADER, MAGIC
 from quorate.backup.verification import Summary, anchor_of, open_backup, verify
@@ -21,7 +20,8 @@ from quorate.folders.folder import ClusterFolder
 from quorate.messages.tree import Path as TreePath
 from quorate.redis.engine import RedisService
 from quorate.redis.engine.operation import Pipeline, encode_operation
-from samples import short_and_long
+from support.backups import NUMBER, TIME, Made, certificate_of, make_backup, make_cluster, recovered, tables_of
+from support.samples import short_and_long
 
 
 def check(path: Path, keys: Path | None = None, wanted: str | None = None) -> tuple[Summary, dict[TreePath, bytes]]:

@@ -12,7 +12,6 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from core.group import Group, total_of
 from quorate.backup import live
 from quorate.backup.certificate import Epochs, Voucher
 from quorate.backup.file import BackupReader
@@ -29,6 +28,7 @@ from quorate.messages.protocol import BackupAnswer, BackupPieces, FetchBackup
 from quorate.messages.tree import PARTS
 from quorate.messages.tree import Path as TreePath
 from quorate.services.counter import CounterService
+from support.core.group import Group, total_of
 
 SMALL = Settings(checkpoint_interval=8)
 Twist = Callable[[Pieces], Pieces | None]

@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from backup.making import NUMBER, Made, certificate_of, make_backup, make_cluster
 from fuzz.backups import with_checksums
 from quorate.auth.keys import KeyPair
 from quorate.backup.live import Progress, Result
@@ -24,6 +23,7 @@ from quorate.messages.records import StableRecord
 from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.runtime.lifetime import AlreadyRunning, forget_start, hold_folder, mark_started
 from quorate.storage.votes import FileJournal
+from support.backups import NUMBER, Made, certificate_of, make_backup, make_cluster
 
 
 def no_passphrase(path: Path) -> str:

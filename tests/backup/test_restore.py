@@ -9,18 +9,6 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from backup.making import (
-    NUMBER,
-    SYNC,
-    TIME,
-    Made,
-    certificate_of,
-    client_of,
-    make_backup,
-    make_cluster,
-    recovered,
-    tables_of,
-)
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.backup import restore as restoring
 from quorate.backup.restore import UNFINISHED_FILE, Restored, Restorer, Wanted
@@ -38,6 +26,18 @@ from quorate.messages.protocol import Outcome, Reply, Request
 from quorate.runtime.disk.durability import NOT_RESTORED, find, storage_of
 from quorate.runtime.lifetime import AlreadyRunning, hold_folder, mark_started
 from quorate.services.counter import CounterService
+from support.backups import (
+    NUMBER,
+    SYNC,
+    TIME,
+    Made,
+    certificate_of,
+    client_of,
+    make_backup,
+    make_cluster,
+    recovered,
+    tables_of,
+)
 
 OTHER_ADDRESSES = [("127.0.0.1", 7200 + number) for number in range(4)]
 WANTED = Wanted(OTHER_ADDRESSES, SYNC, None)

@@ -8,14 +8,14 @@ from itertools import product
 import msgspec
 import pytest
 
-from bugs_of_others.staging import CAUGHT, Stage, weaken
-from core.group import configuration_of, key_pair
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.core import view_change
 from quorate.core.log import MessageLog, Phase, open_batch
 from quorate.errors import AuthenticationFailed
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import Batch, Commit, Prepare, PrePrepare, Request, ViewChange
+from support.core.group import configuration_of, key_pair
+from support.core.staging import CAUGHT, Stage, weaken
 
 
 def prepare_at_one(digests_differ: bool, alone: int, late: int) -> Stage:

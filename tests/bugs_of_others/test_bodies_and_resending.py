@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import pytest
 
-from bugs_of_others.staging import SMALL, Stage, weaken
 from quorate.core import allowance, new_view, retransmission
 from quorate.core.state import Mode
 from quorate.messages.protocol import (
@@ -22,6 +21,7 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from quorate.messages.protocol import Status as StatusMessage
+from support.core.staging import SMALL, Stage, weaken
 
 Y = b"y" * 32
 

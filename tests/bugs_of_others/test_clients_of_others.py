@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from bugs_of_others.staging import CAUGHT, SECOND, SMALL, Stage, plan_of, play, play_judged, weaken
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.session import Completed, SendRequest, Session
 from quorate.client.votes import Votes
@@ -21,6 +20,7 @@ from quorate.messages.codec import Envelope, decode_envelope, encode_envelope
 from quorate.messages.digests import request_digest
 from quorate.messages.protocol import Commit, Decided, Outcome, Prepare, PrePrepare, Request
 from quorate.messages.protocol import Status as StatusMessage
+from support.core.staging import CAUGHT, SECOND, SMALL, Stage, plan_of, play, play_judged, weaken
 
 MACS = Settings(checkpoint_interval=4, request_authentication="mac")
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import pytest
 
-from bugs_of_others.staging import CAUGHT, SECOND, SMALL, Broken, Stage, plan_of, play, weaken
 from quorate.config import Settings
 from quorate.core import view_change
 from quorate.core.log import open_batch
@@ -18,6 +17,7 @@ from quorate.messages.protocol import Batch, Commit, Decided, Prepare, PrePrepar
 from quorate.messages.protocol import Status as StatusMessage
 from quorate.messages.records import PrePreparedRecord
 from quorate.storage.memory import MemoryJournal
+from support.core.staging import CAUGHT, SECOND, SMALL, Broken, Stage, plan_of, play, weaken
 
 
 @pytest.mark.parametrize("replicas", [4, 7])

@@ -6,7 +6,6 @@ from itertools import combinations, product
 
 import pytest
 
-from bugs_of_others.staging import CAUGHT, SMALL, Stage, replace, weaken
 from quorate.config import Settings
 from quorate.core import new_view, past_views
 from quorate.core.new_view import Choice, Undecided, compute_new_view
@@ -26,6 +25,7 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from quorate.messages.protocol import Status as StatusMessage
+from support.core.staging import CAUGHT, SMALL, Stage, replace, weaken
 
 X, Y = b"x" * 32, b"y" * 32
 GENESIS, FOURTH, FALSE = CheckpointClaim(0, b"0" * 32), CheckpointClaim(4, b"4" * 32), CheckpointClaim(4, b"f" * 32)

@@ -5,13 +5,13 @@ from __future__ import annotations
 
 import pytest
 
-from bugs_of_others.staging import CAUGHT, Stage, weaken
 from quorate.client.votes import Votes
 from quorate.core import view_change
 from quorate.core.quorum import quorums_of
 from quorate.messages.protocol import Commit, Decided, NewView, Outcome, Reply
 from quorate.messages.protocol import Status as StatusMessage
 from quorate.messages.records import DecidedRecord
+from support.core.staging import CAUGHT, Stage, weaken
 
 LEAVING = "core.mode = Mode.VIEW_CHANGE\n"
 

@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from end_to_end.conftest import RunningCluster, eventually
 from quorate.local.addresses import free_ports
-from samples import long_except
+from support.clusters import RunningCluster, eventually
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 

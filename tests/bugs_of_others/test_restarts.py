@@ -7,8 +7,6 @@ from collections.abc import Callable, Collection
 
 import pytest
 
-from bugs_of_others.staging import CAUGHT, Stage, weaken
-from core.group import KeptCounter, total_of
 from quorate.config import Settings
 from quorate.core import checkpoints, execution, restart
 from quorate.core.effects import Effect, SendReply
@@ -19,6 +17,8 @@ from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.protocol import Checkpoint, Commit, Decided
 from quorate.messages.protocol import Status as StatusMessage
 from quorate.storage.memory import MemoryJournal
+from support.core.group import KeptCounter, total_of
+from support.core.staging import CAUGHT, Stage, weaken
 
 EVERY_ONE = Settings(checkpoint_interval=1)
 

@@ -7,7 +7,6 @@ from itertools import product
 
 import pytest
 
-from bugs_of_others.staging import CAUGHT, SECOND, SMALL, Stage, plan_of, play, play_judged, weaken
 from quorate.config import Settings
 from quorate.core import admission, normal_case, retransmission, state_transfer, view_change
 from quorate.core.replica import take_part
@@ -18,6 +17,7 @@ from quorate.lab.sim.world import World
 from quorate.messages.protocol import Commit, Decided
 from quorate.messages.protocol import Status as StatusMessage
 from quorate.storage.memory import MemoryJournal
+from support.core.staging import CAUGHT, SECOND, SMALL, Stage, plan_of, play, play_judged, weaken
 
 MINUTE = 60 * SECOND
 SLOW = Settings(checkpoint_interval=4, view_change_timeout_ms=5000, status_interval_ms=500)

@@ -7,13 +7,13 @@ from collections.abc import Callable
 
 import pytest
 
-from bugs_of_others.staging import Stage, weaken
-from core.group import KeptCounter, total_of
 from quorate.core import log, state_transfer
 from quorate.core.effects import Effect, Send
 from quorate.core.log import Phase, open_batch
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import Batch, Checkpoint, Message, PrePrepare, StatePieces
+from support.core.group import KeptCounter, total_of
+from support.core.staging import Stage, weaken
 
 WRONG = b"w" * 32
 

@@ -13,13 +13,13 @@ from random import Random
 
 import pytest
 
-from bugs_of_others.staging import CAUGHT, Stage, weaken
-from core.group import KeptCounter, total_of
 from quorate.config import Settings
 from quorate.core.effects import Effect, Send
 from quorate.core.log import MessageLog
 from quorate.core.replica import Replica
 from quorate.messages.protocol import Message
+from support.core.group import KeptCounter, total_of
+from support.core.staging import CAUGHT, Stage, weaken
 
 TWIN = 4
 SETTINGS = Settings(checkpoint_interval=4, view_change_timeout_ms=300, status_interval_ms=50)

@@ -7,8 +7,6 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from core.group import configuration_of, key_pair
-from monitor.answers import answers_of
 from quorate.admin import newcomers, refusals
 from quorate.admin.founding import endorsements_needed, refuse_former_replicas
 from quorate.admin.newcomers import retire
@@ -18,6 +16,8 @@ from quorate.config import Member
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestTimeout
 from quorate.folders.member_folders import create_member
+from support.answers import answers_of
+from support.core.group import configuration_of, key_pair
 
 
 def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkeypatch, tmp_path, capsys):

@@ -9,8 +9,6 @@ import click
 import pytest
 from msgspec.structs import replace
 
-from core.group import configuration_of, key_pair
-from monitor.answers import SILENT, answers_of, cut
 from quorate.admin.standing import Standing
 from quorate.cli import changing, member, watching
 from quorate.cli.settings import wish_for
@@ -20,6 +18,8 @@ from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied,
 from quorate.folders.member_folders import create_member
 from quorate.messages.access import ChangeMembers, encode_access
 from quorate.messages.members import encode_members
+from support.answers import SILENT, answers_of, cut
+from support.core.group import configuration_of, key_pair
 
 
 @pytest.fixture

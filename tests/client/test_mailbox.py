@@ -11,7 +11,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from net.conftest import members_of
 from quorate import native
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.client.operation_queue import queue_of
@@ -24,6 +23,7 @@ from quorate.errors import QuorateError
 from quorate.messages.digests import reply_digest
 from quorate.messages.protocol import SEPARATE_BYTES, Outcome, Reply, Request
 from quorate.messages.reads import Answer, Read, ReadReply
+from support.net.members import members_of
 
 if not native.is_used:
     pytest.skip(f"compiled parts: {native.why_not}", allow_module_level=True)

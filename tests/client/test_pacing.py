@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from core.group import configuration_of
 from quorate.client.pacing import EAGER_SAMPLES, ONE_IN, FixedPacing, Pacing
+from support.core.group import configuration_of
 
 CONFIGURATION = configuration_of(4)
 MILLISECOND = 1000

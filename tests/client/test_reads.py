@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import configuration_of, key_pair
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.client.reads import PATIENCE_MIN, Answered, Certificates, Reads, ToBeOrdered
 from quorate.client.session import SendRequest, first_interval_of
 from quorate.core.quorum import quorums_of
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.messages.reads import Answer, Read, ReadReply
+from support.core.group import configuration_of, key_pair
 
 CLIENT = key_pair(200).public_key
 CONFIGURATION = configuration_of(4)

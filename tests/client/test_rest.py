@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from core.group import Group
 from quorate.client import pacing, rest
 from quorate.client.aio import connect
 from quorate.client.pacing import FAR, Pacing
 from quorate.client.session import Completed, Failed, SendRequest, Session
 from quorate.config import Settings
+from support.core.group import Group
 
 SECOND = 1_000_000
 

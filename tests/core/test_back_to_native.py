@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from core.compiled import compiled_rules
-from core.group import Group, total_of
 from quorate import native
 from quorate.config import Settings
 from quorate.core import normal_case
 from quorate.core.large_requests import SENT_ALONG
 from quorate.core.replica import Replica
+from support.core.compiled import compiled_rules
+from support.core.group import Group, total_of
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason=str(native.why_not))
 LARGE = (b"add 1",) * 300

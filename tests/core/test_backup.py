@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from core.group import Group
 from quorate.backup.certificate import Epochs, Voucher
 from quorate.backup.gathering import Gathering
 from quorate.config import Settings
@@ -17,6 +16,7 @@ from quorate.messages.codec import decode_envelope
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.protocol import BackupAnswer, BackupPieces, FetchBackup
 from quorate.messages.tree import Path
+from support.core.group import Group
 
 SMALL = Settings(checkpoint_interval=4)
 ADMINISTRATOR, OTHER = 0, 1

@@ -7,14 +7,14 @@ from itertools import combinations
 
 import pytest
 
-from core.group import Group
-from core.test_reach import reasons, views
-from core.test_rejoining import Client
 from quorate.core.effects import Effect
 from quorate.messages.protocol import Chosen, Decided
 from quorate.runtime.awake_clock import AwakeClock
 from quorate.runtime.node import TURN_FRAMES_MAX
-from samples import long_except
+from support.core.client import Client
+from support.core.group import Group
+from support.core.reach import reasons, views
+from support.samples import long_except
 
 SLOW = 3
 """The replica that takes its time."""

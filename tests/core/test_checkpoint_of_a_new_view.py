@@ -9,7 +9,6 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core.new_view import Choice, compute_new_view
 from quorate.messages.protocol import (
@@ -24,6 +23,7 @@ from quorate.messages.protocol import (
     StatePieces,
     ViewChange,
 )
+from support.core.group import Group, total_of
 
 EVERY_SECOND = Settings(checkpoint_interval=2)
 

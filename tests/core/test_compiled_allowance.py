@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group
 from quorate import native
 from quorate.compiled_replica import replica_for
 from quorate.messages.protocol import Decided, Prepare, Request
+from support.core.group import Group
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
 BACKUP, LIAR = 1, 3

@@ -4,11 +4,11 @@ from random import Random
 
 import pytest
 
-from core.test_compiled_reads import RedisGroup, operation
-from paper.test_awaits import shut_out_from, wait_for_another
 from quorate import native
 from quorate.core.awaits import COMPARED_MAX, KEPT
 from quorate.core.ports import Context
+from support.core.awaits import shut_out_from, wait_for_another
+from support.core.redis_group import RedisGroup, operation
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason="the native extension is not used")
 

@@ -4,10 +4,10 @@ from collections import Counter
 
 import pytest
 
-from core.group import Group
 from quorate import native
 from quorate.compiled_replica import replica_for
 from quorate.core import retransmission, scrub
+from support.core.group import Group
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
 

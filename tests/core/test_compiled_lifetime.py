@@ -9,7 +9,7 @@ from quorate.core.context import Core
 from quorate.lab.campaign.selection import Selection
 from quorate.lab.sim.explore import run_seed
 from quorate.lab.sim.profiles import PROFILES
-from samples import long_except
+from support.samples import long_except
 
 
 def count_cores():

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from nacl.bindings import crypto_core_ed25519_add as add
 from nacl.bindings import crypto_scalarmult_ed25519_base_noclamp as times_base
 
-from core.group import configuration_of, drawn, key_pair
 from quorate import native
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.auth.keys import PublicKey
@@ -19,6 +18,7 @@ from quorate.core.replica import Replica
 from quorate.messages.codec import Envelope, decode_envelope, encode, encode_envelope
 from quorate.messages.protocol import Request
 from quorate.services.counter import CounterService
+from support.core.group import configuration_of, drawn, key_pair
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
 CLIENT = key_pair(200)

@@ -6,14 +6,14 @@ import random
 
 import pytest
 
-from core.group import Group
-from core.test_reach import Omitting, reasons, views
-from core.test_reach_in_trouble import Asking, Far
-from core.test_slow_primary import Slow
 from quorate.config import Settings
 from quorate.core.retransmission import own_status
 from quorate.core.state import GAPS
 from quorate.messages.protocol import PrePrepare, Status
+from support.core.distant_groups import Asking, Far
+from support.core.group import Group
+from support.core.reach import Omitting, reasons, views
+from support.core.slow_primary import Slow
 
 TIMEOUT = Settings().view_change_timeout_ms
 STATUS_INTERVAL = Settings().status_interval_ms

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core import epochs
 from quorate.core.log import open_batch
@@ -24,6 +23,7 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from quorate.messages.recoveries import recovery_request
+from support.core.group import Group, total_of
 
 LIAR, CUT_OFF = 2, 3
 CORRECT = (0, 1, 3)

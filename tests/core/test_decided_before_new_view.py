@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from core.group import Group
 from quorate.core.state import Mode
 from quorate.messages.protocol import Decided, NewView, Prepare, PrePrepare, Request, ViewChange
+from support.core.group import Group
 
 LAGGARD = 3
 ORDERING = (PrePrepare, Prepare, NewView, ViewChange, Request)

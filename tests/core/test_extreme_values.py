@@ -10,8 +10,6 @@ import pytest
 from msgspec import inspect
 from msgspec.structs import replace
 
-from core.compiled import BOTH_RULES, compiled_rules
-from core.group import Group, configuration_of, total_of
 from quorate import native
 from quorate.compiled_replica import SETTING_MAX, can_be_compiled
 from quorate.config import Settings
@@ -22,6 +20,8 @@ from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import Batch, FetchBackup, PrePrepare
 from quorate.services.counter import CounterService
+from support.core.compiled import BOTH_RULES, compiled_rules
+from support.core.group import Group, configuration_of, total_of
 
 needs_native = pytest.mark.skipif(not native.is_used, reason=str(native.why_not))
 RUST = Path(__file__).parents[2] / "native" / "src" / "replica"

@@ -5,13 +5,13 @@ from __future__ import annotations
 
 import pytest
 
-from core.compiled import BOTH_RULES
-from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core.log import open_batch
 from quorate.errors import InvariantViolation
 from quorate.messages.codec import Envelope, decode_envelope, encode_batch, encode_envelope
 from quorate.messages.protocol import Batch, PrePrepare
+from support.core.compiled import BOTH_RULES
+from support.core.group import Group, total_of
 
 BACKUPS = (1, 2, 3)
 

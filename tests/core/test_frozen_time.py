@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from core.compiled import BOTH_RULES
-from core.group import Group
 from quorate.core.log import open_batch
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import Batch, PrePrepare
+from support.core.compiled import BOTH_RULES
+from support.core.group import Group
 
 SECOND = 1_000_000
 

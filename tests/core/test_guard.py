@@ -13,12 +13,12 @@ from types import FunctionType
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core.guard import FULL, NoAttempts
 from quorate.core.ports import Context
 from quorate.core.state import Mode
 from quorate.errors import NotReady
+from support.core.group import Group
 
 SETTINGS = Settings(checkpoint_interval=4)
 

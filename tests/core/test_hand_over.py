@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group
-from core.test_reach import views
-from core.test_rejoining import Client
 from quorate.core import view_change
-from quorate.core.state import Mode
 from quorate.messages.protocol import NewView, Prepare, Status, ViewChange
+from support.core.client import Client
+from support.core.group import Group
+from support.core.hand_over import is_in_view, step_down
+from support.core.reach import views
 
 SECOND = 1_000_000
 
@@ -23,12 +23,6 @@ def leave_alone(group: Group, lone: int) -> None:
     group.run()
 
 
-def step_down(group: Group, number: int) -> None:
-    group.replicas[number].step_down(group.now, group.wall)
-    group.settle(number)
-    group.run()
-
-
 def blank(group: Group, view: int, sender: int) -> ViewChange:
     """The VIEW-CHANGE of a replica that knows of nothing."""
     own = view_change.own_view_change(group.core(sender))
@@ -37,11 +31,6 @@ def blank(group: Group, view: int, sender: int) -> ViewChange:
 
 def waiting_for(view: int, sender: int) -> Status:
     return Status(view, True, 0, 0, b"", 0, (), sender)
-
-
-def is_in_view(group: Group, view: int) -> bool:
-    cores = [group.core(number) for number in range(len(group.replicas)) if number not in group.stopped]
-    return all((core.view, core.mode) == (view, Mode.NORMAL) for core in cores)
 
 
 def test_vc_7_backups_follow_to_the_next_view_whichever_the_primary_names() -> None:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from bugs_of_others.staging import Stage
 from quorate.core import checkpoints, hand_over
 from quorate.core.state_transfer import believed_checkpoint
 from quorate.core.vouchers import NAMED_MAX
 from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.protocol import Checkpoint, Message, NewView, Prepare, PrePrepare, Status
+from support.core.staging import Stage
 
 
 def behind_peers_that_restarted() -> Stage:

@@ -9,8 +9,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from core.compiled import BOTH_RULES, compiled_rules
-from core.group import Group, total_of
 from quorate import native
 from quorate.config import Settings
 from quorate.core import normal_case
@@ -20,6 +18,8 @@ from quorate.lab.sim.explore import Campaign, SeedReport
 from quorate.lab.sim.world import World
 from quorate.messages.codec import batch_bytes, encode_batch
 from quorate.messages.protocol import Batch, Commit, PrePrepare
+from support.core.compiled import BOTH_RULES, compiled_rules
+from support.core.group import Group, total_of
 
 BODY = 10_000
 SETTINGS = Settings(checkpoint_interval=16, checkpoint_bytes=4 * BODY)

@@ -7,7 +7,6 @@ from functools import partial
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core import pieces
 from quorate.core.effects import Effect, Send
@@ -20,6 +19,7 @@ from quorate.messages.tree import PART_BYTES, PARTS, list_of_parts, part_of, par
 from quorate.net.framing import frame_bytes_max_of
 from quorate.redis.engine import Pipeline, encode_operation
 from quorate.services.loading import load_service
+from support.core.group import Group
 
 Lie = Callable[[StatePieces, tuple[bytes, ...]], tuple[StatePieces, tuple[bytes, ...]]]
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core import large_results
 from quorate.core.ports import Context
@@ -12,6 +11,7 @@ from quorate.core.quorum import designated_of
 from quorate.core.tables import encode_snapshot
 from quorate.messages.digests import reply_digest
 from quorate.messages.protocol import Outcome
+from support.core.group import Group
 
 BIG = bytes(1 << 20)
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, total_of
 from quorate.core.log import MessageLog
 from quorate.core.quorum import quorums_of
 from quorate.errors import InvariantViolation
 from quorate.messages.protocol import NewView
+from support.core.group import Group, total_of
 
 X, Y = b"x" * 32, b"y" * 32
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from core.group import Group, total_of
 from quorate.client.votes import Votes
 from quorate.config import Settings
 from quorate.core.log import OpenBatch, open_batch
@@ -24,6 +23,7 @@ from quorate.messages.protocol import (
     Reply,
     ViewChange,
 )
+from support.core.group import Group, total_of
 
 QUIET = Settings(checkpoint_interval=4, slow_primary_factor=0)
 

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.redis.engine import Pipeline, RedisService, encode_operation
-from services.redis.conftest import command
-from services.redis.kinds import python_service
+from support.core.group import Group
+from support.redis.kinds import python_service
+from support.redis.subjects import command
 
 KEYS = [b"key%d" % number for number in range(30)]
 

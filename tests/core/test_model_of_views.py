@@ -23,7 +23,6 @@ from typing import NamedTuple
 
 import pytest
 
-from core.group import Group
 from quorate.core import admission, past_views, view_change
 from quorate.core.context import Core
 from quorate.core.effects import Send
@@ -39,6 +38,7 @@ from quorate.messages.protocol import (
     PrePreparedClaim,
     ViewChange,
 )
+from support.core.group import Group
 
 QUORUMS = quorums_of(4)
 NUMBER = 1

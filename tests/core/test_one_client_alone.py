@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, total_of
+from support.core.group import Group, total_of
 
 
 def fill_the_primary(group: Group, turn: int) -> None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.messages.access import STATE_FORMAT
 from quorate.messages.protocol import Checkpoint
+from support.core.group import Group
 
 SMALL = Settings(checkpoint_interval=4)
 WRONG = b"w" * 32

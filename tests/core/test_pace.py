@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core import checkpoints
 from quorate.services.counter import CounterService
+from support.core.group import Group
 
 
 class LaboriousCounter(CounterService):

@@ -5,13 +5,13 @@ views, so the restart may not rely on it."""
 
 from __future__ import annotations
 
-from core.group import Group
 from quorate.core import normal_case
 from quorate.core.log import OpenBatch, open_batch
 from quorate.core.new_view import Choice, compute_new_view
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import Batch, CheckpointClaim, PreparedClaim, PrePreparedClaim, ViewChange
 from quorate.messages.records import PrePreparedRecord, Record
+from support.core.group import Group
 
 
 def batch_at(time: int) -> OpenBatch:

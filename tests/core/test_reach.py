@@ -7,40 +7,28 @@ from collections import deque
 import pytest
 from msgspec.structs import replace
 
-from core.group import Group
-from quorate.config import Settings
 from quorate.core import view_change
-from quorate.core.context import Core
 from quorate.core.log import open_batch
-from quorate.core.suspicion import unequal_primary
 from quorate.messages.codec import encode_batch
-from quorate.messages.protocol import Batch, Commit, Message, Prepare, PrePrepare, SlotFlag, Status
+from quorate.messages.protocol import Batch, Commit, Prepare, PrePrepare, SlotFlag, Status
+from support.core.group import Group
+from support.core.reach import (
+    MILLISECOND,
+    SETTINGS,
+    STATUS_INTERVAL,
+    TIMEOUT,
+    UNHEARD,
+    Omitting,
+    core_that_has_waited,
+    leaves,
+    proposal,
+    propose,
+    reasons,
+    view_after_one_long_trouble,
+    views,
+)
 
-MILLISECOND = 1000
-SETTINGS = Settings(tentative_execution=False, view_change_timeout_max_ms=12_000)
-TIMEOUT = SETTINGS.view_change_timeout_ms
-STATUS_INTERVAL = SETTINGS.status_interval_ms
 TOLD_OTHERWISE = "the primary told others something else"
-UNHEARD = "what the primary proposes to others does not reach this replica"
-
-
-def proposal(group: Group, sequence_number: int = 1, variant: int = 0) -> tuple[PrePrepare, bytes]:
-    """A batch without requests of replica 0, primary of view 0."""
-    data = encode_batch(Batch(group.wall + variant, ()))
-    return PrePrepare(0, sequence_number, open_batch(data).digest, 0), data
-
-
-def views(group: Group) -> list[int]:
-    return [replica.report().view for replica in group.replicas if replica.core.replica_id not in group.stopped]
-
-
-def reasons(group: Group, replica: int) -> list[object]:
-    """Why a replica left its views."""
-    return [trace.details["reason"] for trace in group.traces[replica] if trace.event == "view-change"]
-
-
-def propose(group: Group, message: PrePrepare, data: bytes, *receivers: int) -> None:
-    group.say(0, message, *receivers, attachments=(data,), run=False)
 
 
 @pytest.mark.parametrize("is_first", [True, False])
@@ -110,41 +98,6 @@ def test_timer_6_f_plus_1_that_were_told_something_else_take_the_others_along() 
     propose(group, other, other_data, 4, 5, 6)
     group.run()
     assert views(group) == [1] * 7
-
-
-class Omitting:
-    """A group whose primary's PRE-PREPAREs do not reach some backups, though they reach others."""
-
-    def __init__(self, replica_count: int = 4) -> None:
-        self.group = Group(replica_count, SETTINGS)
-        self.session = self.group.open_session()
-        self.timestamp = 0
-        self.omitted: set[int] = set()
-        self.group.reaches = self.reaches
-
-    def reaches(self, sender: int, receiver: int, message: Message) -> bool:
-        return not (isinstance(message, PrePrepare) and receiver in self.omitted)
-
-    def ask(self, *omitted: int) -> None:
-        """One request to the primary. Its proposal does not reach these."""
-        self.timestamp += 1
-        self.omitted = set(omitted)
-        primary = self.group.core(0).primary
-        self.group.submit(self.group.request((b"add 1",), self.session, self.timestamp), primary)
-
-    def wait(self, milliseconds: int) -> None:
-        """For so long whoever lacks something says so, and is sent nothing; then it is."""
-        reaches, self.group.reaches = self.group.reaches, lambda sender, receiver, message: isinstance(message, Status)
-        self.group.advance(milliseconds)
-        self.group.reaches = reaches
-        self.omitted = set()
-        self.group.advance(2 * STATUS_INTERVAL)
-
-    def leave_out(self, *backups: int, milliseconds: int) -> None:
-        """A request for each of these, whose proposal does not reach it; then all wait."""
-        for backup in backups:
-            self.ask(backup)
-        self.wait(milliseconds)
 
 
 def test_timer_7_who_waits_too_much_for_what_others_have_leaves() -> None:
@@ -257,16 +210,6 @@ def test_timer_7_nor_for_one_long_trouble() -> None:
     assert view_after_one_long_trouble() == 0
 
 
-def view_after_one_long_trouble() -> int:
-    omitting = Omitting()
-    core = omitting.group.core(3)
-    for _ in range(5):
-        core.reach.lacking[2] = deque([omitting.group.now] * unequal_primary.LACKS)
-        omitting.leave_out(3, milliseconds=TIMEOUT // 5)
-        assert core.last_executed == 1 + omitting.timestamp
-    return core.view
-
-
 def test_timer_7_many_batches_that_were_waited_for_at_once_count_once() -> None:
     omitting = Omitting()
     for _ in range(10):
@@ -313,23 +256,6 @@ def test_timer_7_where_f_plus_1_others_were_left_for_the_same_it_is_the_network(
 def test_timer_7_one_other_that_was_left_for_the_same_is_not_enough() -> None:
     """It may have been faulty. Nor is the present primary's last term."""
     assert leaves(core_that_has_waited(0, 1))
-
-
-def core_that_has_waited(*left: int) -> Core:
-    """Replica 3, for which it was too long already, and which has left these primaries for that just now."""
-    core = Group(4, SETTINGS).core(3)
-    core.now = 100_000_000
-    core.reach.waited = TIMEOUT * MILLISECOND
-    core.reach.counted_until = core.now - TIMEOUT * MILLISECOND
-    core.reach.left = dict.fromkeys(left, core.now - 1000)
-    return core
-
-
-def leaves(core: Core) -> bool:
-    """Whether it leaves the primary when it has waited once more, and another one lacks proposals too."""
-    core.reach.lacking = {1: deque([core.now] * unequal_primary.LACKS)}
-    unequal_primary.end_wait(core, core.now - TIMEOUT * MILLISECOND)
-    return core.reach.is_unheard
 
 
 def test_timer_7_a_view_begins_anew() -> None:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from core.compiled import BOTH_RULES
-from core.group import Group, KeptCounter, total_of
 from quorate.config import Settings
 from quorate.core.replay import Replay, ring_bytes
 from quorate.core.replica import Replica
 from quorate.messages.protocol import Commit
 from quorate.storage.memory import MemoryJournal
+from support.core.compiled import BOTH_RULES
+from support.core.group import Group, KeptCounter, total_of
 
 SETTINGS = Settings(checkpoint_interval=8)
 ALL = range(4)

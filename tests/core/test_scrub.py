@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from core.group import Filter, Group
 from quorate.config import Settings
 from quorate.core import scrub
 from quorate.core.ports import Context
 from quorate.lab.sim.register import SHAPE, RegisterService
 from quorate.messages.protocol import Checkpoint, FetchState, StatePieces, Status
 from quorate.messages.tree import Path
+from support.core.group import Filter, Group
 
 SETTINGS = Settings(checkpoint_interval=1)
 KEYS = [b"key%d" % number for number in range(30)]

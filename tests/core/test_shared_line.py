@@ -8,11 +8,11 @@ from collections import deque
 import pytest
 from msgspec.structs import replace
 
-from core.group import Group
 from quorate.core import pings, retransmission, state_transfer
 from quorate.core.context import Core
 from quorate.core.transfer import Transfer
 from quorate.messages.protocol import Batches, Chosen, Decided, FetchBatches, FetchState, Status
+from support.core.group import Group
 
 SECOND = 1_000_000
 STEP = 50_000

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core import epochs, view_change
 from quorate.core.context import Core
@@ -25,6 +24,7 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from quorate.messages.recoveries import Recovery
+from support.core.group import Group
 
 
 def test_pp_6_large_batches_far_ahead_are_not_held() -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import configuration_of
 from quorate.core.access import AccessTable
 from quorate.core.members import Members
 from quorate.core.tables import ReplicatedTables, TablesSnapshot, decode_snapshot, encode_snapshot
@@ -19,6 +18,7 @@ from quorate.messages.access import (
     encode_access,
 )
 from quorate.messages.protocol import Request
+from support.core.group import configuration_of
 
 ADMINISTRATOR = b"a" * 32
 OLD_DIGEST = "e7b3b28b84c0030c87d2f2b1a82a4c7c51685db3de301212879a82f03be8140d"

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.messages.protocol import StatePieces
 from quorate.redis.engine import Pipeline, RedisService, encode_command, encode_operation
 from quorate.redis.engine.pieces import Forget, Piece, encode_part
+from support.core.group import Group
 
 SETTINGS = Settings(checkpoint_interval=8)
 

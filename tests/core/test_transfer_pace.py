@@ -6,12 +6,12 @@ from itertools import pairwise
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core import allowance, state_transfer
 from quorate.core.ports import Context
 from quorate.lab.sim.register import RegisterService
 from quorate.messages.protocol import FetchState, StatePieces
+from support.core.group import Group
 
 KEYS = [b"key%d" % number for number in range(60)]
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from core.group import Group, total_of
 from quorate.auth.authenticator import MAC_BYTES
 from quorate.config import Settings
 from quorate.core import view_change
@@ -10,6 +9,7 @@ from quorate.core.context import DOUBTED_MAX
 from quorate.core.state import Mode
 from quorate.messages.codec import Envelope, decode_envelope, encode_envelope
 from quorate.messages.protocol import NewView, Prepare, PrePrepare, Request, ViewChange
+from support.core.group import Group, total_of
 
 MACS = Settings(checkpoint_interval=4, request_authentication="mac")
 

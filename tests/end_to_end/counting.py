@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 import redis
 
-from end_to_end.conftest import eventually
 from quorate import QuorateError
+from support.clusters import eventually
 
 Increment = Callable[[], int]
 

@@ -11,10 +11,10 @@ from contextlib import ExitStack
 import pytest
 
 import quorate
-from objects.coordination_model import Worker, judge
 from quorate import blocking
 from quorate.client import awaits
-from samples import short_and_long
+from support.objects.coordination_model import Worker, judge
+from support.samples import short_and_long
 
 pytestmark = pytest.mark.processes
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from end_to_end.calling import Caller, assert_linearizable, await_progress
-from samples import long_except
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 

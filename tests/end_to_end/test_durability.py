@@ -18,6 +18,7 @@ from quorate.local.addresses import free_ports
 from quorate.redis.tools import redis_operation
 from quorate.runtime.disk.durability import storage_of
 from quorate.storage import log_file
+from support.crashes import flip, kill, start
 
 pytestmark = pytest.mark.processes
 
@@ -36,10 +37,6 @@ def directory(tmp_path: Path) -> Path:
 def replicas(helpers: Any, directory: Path) -> dict[int, Any]:
     """Four processes `quorate replica`, started one by one."""
     return {number: start(helpers, directory, number) for number in range(4)}
-
-
-def start(helpers: Any, directory: Path, replica_id: int) -> Any:
-    return helpers.quorate_in_background("replica", str(directory / f"replica-{replica_id}"), "--log-level", "error")
 
 
 def status(helpers: Any, directory: Path) -> dict[str, Any]:
@@ -75,13 +72,6 @@ def await_equal_states(helpers: Any, directory: Path) -> None:
         return len({(row["last_executed"], row["state_digest"]) for row in rows}) == 1
 
     helpers.eventually(is_equal, "equal states", 60.0)
-
-
-def kill(*processes: Any) -> None:
-    for process in processes:
-        process.send_signal(signal.SIGKILL)
-    for process in processes:
-        process.wait()
 
 
 def fill(directory: Path) -> None:
@@ -317,11 +307,3 @@ def test_a_full_disk_stops_a_replica_and_room_lets_it_go_on(
     await_recovery(helpers, directory)
     fill(directory)
     await_equal_states(helpers, directory)
-
-
-def flip(path: Path, offset: int) -> None:
-    with path.open("r+b") as file:
-        file.seek(offset)
-        byte = file.read(1)[0]
-        file.seek(offset)
-        file.write(bytes([byte ^ 0x10]))

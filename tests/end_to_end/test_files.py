@@ -8,7 +8,6 @@ from random import Random
 
 import pytest
 
-from end_to_end.test_durability import kill
 from quorate import connect, connect_sync
 from quorate.config import Settings
 from quorate.files.client import AsyncFiles, Files, result_of
@@ -16,6 +15,7 @@ from quorate.files.protocol.calls import Call, encode_call, is_refusal
 from quorate.files.protocol.operations import FOUND, ROOT, Create, Lookup, Read, ReadBlocks, ReadDirectory, Write
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
+from support.crashes import kill
 
 pytestmark = pytest.mark.processes
 

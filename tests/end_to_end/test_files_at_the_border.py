@@ -9,10 +9,10 @@ from contextlib import ExitStack
 import pytest
 
 import quorate
-from end_to_end.conftest import eventually, is_alive
-from end_to_end.test_members import TALLY, by_class, done
 from quorate.folders.folder import load_configuration
-from samples import long_except
+from support.clusters import eventually, is_alive
+from support.members import TALLY, by_class, done
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 from pathlib import Path
 from typing import Any
 
@@ -11,26 +10,11 @@ import pytest
 
 from end_to_end import format_1
 from quorate.config import Settings
-from quorate.folders.folder import create_cluster, load_cluster
+from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
+from support.old_formats import move_to_free_ports, quorate
 
 pytestmark = pytest.mark.processes
-
-
-def quorate(helpers: Any, *words: str | Path) -> str:
-    """What a command prints that has to succeed."""
-    completed = helpers.quorate(*map(str, words), seconds=120.0)
-    assert completed.returncode == 0, completed.stdout + completed.stderr
-    return str(completed.stdout)
-
-
-def move_to_free_ports(cluster: Path) -> None:
-    """The ports in the archive may be taken on this machine: give each replica another one, in every member's file."""
-    replicas = load_cluster(cluster).configuration.replicas
-    new_ports = {str(member.port): str(port) for member, port in zip(replicas, free_ports(4), strict=True)}
-    for file in cluster.glob("*/cluster.toml"):
-        text = re.sub(r"(?<=^port = )\d+$", lambda found: new_ports[found[0]], file.read_text(), flags=re.MULTILINE)
-        file.write_text(text)
 
 
 def test_a_cluster_of_format_1_goes_on_with_all_it_held(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from end_to_end import format_1, format_2
-from end_to_end.test_format_1 import move_to_free_ports, quorate
 from quorate.local.addresses import free_ports
+from support.old_formats import move_to_free_ports, quorate
 
 pytestmark = pytest.mark.processes
 

@@ -11,8 +11,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from end_to_end.conftest import eventually
 from quorate.local.addresses import free_ports
+from support.clusters import eventually
 
 pytestmark = pytest.mark.processes
 

@@ -8,8 +8,6 @@ import pytest
 from click.testing import CliRunner
 from msgspec.structs import replace
 
-from end_to_end.conftest import eventually, run_quorate
-from end_to_end.test_members import done
 from quorate.admin.founding import refuse_unless_assembled, with_its_ids
 from quorate.auth.keys import KeyPair
 from quorate.cli.main import cli
@@ -19,7 +17,10 @@ from quorate.config import ClientEntry
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import load_client, load_configuration, load_configuration_file, load_member
 from quorate.local.addresses import free_ports
-from samples import long_except
+from support.clusters import eventually, run_quorate
+from support.increments import increment
+from support.members import done
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 
@@ -28,10 +29,6 @@ NAMES = ("bern", "lima", "oslo", "riga")
 
 def wait_until_healthy():
     eventually(lambda: run_quorate("status", "admin").returncode == 0, "all replicas", 60)
-
-
-def increment(client):
-    return int(done("invoke", client, "--timeout", 60, "--", "INCR", "counter"))
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ import redis
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster, load_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
-from samples import long_except
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 

@@ -5,10 +5,10 @@ import resource
 
 import pytest
 
-from end_to_end.conftest import eventually
-from end_to_end.test_members import done, names, outsider
 from quorate.folders.folder import load_configuration, load_member
-from samples import long_except
+from support.clusters import eventually
+from support.members import done, names, outsider
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 

@@ -1,7 +1,6 @@
 """Members and settings change on real processes, while clients go on."""
 
 import asyncio
-import importlib
 import json
 import os
 import shutil
@@ -11,7 +10,7 @@ import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from functools import partial
 from itertools import product
 from pathlib import Path
@@ -22,9 +21,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 import quorate
-from end_to_end.conftest import eventually, is_alive, run_quorate
 from end_to_end.counting import Counting, by_appending, by_redis
-from files.fuse.rig import unmount, why_no_mount
 from quorate.admin.standing import standing_of
 from quorate.cli.backup import _back_up
 from quorate.cli.main import cli
@@ -35,34 +32,16 @@ from quorate.lab.attack.control import Lie, ask
 from quorate.local.addresses import free_ports
 from quorate.net.handshake import NO_HALF
 from quorate.redis.tools import redis_operation
-from samples import long_except
+from support.clusters import eventually, is_alive, run_quorate
+from support.files.rig import unmount, why_no_mount
+from support.members import TALLY, by_class, done, names, outsider
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 
 PATIENT = "view_change_timeout_ms=600000", "view_change_timeout_max_ms=600000"
 """With these nothing works that takes a retransmission."""
 ONE_TRY = {"socket_timeout": 100, "retry": Retry(NoBackoff(), 0)}
-TALLY = """
-import quorate
-
-@quorate.replicated
-class Tally:
-    count: int = 0
-
-    def increment(self) -> int:
-        self.count += 1
-        return self.count
-"""
-
-
-def done(*arguments, code=0):
-    completed = run_quorate(*map(str, arguments), seconds=180)
-    assert completed.returncode == code, completed.stdout + completed.stderr
-    return completed.stdout + completed.stderr if code else completed.stdout
-
-
-def names(directory):
-    return [row["name"] for row in json.loads(done("member", "list", directory, "--json"))["replicas"]]
 
 
 def test_a_replica_is_replaced_and_settings_change_under_load_and_all_survives_a_restart(start_cluster, tmp_path):
@@ -220,12 +199,6 @@ def test_a_blocked_command_that_exceeds_a_lowered_limit_is_woken(start_cluster, 
         assert waiting.result()
 
 
-@contextmanager
-def by_class(directory):
-    with quorate.connect_sync(directory / "client") as cluster:
-        yield cluster.open(importlib.import_module("tally").Tally, "one").increment
-
-
 @pytest.fixture(params=["redis", "tally", "files"])
 def laboratory(request, start_cluster, helpers, tmp_path, monkeypatch):
     """A cluster whose replicas can lie, and how to connect to its counter."""
@@ -379,13 +352,6 @@ def test_more_approvals_keep_the_lifetime_of_proposals(start_cluster):
     done("client", "add", directory, "second", "--out", directory.parent / "second", "--admin")
     done("proposal", "require", directory, 2)
     assert json.loads(done("proposal", "list", directory, "--json"))["lifetime_seconds"] == 7200
-
-
-def outsider(directory, folder):
-    """The public file of a newcomer whose folder is not in the cluster's."""
-    address = f"127.0.0.1:{free_ports(1)[0]}"
-    done("member", "prepare", folder, "--address", address, "--cluster", directory / "client")
-    return folder / "member.toml"
 
 
 def test_up_goes_on_with_a_newcomer_that_runs_elsewhere(start_cluster, helpers, tmp_path):

@@ -14,10 +14,10 @@ import pytest
 from click.testing import CliRunner
 
 import quorate
-from monitor.scraping import get, scrape, value
 from quorate.cli.main import cli
 from quorate.messages.protocol import BackupAnswer
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
+from support.scraping import get, scrape, value
 
 pytestmark = pytest.mark.processes
 

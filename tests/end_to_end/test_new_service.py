@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 import quorate
-from end_to_end.conftest import RunningCluster, run_quorate
 from quorate.local.addresses import LOOPBACK, free_ports
+from support.clusters import RunningCluster, run_quorate
 
 pytestmark = pytest.mark.processes
 

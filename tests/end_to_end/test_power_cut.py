@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from end_to_end.conftest import eventually, is_alive
-from end_to_end.test_members import done, names
 from quorate.folders.folder import CLUSTER_FILE, KEY_FILE, LEFT_FILE, load_configuration
 from quorate.local.addresses import free_ports
-from samples import long_except
+from support.clusters import eventually, is_alive
+from support.members import done, names
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 

@@ -7,9 +7,9 @@ import sys
 
 import pytest
 
-from end_to_end.test_members import TALLY, done
 from quorate.local.addresses import free_ports
-from samples import long_except
+from support.members import TALLY, done
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 

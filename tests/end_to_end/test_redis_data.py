@@ -36,7 +36,7 @@ def test_data_move_out_and_in(shared_cluster: Any, helpers: Any, tmp_path: Path)
 
 
 def test_what_cannot_be_kept_is_named_and_may_be_skipped(shared_cluster: Any, helpers: Any) -> None:
-    file = Path(__file__).parents[1] / "rdb" / "valkey-9.1.rdb"
+    file = Path(__file__).parents[1] / "redis" / "rdb" / "valkey-9.1.rdb"
     command = ("redis", "import", str(file), str(shared_cluster.directory), "--replace")
     client = redis.Redis(port=shared_cluster.redis_port)
     size = client.dbsize()

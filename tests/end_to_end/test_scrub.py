@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from end_to_end import rotting
-from end_to_end.test_durability import flip, kill, start
 from quorate import connect_sync
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
 from quorate.redis.engine.operation import Pipeline, encode_operation
 from quorate.runtime.disk.durability import storage_of
+from support.crashes import flip, kill, start
 
 pytestmark = pytest.mark.processes
 

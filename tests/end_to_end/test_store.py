@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from end_to_end.test_durability import kill
 from quorate import connect_sync
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster, load_replica
 from quorate.local.addresses import free_ports
 from quorate.runtime.disk.durability import storage_of
+from support.crashes import kill
 
 pytestmark = pytest.mark.processes
 

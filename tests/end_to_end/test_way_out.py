@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from end_to_end.test_latecomers import increment
-from end_to_end.test_members import done
 from quorate.local.addresses import free_ports
-from samples import long_except
+from support.increments import increment
+from support.members import done
+from support.samples import long_except
 
 pytestmark = pytest.mark.processes
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 import quorate
-from end_to_end.conftest import eventually
-from end_to_end.test_members import done
 from quorate.batteries import Dict
+from support.clusters import eventually
+from support.members import done
 
 pytestmark = pytest.mark.processes
 

@@ -11,8 +11,8 @@ from urllib.request import urlopen
 import pytest
 
 import quorate
-from end_to_end.conftest import RunningCluster
 from quorate.client import awaits
+from support.clusters import RunningCluster
 
 pytestmark = pytest.mark.processes
 

@@ -12,12 +12,12 @@ import msgspec
 import pytest
 
 from files.linux import Linux, acting_for
-from files.machine import Machine
 from quorate.files.engine.service import FileService
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Caller
 from quorate.files.tools import sample_operation
 from quorate.store.lmdb_engine import LmdbEngine
+from support.files.machine import Machine
 
 ME = Caller(os.geteuid(), os.getegid(), tuple(os.getgroups()))
 OTHERS = [Caller(uid, gid, ME.groups) for uid, gid in ((1001, 2001), (1002, 2001), (1003, 2002))] if ME.uid == 0 else []

@@ -6,7 +6,6 @@ from random import Random
 import msgspec
 import pytest
 
-from files.machine import SECOND, Machine
 from quorate.errors import ConfigurationError, OperationFailed
 from quorate.files import DESCRIPTION
 from quorate.files.client import result_of
@@ -18,6 +17,7 @@ from quorate.files.protocol.calls import OPERATIONS, Call, Caller, encode_call
 from quorate.files.protocol.errors import Errno
 from quorate.files.protocol.operations import FOUND, ROOT, LockKind, LockRange, Opened
 from quorate.files.tools import sample_operation
+from support.files.machine import SECOND, Machine
 
 ALICE, BOB = Caller(1000, 1000), Caller(1001, 1001, (1000,))
 BLOCK = 1 << 16

@@ -24,8 +24,6 @@ import pytest
 from click.testing import CliRunner
 from fsspec.tests import abstract
 
-from end_to_end.conftest import eventually
-from files.fuse.rig import SECONDS, Rig
 from quorate import ConfigurationError, RequestFailed, connect_sync
 from quorate.cli.main import cli
 from quorate.files.client import Files
@@ -33,6 +31,8 @@ from quorate.files.paths.copying import Copy, Task
 from quorate.files.paths.local import Local
 from quorate.files.paths.remote import Remote
 from quorate.files.protocol.operations import GetRoot, SetQuota, SetVolume
+from support.clusters import eventually
+from support.files.rig import SECONDS, Rig
 
 pytestmark = pytest.mark.processes
 

@@ -6,13 +6,13 @@ from random import Random
 
 import pytest
 
-from files.machine import Machine
 from quorate.files import DESCRIPTION
 from quorate.lab.attack.dialects import dialect_of
 from quorate.lab.sim.explore import Campaign
 from quorate.lab.sim.register import ABSENT, apply_operation
 from quorate.lab.sim.world import World
 from quorate.services.conformance import assert_conforms
+from support.files.machine import Machine
 
 
 def test_it_conforms():

@@ -6,7 +6,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from files.machine import SUPERUSER, Machine
 from quorate.client.large_answers import LargeAnswers
 from quorate.config import Settings
 from quorate.files import large_reads
@@ -15,6 +14,7 @@ from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Caller, decode_answer, decode_call, encode_answer
 from quorate.files.protocol.errors import Errno
 from quorate.files.protocol.results import Blocks, Done
+from support.files.machine import SUPERUSER, Machine
 
 BLOCK = 1 << 16
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from files.machine import Machine
 from quorate.backup.stored import filling
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.store.layout import is_leaf
+from support.files.machine import Machine
 
 
 @pytest.fixture

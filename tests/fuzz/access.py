@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from core.group import configuration_of
 from fuzz.source import Source
 from quorate.core.access import AccessTable
 from quorate.core.members import Members
@@ -24,6 +23,7 @@ from quorate.messages.access import (
     encode_access,
 )
 from quorate.messages.protocol import Outcome, Request
+from support.core.group import configuration_of
 
 KEYS = [bytes([number]) * 32 for number in range(6)]
 MEMBER = KEYS[5]

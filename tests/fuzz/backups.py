@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
-from backup.making import Made, make_backup, make_cluster
 from fuzz.source import Source
 from quorate.backup.file import HEADER, MAGIC, TRAILER_BYTES, BackupReader
 from quorate.backup.verification import Summary, anchor_of, open_backup, verify
 from quorate.errors import BackupRefused, ConfigurationError, InvariantViolation
+from support.backups import Made, make_backup, make_cluster
 
 MESSAGE_MAX = 2000
 

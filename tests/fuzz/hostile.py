@@ -8,8 +8,6 @@ from __future__ import annotations
 from contextlib import suppress
 from unittest.mock import patch
 
-from core.compiled import compiled_rules, maker
-from core.group import Group
 from fuzz.source import Source
 from quorate import native
 from quorate.config import Settings
@@ -40,6 +38,8 @@ from quorate.messages.protocol import (
     Status,
     ViewChange,
 )
+from support.core.compiled import compiled_rules, maker
+from support.core.group import Group
 
 TOP = 2**63 - 1
 STEPS_MAX = 24

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from files.nfs.wire import MNT, MOUNT, Direct, Mount, call, export_of, reply_to
 from fuzz.source import Source
 from quorate.files.nfs import rpc
 from quorate.files.nfs.status import Status
 from quorate.files.nfs.xdr import Malformed, opaque, words
+from support.files.wire import MNT, MOUNT, Direct, Mount, call, export_of, reply_to
 
 EDGES = [words(value) for value in (0, 1, 2, 3, 7, 255, 256, 10**9, 2**31 - 1, 2**31, 2**32 - 1)]
 

@@ -7,11 +7,11 @@ from contextlib import suppress
 from typing import Any
 
 from fuzz.source import Source
-from net.conftest import Recorder, members_of
-from net.test_attacks_on_links import RawPeer
 from quorate.net.framing import frame
 from quorate.net.limits import LinkLimits
 from quorate.net.links import Listener, listen
+from support.net.members import Recorder, members_of
+from support.net.raw_peer import RawPeer
 
 CLIENT = 4
 LIMITS = LinkLimits(handshake_seconds=2.0)

@@ -11,7 +11,6 @@ from unittest.mock import patch
 
 import msgspec
 
-from core.group import Group
 from fuzz.source import Source
 from quorate import native
 from quorate.config import Settings
@@ -32,6 +31,7 @@ from quorate.messages.protocol import Batch, Commit, Prepare, PrePrepare, Reply,
 from quorate.messages.reads import ReadReply
 from quorate.net.framing import FrameBuffer, FrameTooLarge, frame
 from quorate.net.handshake import HELLO_BYTES, NONCE_BYTES, PROOF_BYTES, Handshake, HandshakeRefused, Role
+from support.core.group import Group
 
 GROUPS = [Group(4, Settings()), Group(4, Settings(replica_authentication="signature"))]
 FRAME_BYTES_MAX = 64
@@ -211,7 +211,7 @@ def links(data: bytes) -> None:
 
 def handshake(data: bytes) -> None:
     """Whoever holds no member's key is refused or waits for ever, also with a member's HELLO before the bytes."""
-    from net.conftest import members_of
+    from support.net.members import members_of
 
     members = members_of()
     source = Source(data)

@@ -25,7 +25,7 @@ from quorate.redis.gateway.reading import only_reads
 from quorate.redis.gateway.roster import Roster
 from quorate.redis.gateway.scanner import Scanner, split_commands
 from quorate.redis.gateway.users import DEFAULT, User, Users
-from services.redis.kinds import python_service
+from support.redis.kinds import python_service
 
 
 class Unasked:

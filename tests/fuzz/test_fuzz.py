@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from fuzz.targets import CORPUS, TARGETS, corpus_of
-from samples import short_and_long
+from support.samples import short_and_long
 
 TIMES = int(os.environ.get("QUORATE_FUZZ_TIMES", "1"))
 """How much longer than in the test suite."""

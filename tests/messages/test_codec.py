@@ -11,7 +11,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from messages.strategies import OF_TYPE, batches, messages, texts
 from quorate.errors import MalformedMessage
 from quorate.messages import protocol
 from quorate.messages.codec import (
@@ -27,6 +26,7 @@ from quorate.messages.codec import (
 )
 from quorate.messages.protocol import Batch, Commit, Message, Request
 from quorate.messages.reads import READ_OPERATIONS_MAX
+from support.messages import OF_TYPE, batches, messages, texts
 
 KINDS = get_args(Message)
 

@@ -8,11 +8,11 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from fuzz.reading import decoders
-from messages.strategies import batches, messages, texts
 from quorate import native
 from quorate.auth.authenticator import _mac
 from quorate.messages.codec import Envelope, encode, encode_batch, encode_envelope
 from quorate.messages.protocol import Batch, Message, Request
+from support.messages import batches, messages, texts
 
 pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
 envelopes = st.builds(Envelope, texts, texts, st.lists(texts, max_size=4).map(tuple))

@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 
-from monitor.answers import answers_of, cut
 from quorate.auth.certificates import CERTIFICATE_FILE, Authority
 from quorate.cli.gateway_tls import GatewayCertificate
 from quorate.config import Settings
@@ -23,6 +22,7 @@ from quorate.monitor.health import assess, describe_report
 from quorate.monitor.rolling import doubt
 from quorate.monitor.survey import ask_all
 from quorate.net.tls import _refusal_of
+from support.answers import answers_of, cut
 
 EXPIRED, NOT_YET, FOREIGN = 10, 9, 20
 """OpenSSL's numbers."""

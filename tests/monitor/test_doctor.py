@@ -10,8 +10,6 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from core.group import configuration_of
-from monitor.answers import SILENT, answers_of, cut, disk
 from quorate.cli.doctor import _write_bundle, exit_code
 from quorate.cli.main import cli
 from quorate.config import Settings
@@ -25,6 +23,8 @@ from quorate.runtime.assembly import Assembly
 from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.lifetime import hold_folder, mark_started
 from quorate.runtime.telemetry import JsonFormatter, TextFormatter
+from support.answers import SILENT, answers_of, cut, disk
+from support.core.group import configuration_of
 
 
 @pytest.fixture

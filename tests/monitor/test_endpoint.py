@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from monitor.scraping import get, value
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder
 from quorate.gateways.traffic import Traffic
@@ -20,6 +19,7 @@ from quorate.monitor.gateway_metrics import GatewayFacts, GatewayMetrics
 from quorate.monitor.pulse import BEAT_SECONDS, LIVE_SECONDS, Pulse
 from quorate.monitor.replica_metrics import ReplicaMetrics
 from quorate.runtime.health.disk_probe import Disk
+from support.scraping import get, value
 
 Run = Callable[[Awaitable[None]], None]
 

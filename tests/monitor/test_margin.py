@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from monitor.answers import SILENT, answers_of, cut, disk
 from quorate.folders.folder import ClusterFolder
 from quorate.monitor.disks import is_nearly_full
 from quorate.monitor.health import assess, describe_report
 from quorate.monitor.links import can_form_quorums, fully_linked
+from support.answers import SILENT, answers_of, cut, disk
 
 
 def found(cluster: ClusterFolder, answers: list[Any]) -> dict[str, Any]:

@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from monitor.answers import SILENT, answers_of, cut
 from quorate.cli.main import cli
 from quorate.config import Settings
 from quorate.folders.folder import ClusterFolder, create_cluster
@@ -20,6 +19,7 @@ from quorate.monitor.health import assess
 from quorate.monitor.pulse import BEAT_SECONDS, LIVE_SECONDS, Pulse
 from quorate.monitor.rolling import doubt, doubt_after, next_of
 from quorate.monitor.service_manager import notify, standing
+from support.answers import SILENT, answers_of, cut
 
 
 def with_last(**change: Any) -> list[Any]:

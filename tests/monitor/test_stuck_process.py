@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from monitor.answers import SILENT, answers_of
 from quorate.folders.folder import ClusterFolder
 from quorate.monitor import processes
 from quorate.monitor.doctor import Evidence, Trial, examine
 from quorate.monitor.folders import look_into
 from quorate.runtime.lifetime import hold_folder
+from support.answers import SILENT, answers_of
 
 
 @pytest.mark.parametrize(("state", "switches", "hangs"), [("D", 5, True), ("D", 6, False), ("S", 5, False)])

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from monitor.answers import answers_of
 from quorate.folders.folder import ClusterFolder
 from quorate.monitor import survey
 from quorate.monitor.health import assess
 from quorate.monitor.rolling import doubt
+from support.answers import answers_of
 
 Executed = Callable[[int, float], int]
 """What a replica says that it has executed after so many seconds."""

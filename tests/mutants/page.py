@@ -89,13 +89,13 @@ OTHERS = (
     Elsewhere(
         "[twins](../../docs/internals/testing.md#twins)",
         "quorums of 2f; P forgotten, noticed or not; f + 1 COMMITs; f + 1 twins",
-        "tests/sim/test_twins.py",
+        "tests/lab/twins/test_twins.py",
         r"test_a_mutant_is_found|test_more_twins_than_f_break_agreement",
     ),
     Elsewhere(
         "[small worlds](../../docs/internals/small-worlds.md), all interleavings",
         "the seven of the table there, and each pair of two traitors",
-        "tests/sim/test_small_worlds_mutants.py",
+        "tests/lab/small_worlds/test_small_worlds_mutants.py",
         r"test_a_weakened_rule_is_found|test_two_traitors_\w+",
     ),
     Elsewhere(

@@ -9,10 +9,9 @@ from math import inf
 import pytest
 from msgspec.structs import replace
 
-from bugs_of_others.staging import Stage
 from bugs_of_others.test_environment import new_primary_behind
 from core import test_q_after_restart
-from core.group import Group, key_pair
+from lab.sim.test_limits import BIG_MAC
 from mutants.catalogue import named
 from mutants.mutation import mutated
 from paper.test_epochs import recover, recovery_of
@@ -44,8 +43,9 @@ from quorate.messages.protocol import (
     Status,
     ViewChange,
 )
-from samples import long_except
-from sim.test_limits import BIG_MAC
+from support.core.group import Group, key_pair
+from support.core.staging import Stage
+from support.samples import long_except
 
 X, Y, START, LATER = b"x" * 32, b"y" * 32, b"0" * 32, b"1" * 32
 RECOVERING = Settings(checkpoint_interval=4, recovery_pause_ms=60_000)

@@ -13,19 +13,6 @@ from client.test_reads import PATIENCE, make_reads
 from client.test_reads import reply as answer_of
 from client.test_session import EVERYONE, FIRST_INTERVAL, Bench
 from client.test_votes import reply as reply_in
-from core.group import Group, total_of
-from core.test_reach import (
-    SETTINGS,
-    TIMEOUT,
-    Omitting,
-    core_that_has_waited,
-    leaves,
-    proposal,
-    propose,
-    view_after_one_long_trouble,
-    views,
-)
-from core.test_slow_primary import WHILE, Fetched, Slow, core_with
 from mutants.catalogue import named
 from mutants.mutation import mutated
 from paper.test_reads import COMMITTED, believed, lie, turn, votes_of, wait_at, written_at_one
@@ -61,6 +48,19 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from quorate.messages.reads import READ_OPERATIONS_MAX, Answer, ReadReply
+from support.core.group import Group, total_of
+from support.core.reach import (
+    SETTINGS,
+    TIMEOUT,
+    Omitting,
+    core_that_has_waited,
+    leaves,
+    proposal,
+    propose,
+    view_after_one_long_trouble,
+    views,
+)
+from support.core.slow_primary import WHILE, Fetched, Slow, core_with
 
 X, Y, START = b"x" * 32, b"y" * 32, CheckpointClaim(0, b"0" * 32)
 

@@ -11,7 +11,7 @@ from mutants.page import PAGE, page, rules_of_functions
 from mutants.table import read_table, what_is_wrong
 from quorate.lab.sim.profiles import draw_plan
 from quorate.lab.sim.world import World
-from samples import long_except
+from support.samples import long_except
 
 ADVICE = "hunt the mutants anew: cd tests && ../.venv/bin/python -m mutants.run --jobs 2"
 

@@ -11,7 +11,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from net.parties import CLIENT, Party, dial, serve, stop
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, tls_password, write_certificate
 from quorate.auth.keys import KeyPair
 from quorate.config import Settings
@@ -19,6 +18,7 @@ from quorate.errors import ConfigurationError
 from quorate.net import tls
 from quorate.net.handshake import Refusal, Role
 from quorate.net.links import LINKS_OPENED, Dialer, Identity, listen
+from support.net.parties import CLIENT, Party, dial, serve, stop
 
 
 def without_tls(party: Party) -> Identity:

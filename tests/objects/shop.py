@@ -150,8 +150,8 @@ TIME = int(datetime(2030, 1, 1, tzinfo=UTC).timestamp()) * 10**6
 
 def record():
     from objects import shop  # as the tests import it
-    from objects.conftest import Replica
     from quorate.core.ports import Context
+    from support.objects.replica import Replica
 
     steps = []
 

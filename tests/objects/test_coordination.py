@@ -11,9 +11,9 @@ from types import SimpleNamespace
 import pytest
 
 import quorate
-from objects.coordination_model import Worker, judge
 from quorate.testing import LocalCluster
-from samples import short_and_long
+from support.objects.coordination_model import Worker, judge
+from support.samples import short_and_long
 
 LEASED = [quorate.Lock, quorate.Semaphore]
 WAYS = {

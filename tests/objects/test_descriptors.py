@@ -6,8 +6,8 @@ from itertools import permutations
 import pytest
 
 import quorate
-from objects.conftest import Replica
-from objects.test_migrations import HEAD, bank_of, with_libraries  # noqa: F401 - a fixture
+from support.objects.migrations import HEAD, with_libraries
+from support.objects.replica import Replica
 
 
 class Positive:
@@ -103,14 +103,14 @@ LINES = {
 }
 
 
-def with_line(bank_of, line):  # noqa: F811
+def with_line(bank_of, line):
     bank = bank_of("")
     bank.switch("lines: list[Line] = []", with_libraries(DESCRIPTORS + line + HEAD))
     return bank
 
 
 @pytest.mark.parametrize(("before", "after"), list(permutations(LINES, 2)))
-def test_an_upgrade_may_add_change_or_remove_the_descriptor_of_a_record(bank_of, before, after):  # noqa: F811
+def test_an_upgrade_may_add_change_or_remove_the_descriptor_of_a_record(bank_of, before, after):
     bank = with_line(bank_of, LINES[before])
     bank["a"].do("self.lines.append(Line(count=5))")
     for expected, line in ((6, after), (7, before)):
@@ -121,7 +121,7 @@ def test_an_upgrade_may_add_change_or_remove_the_descriptor_of_a_record(bank_of,
 
 
 @pytest.mark.parametrize("line", LINES)
-def test_a_migration_reads_and_sets_such_a_field_by_its_name(bank_of, line):  # noqa: F811
+def test_a_migration_reads_and_sets_such_a_field_by_its_name(bank_of, line):
     bank = with_line(bank_of, LINES[line])
     bank["a"].do("self.lines.append(Line(count=5))")
     upgrade = "def upgrade(self, old): old['lines'][0]['count'] *= 100; self.lines = old['lines']"
@@ -140,7 +140,7 @@ EQUAL = {
 
 
 @pytest.mark.parametrize("before", EQUAL)
-def test_a_migration_may_set_such_a_field_to_an_equal_value(bank_of, before):  # noqa: F811
+def test_a_migration_may_set_such_a_field_to_an_equal_value(bank_of, before):
     line = "from datetime import *\nfrom decimal import Decimal\n" + LINES["property"].replace("int", "object", 1)
     bank = with_line(bank_of, line)
     bank["a"].do(f"self.lines.append(Line({before}))")
@@ -153,7 +153,7 @@ MEMBERS = ["count: typing.ClassVar[int] = 2", "def count(self): return 2", "coun
 
 
 @pytest.mark.parametrize("member", MEMBERS)
-def test_a_lost_field_of_a_record_does_not_hide_a_member_of_its_class(bank_of, member):  # noqa: F811
+def test_a_lost_field_of_a_record_does_not_hide_a_member_of_its_class(bank_of, member):
     bank, head = with_line(bank_of, LINES["plain"]), "import typing\n" + DESCRIPTORS + "@dataclass\nclass Line:\n    "
     bank["a"].do("self.lines.append(Line(5))")
     with pytest.raises(Exception, match=r"`Line\.count` was a field"):
@@ -167,7 +167,7 @@ def test_a_lost_field_of_a_record_does_not_hide_a_member_of_its_class(bank_of, m
     assert bank["a"].show("[vars(one) for one in self.lines]") == "[{}]"
 
 
-def test_a_field_of_the_object_moves_behind_a_property_only_by_a_migration(bank_of):  # noqa: F811
+def test_a_field_of_the_object_moves_behind_a_property_only_by_a_migration(bank_of):
     bank, hidden = bank_of("count: int = 0"), "_count: int = 0\ncount = property(lambda self: self._count)"
     bank["a"].do("self.count = 7")
     with pytest.raises(Exception, match=r"`Account\.count` was a field.*`_count`"):
@@ -187,7 +187,7 @@ def test_a_descriptor_without_a_default_and_a_dataclass_are_told_what_to_change(
         quorate.replicated(make_dataclass("Stock", [("tags", list, field(default_factory=list))]))
 
 
-def test_a_new_descriptor_gets_a_list_that_equals_its_default(bank_of):  # noqa: F811
+def test_a_new_descriptor_gets_a_list_that_equals_its_default(bank_of):
     bank = with_line(bank_of, "@dataclass\nclass Line:\n    tags: list")
     bank["a"].do("self.lines.append(Line([]))")
     line = "@dataclass\nclass Line:\n    tags: list = Under('_tags', list)"
@@ -196,7 +196,7 @@ def test_a_new_descriptor_gets_a_list_that_equals_its_default(bank_of):  # noqa:
     assert bank["a"].show("self.lines[0].tags") == "[1]"
 
 
-def test_reading_a_record_runs_no_setter(bank_of):  # noqa: F811
+def test_reading_a_record_runs_no_setter(bank_of):
     counting = PROPERTY.replace("self._count = count", "self._count = count; self.sets += 1")
     bank = with_line(bank_of, "@dataclass\nclass Line:\n    sets = 0\n    count: int" + counting)
     bank["a"].do("self.lines.append(Line(5))")
@@ -204,7 +204,7 @@ def test_reading_a_record_runs_no_setter(bank_of):  # noqa: F811
     assert bank["a"].show("vars(self.lines[0])") == "{'_count': 6, 'sets': 2}"
 
 
-def test_a_record_that_becomes_a_model_was_given_its_fields(bank_of):  # noqa: F811
+def test_a_record_that_becomes_a_model_was_given_its_fields(bank_of):
     bank = with_line(bank_of, LINES["plain"])
     bank["a"].do("self.lines.append(Line(5))")
     line = "class Line(pydantic.BaseModel, extra='allow'):\n    count: int\n    note: str = ''"
@@ -223,7 +223,7 @@ NOT_READ_BACK = {
 
 
 @pytest.mark.parametrize("line", NOT_READ_BACK)
-def test_a_record_that_would_not_be_read_back_is_not_stored(bank_of, line):  # noqa: F811
+def test_a_record_that_would_not_be_read_back_is_not_stored(bank_of, line):
     bank = with_line(bank_of, NOT_READ_BACK[line])
     with pytest.raises(TypeError, match=r"would not be (read back|stored)|rename one"):
         bank["a"].do("self.lines += [Line(0), Line(0)]; self.lines[0].count = 5")
@@ -231,7 +231,7 @@ def test_a_record_that_would_not_be_read_back_is_not_stored(bank_of, line):  # n
 
 
 @pytest.mark.parametrize("descriptor", [*ELSEWHERE, "Under('_count')", "Inherited('count')"])
-def test_a_descriptor_that_would_hide_a_field_of_the_object_is_refused(bank_of, descriptor):  # noqa: F811
+def test_a_descriptor_that_would_hide_a_field_of_the_object_is_refused(bank_of, descriptor):
     bank = bank_of("count: int = 0")
     bank["a"].do("self.count = 5")
     with pytest.raises(Exception, match=r"Account\.count would not show what is stored"):

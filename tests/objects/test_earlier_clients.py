@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 import quorate
-from objects.conftest import Replica
-from objects.test_migrations import HEAD, bank_of, with_libraries  # noqa: F401 - a fixture
+from support.objects.migrations import HEAD, with_libraries
+from support.objects.replica import Replica
 
 IMPORTS = "import dataclasses, enum, msgspec, typing\n"
 KINDS = {
@@ -39,7 +39,7 @@ def test_an_item_keeps_the_name_of_its_class(kind, wrapped):
 
 @pytest.mark.parametrize("base", ["Enum", "IntEnum", "StrEnum", "Flag", "IntFlag"])
 @pytest.mark.parametrize("result", ["Status.FAILED", "{Status.FAILED: 1}", "[(Status.FAILED,)]"])
-def test_a_member_that_the_client_lacks_is_an_error(bank_of, base, result):  # noqa: F811
+def test_a_member_that_the_client_lacks_is_an_error(bank_of, base, result):
     bank, status = bank_of("def get(self, known): pass"), f"class Status(enum.{base}):\n"
     failed, paid = "    FAILED = enum.auto()\n", "    PAID = enum.auto()\n"
     bank.switch(f"def get(self, known): return known or {result}", IMPORTS + status + failed + paid + HEAD)
@@ -58,7 +58,7 @@ def test_a_member_that_the_client_lacks_is_an_error(bank_of, base, result):  # n
         "class Line(typing.NamedTuple):",
     ],
 )
-def test_a_record_that_the_clients_class_cannot_hold_is_an_error(bank_of, line):  # noqa: F811
+def test_a_record_that_the_clients_class_cannot_hold_is_an_error(bank_of, line):
     bank, line = bank_of("def get(self, known): pass"), line + "\n    cents: int\n"
     bank.switch("def get(self, known): return [known]", with_libraries(IMPORTS + line + "    note: str = ''\n" + HEAD))
     with pytest.raises(TypeError, match="`Line` does not fit"):

@@ -20,7 +20,6 @@ import pytest
 
 import quorate
 from objects import shop
-from objects.conftest import Replica
 from quorate.core.ports import Context
 from quorate.objects.calls import decode_answer
 from quorate.objects.classes import kind_of
@@ -30,6 +29,7 @@ from quorate.objects.opened import results_of, written
 from quorate.objects.rows import MemoryRows
 from quorate.objects.served import Served
 from quorate.services.objects import VERSION_KEY, ObjectsService
+from support.objects.replica import Replica
 
 STEPS = msgspec.msgpack.decode(lzma.decompress(shop.RECORD.read_bytes()))
 VALUES = [msgspec.msgpack.decode(decode_answer(answer).values[0]) for _, answer, _ in STEPS[-len(shop.OBJECTS) :]]

@@ -11,10 +11,10 @@ import pytest
 from msgspec.msgpack import Ext
 
 import quorate
-from objects.conftest import Replica
 from quorate.objects.calls import WITH_TYPES, Call, encode_plain
 from quorate.objects.values import codec
 from quorate.objects.values.hints import type_of
+from support.objects.replica import Replica
 
 
 @dataclass(frozen=True)

@@ -8,12 +8,11 @@ import time
 import pytest
 
 import quorate
-from objects.test_changed_classes import head
-from objects.test_migrations import bank_of  # noqa: F401 - a fixture
+from support.objects.changed_classes import head
 
 
 @pytest.fixture
-def bank(bank_of):  # noqa: F811
+def bank(bank_of):
     return bank_of("n: int = 5")
 
 
@@ -168,7 +167,7 @@ def test_the_cache_of_a_method_does_not_grow_from_call_to_call(bank):
 
 @pytest.mark.skipif(sys.version_info >= (3, 12), reason="None has the same hash everywhere")
 @pytest.mark.parametrize("use", ["[one for one in {}]", "list({})", "{}.pop()", "[*{}.copy()]"])
-def test_a_method_may_not_go_through_a_set_whose_order_follows_from_addresses(bank_of, use):  # noqa: F811
+def test_a_method_may_not_go_through_a_set_whose_order_follows_from_addresses(bank_of, use):
     body = "topics: set[tuple[str, str | None]] = set()\ndef tell(self): return " + use
     bank = bank_of(body.format("self.topics"))
     with pytest.raises(TypeError, match=r"Account\.topics in another order"):

@@ -7,10 +7,10 @@ from random import Random
 import pytest
 
 import quorate
-from objects.conftest import Replica
 from quorate.core.ports import Context
 from quorate.objects import timers
 from quorate.objects.rows import MemoryRows
+from support.objects.replica import Replica
 
 
 @quorate.replicated

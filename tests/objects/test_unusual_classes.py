@@ -19,11 +19,11 @@ from uuid import uuid4
 import pytest
 
 import quorate
-from objects.conftest import Replica
 from quorate.objects.values import codec
 from quorate.objects.values.hints import type_of
 from quorate.objects.values.scopes import OpenScope
 from quorate.objects.values.validation import validate
+from support.objects.replica import Replica
 
 MISSING = object()
 

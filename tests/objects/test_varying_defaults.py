@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from objects.test_migrations import EUROS, HEAD, bank_of  # noqa: F401 - a fixture
+from support.objects.migrations import EUROS, HEAD
 
 FIELDS = {
     "now": "x: object = field(default_factory=quorate.now)",
@@ -23,7 +23,7 @@ each_field = pytest.mark.parametrize("declared", FIELDS.values(), ids=FIELDS)
 
 @each_field
 @pytest.mark.parametrize("first", ["self.x", f"{OTHER}.x"])
-def test_a_field_that_is_gained_keeps_the_value_that_a_read_has_shown(bank_of, declared, first):  # noqa: F811
+def test_a_field_that_is_gained_keeps_the_value_that_a_read_has_shown(bank_of, declared, first):
     bank = bank_of(EUROS)
     bank["a"].do(f"self.euros = {OTHER}.euros = 5")
     bank.switch(f"{EUROS}\n{declared}")
@@ -35,7 +35,7 @@ def test_a_field_that_is_gained_keeps_the_value_that_a_read_has_shown(bank_of, d
 
 
 @each_field
-def test_a_read_of_an_object_that_does_not_exist_gets_all_other_fields(bank_of, declared):  # noqa: F811
+def test_a_read_of_an_object_that_does_not_exist_gets_all_other_fields(bank_of, declared):
     bank = bank_of(f"{EUROS}\n{declared}")
     assert bank["a"].show(f"self.euros + {OTHER}.euros") == "0"
     for code in ("self.x", f"{OTHER}.x", "self"):
@@ -47,21 +47,21 @@ def test_a_read_of_an_object_that_does_not_exist_gets_all_other_fields(bank_of, 
 
 
 @each_field
-def test_an_object_that_a_changing_method_has_looked_at_is_created(bank_of, declared):  # noqa: F811
+def test_an_object_that_a_changing_method_has_looked_at_is_created(bank_of, declared):
     bank = bank_of(f"{EUROS}\n{declared}")
     bank["a"].do(f"self.owner = repr([*{OTHER}.x] if {'Log' in declared} else {OTHER}.x)")
     assert bank["other"].show(f"repr([*self.x] if {'Log' in declared} else self.x)") == bank["a"].show("self.owner")
 
 
 @pytest.mark.parametrize("function", ["now", "random", "caller"])
-def test_the_migration_of_an_entry_is_refused_if_it_asks(bank_of, function):  # noqa: F811
+def test_the_migration_of_an_entry_is_refused_if_it_asks(bank_of, function):
     bank = bank_of("x: quorate.Log[int] = quorate.Log()")
     migration = f"@staticmethod\ndef upgrade_x(old): return str(quorate.{function}())"
     with pytest.raises(ValueError, match=f"upgrade_x cannot use `quorate.{function}"):
         bank.switch(f"x: quorate.Log[str] = quorate.Log()\n{migration}")
 
 
-def test_a_record_that_gains_such_a_field_is_refused_by_its_name(bank_of):  # noqa: F811
+def test_a_record_that_gains_such_a_field_is_refused_by_its_name(bank_of):
     bank = bank_of("x: list[Entry] = []")
     bank["a"].do("self.x = [Entry('a')]")
     gained = "text: str\n    at: object = field(default_factory=quorate.now)"

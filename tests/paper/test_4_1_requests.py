@@ -5,21 +5,20 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from core import group as groups
-from core.group import Group, configuration_of, key_pair, total_of
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.compiled_replica import replica_for
 from quorate.config import Settings
 from quorate.core.access import AccessTable
 from quorate.core.effects import Trace
-from quorate.core.log import open_batch
 from quorate.core.normal_case import answer_executed
 from quorate.core.tables import ReplicatedTables
 from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.access import Grant
-from quorate.messages.codec import encode_batch
-from quorate.messages.protocol import REQUESTS_MAX, Batch, Outcome, PrePrepare, Reply, Request
+from quorate.messages.protocol import REQUESTS_MAX, Outcome, Reply, Request
 from quorate.services.counter import CounterService
+from support.core import group as groups
+from support.core.group import Group, configuration_of, key_pair, total_of
+from support.core.proposals import propose
 
 BOTH = pytest.mark.parametrize(
     "settings",
@@ -34,25 +33,6 @@ def totals(group: Group) -> list[int]:
 
 def replies_to(group: Group, timestamp: int, session: int | None = None) -> list[Reply]:
     return [r for _, r in group.replies if r.timestamp == timestamp and session in (None, r.session)]
-
-
-def propose(group: Group, *frames: bytes, sequence_number: int | None = None, time: int | None = None) -> bytes:
-    """A batch of the primary's own choosing, to all backups; its votes are cast as the real one's are."""
-    core = group.core(0)
-    number = core.next_sequence_number if sequence_number is None else sequence_number
-    data = encode_batch(Batch(group.wall if time is None else time, frames))
-    digest = open_batch(data).digest
-    core.next_sequence_number = number + 1
-    slot = core.log.slot(number)
-    from quorate.core.normal_case import record_pre_prepare
-
-    frame = group.authenticators[0].seal(PrePrepare(core.view, number, digest, 0), (data,))
-    record_pre_prepare(core, slot, open_batch(data), frame)
-    group.settle(0)
-    for receiver in range(1, len(group.replicas)):
-        group.receive(receiver, frame)
-    group.run()
-    return digest
 
 
 @BOTH

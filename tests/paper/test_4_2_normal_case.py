@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core.log import Phase, open_batch
 from quorate.core.normal_case import MILLISECOND
@@ -13,6 +12,7 @@ from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.codec import Envelope, decode_envelope, encode_batch, encode_envelope
 from quorate.messages.digests import NULL_DIGEST
 from quorate.messages.protocol import Batch, Chosen, Commit, Decided, FetchBatches, Prepare, PrePrepare, ViewChange
+from support.core.group import Group
 
 SMALL = Settings(checkpoint_interval=4)
 SIZES = pytest.mark.parametrize("replica_count", [4, 5, 6, 7, 10])

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core import checkpoints
 from quorate.core.agreed_time import AgreedTime
 from quorate.core.quorum import quorums_of
 from quorate.messages.protocol import Checkpoint, Commit, Prepare, PrePrepare
 from quorate.messages.records import CheckpointRecord, Forget, StableRecord
+from support.core.group import Group, total_of
 
 SMALL = Settings(checkpoint_interval=4)
 WRONG = b"w" * 32

@@ -5,7 +5,6 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core import admission
 from quorate.core.log import Phase, open_batch
@@ -31,6 +30,7 @@ from quorate.messages.protocol import (
     StatePieces,
     ViewChange,
 )
+from support.core.group import Group, total_of
 
 SETTINGS = Settings(checkpoint_interval=2)
 SMALL = Settings(checkpoint_interval=4)

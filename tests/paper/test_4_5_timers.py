@@ -5,7 +5,6 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from core.group import Group
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
 from quorate.core.log import open_batch
@@ -22,6 +21,7 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from quorate.messages.protocol import Status as StatusMessage
+from support.core.group import Group
 
 SECOND = 1_000_000
 FAST = Settings(view_change_timeout_ms=1000, view_change_timeout_max_ms=8000)
@@ -246,7 +246,7 @@ def test_a_late_proposal_of_an_executed_number_starts_no_timer(is_known: bool) -
     if is_known:
         frame = group.request((b"add 1",), 999_999, 1)  # of a session that never was
     else:
-        from core.group import key_pair
+        from support.core.group import key_pair
 
         client = ClientAuthenticator(key_pair(number), group.configuration)
         stranger = ClientAuthenticator(key_pair(250), group.configuration)

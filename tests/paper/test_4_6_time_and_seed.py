@@ -7,7 +7,6 @@ from itertools import product
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core.access import AccessTable
 from quorate.core.log import open_batch
@@ -16,6 +15,7 @@ from quorate.core.tables import GENESIS_SEED, ReplicatedTables
 from quorate.messages.codec import encode_batch
 from quorate.messages.protocol import Batch, PrePrepare
 from quorate.services.counter import CounterService
+from support.core.group import Group
 
 SECOND = 1_000_000
 

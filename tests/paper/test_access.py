@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, key_pair, total_of
-from paper.test_4_1_requests import propose
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
 from quorate.core.access import AccessTable
@@ -30,6 +28,8 @@ from quorate.messages.access import (
     encode_access,
 )
 from quorate.messages.protocol import Commit, Outcome, Reply, Request
+from support.core.group import Group, key_pair, total_of
+from support.core.proposals import propose
 
 ADMINISTRATOR, ORDINARY, NEW = 0, 1, 2
 FREQUENT = Settings(checkpoint_interval=4)

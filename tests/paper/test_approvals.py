@@ -5,7 +5,6 @@ from itertools import count
 import pytest
 from msgspec.structs import replace
 
-from core.group import configuration_of, key_pair
 from quorate.client.changes import Wish, next_step
 from quorate.config import ClientEntry
 from quorate.core import approvals
@@ -33,6 +32,7 @@ from quorate.messages.access import (
 )
 from quorate.messages.members import encode_members
 from quorate.messages.protocol import Request
+from support.core.group import configuration_of, key_pair
 
 A, B, C, D, NEW = (key_pair(number).public_key for number in range(200, 205))
 ADMINISTRATORS = tuple(ClientEntry(name, key.hex(), True) for name, key in zip("abcd", (A, B, C, D), strict=True))

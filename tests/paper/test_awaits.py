@@ -4,23 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core import awaited, awaits
 from quorate.core.awaits import COMPARED_MAX, KEPT, PAUSE, SAVED_MAX
-from quorate.core.execution import shut_out
-from quorate.messages.access import AccessRow
-from quorate.messages.digests import answer_digest
 from quorate.messages.reads import Await, ReadReply
+from support.core.awaits import shut_out_from, wait_for_another
+from support.core.group import Group
 
 SETTINGS = Settings(checkpoint_interval=4)
-
-
-def wait_for_another(group: Group, known: bytes, nonce: int = 1, operation: bytes = b"get", client: int = 0) -> None:
-    """A client that knows the answer to an operation sends AWAIT to all replicas."""
-    authenticator = group.clients[client]
-    message = Await(authenticator.client_id, nonce, operation, answer_digest(known))
-    group.submit(authenticator.seal_read(message))
 
 
 def told(group: Group) -> list[tuple[int, int, tuple[object, ...]]]:
@@ -85,15 +76,6 @@ def test_ro_9_whoever_may_not_use_the_cluster_is_not_told() -> None:
     group.submit(group.request((b"add 5",), session, 1))
     group.advance(50)
     assert {answer.client for answer in group.answers} == {group.clients[0].client_id}
-
-
-def shut_out_from(group: Group, replica: int, client: int) -> None:
-    """As if an administrator had revoked the client."""
-    core, key = group.core(replica), group.clients[client].client_id
-    grant = core.tables.access.grant(key)
-    assert grant is not None
-    core.tables.access._rows[key] = AccessRow(grant, 1)
-    shut_out(core, key)
 
 
 def kept(client: bytes, nonce: int) -> awaited.Awaited:

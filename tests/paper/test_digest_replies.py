@@ -5,7 +5,6 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core.normal_case import propose_batch
 from quorate.core.quorum import designated_of
@@ -13,6 +12,7 @@ from quorate.core.waiting import Waiting
 from quorate.messages.codec import encode
 from quorate.messages.digests import WHOLE_BYTES_MAX, are_large, reply_digest, request_digest
 from quorate.messages.protocol import Commit, Decided, Outcome, Reply, Request
+from support.core.group import Group
 
 MANY = (b"add 10",) * 200
 """Operations whose results are large together."""

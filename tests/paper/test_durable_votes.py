@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core import scrub
-from quorate.core.effects import Broadcast, Effect, Persist, Send, SendReply
+from quorate.core.effects import Broadcast, Persist, Send, SendReply
 from quorate.core.log import Phase, open_batch
 from quorate.core.replica import Replica
 from quorate.core.state import Mode
@@ -40,23 +39,11 @@ from quorate.messages.records import (
     ViewRecord,
 )
 from quorate.storage.memory import MemoryJournal
+from support.core.durable_votes import Recorder, says, votes_of
+from support.core.group import Group, total_of
 
 SETTINGS = Settings(checkpoint_interval=4)
 SIGNED = Settings(checkpoint_interval=4, replica_authentication="signature")
-
-
-class Recorder:
-    """Every effect of every replica of a group, in order."""
-
-    def __init__(self, group: Group) -> None:
-        self.effects: list[list[Effect]] = [[] for _ in group.replicas]
-        perform = group.perform
-
-        def recording(sender: int, effects: list[Effect]) -> None:
-            self.effects[sender] += effects
-            perform(sender, effects)
-
-        group.perform = recording  # type: ignore[method-assign]
 
 
 def eventful_life(settings: Settings, replica_count: int = 4) -> tuple[Group, Recorder]:
@@ -86,11 +73,6 @@ def eventful_life(settings: Settings, replica_count: int = 4) -> tuple[Group, Re
     group.advance(1000)
     assert min(group.core(number).view for number in range(replica_count) if number != 1) >= 2
     return group, recorder
-
-
-def says(effect: Effect) -> Message | None:
-    """What an effect sends to a replica."""
-    return effect.message if isinstance(effect, Broadcast | Send) else None
 
 
 @pytest.mark.parametrize("settings", [SETTINGS, SIGNED], ids=["macs", "signatures"])
@@ -159,35 +141,6 @@ def is_kept(message: Message, kept: list[Record], bodies: set[bytes]) -> bool:
             )
         case _:
             return True
-
-
-def votes_of(effects: list[Effect], number: int) -> dict[tuple[object, ...], set[object]]:
-    """What was promised: (kind, view or nothing, sequence number) -> what was said of it."""
-    promised: dict[tuple[object, ...], set[object]] = {}
-    for effect in effects:
-        if isinstance(effect, Persist) and isinstance(effect.record, ViewRecord):
-            entered = decode(decode_envelope(effect.record.frame).payload)
-            if isinstance(entered, NewView):  # whoever enters a view by a NEW-VIEW is bound to its choice
-                for entry in entered.chosen:
-                    promised.setdefault(("slot", entered.view, entry.sequence_number), set()).add(entry.digest)
-        message = says(effect)
-        if message is None or getattr(message, "replica", None) != number:
-            continue
-        match message:
-            case PrePrepare() | Prepare() | Commit():
-                # A PRE-PREPARE, a PREPARE and a COMMIT of one slot are all votes for the same digest.
-                promised.setdefault(("slot", message.view, message.sequence_number), set()).add(message.digest)
-            case Checkpoint():
-                promised.setdefault(("checkpoint", message.sequence_number), set()).add(message.digest)
-            case ViewChange():
-                promised.setdefault(("view-change", message.view), set()).add(message)
-            case NewView():
-                promised.setdefault(("new-view", message.view), set()).add((message.checkpoint, message.chosen))
-                for entry in message.chosen:
-                    promised.setdefault(("slot", message.view, entry.sequence_number), set()).add(entry.digest)
-            case _:
-                pass
-    return promised
 
 
 @pytest.mark.parametrize(

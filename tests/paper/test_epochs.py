@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, key_pair
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.keys import Half
 from quorate.config import Settings
@@ -25,6 +24,7 @@ from quorate.messages.protocol import (
 )
 from quorate.messages.protocol import Status as StatusMessage
 from quorate.messages.recoveries import recovery_request
+from support.core.group import Group, key_pair
 
 SMALL = Settings(checkpoint_interval=4, recovery_pause_ms=1000)
 MACS = Settings(checkpoint_interval=4, recovery_pause_ms=1000, request_authentication="mac")

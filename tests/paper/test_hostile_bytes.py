@@ -9,7 +9,6 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from core.group import Group, configuration_of
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.config import ClientEntry, Settings
 from quorate.core import admission
@@ -38,6 +37,7 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from quorate.messages.protocol import Status as StatusMessage
+from support.core.group import Group, configuration_of
 
 TOP = 2**63 - 1
 DIGEST = b"d" * 32
@@ -324,7 +324,7 @@ def test_a_client_of_a_configuration_can_be_any_key() -> None:
     configuration = configuration_of(4)
     odd = ClientEntry("odd", "02" + "00" * 31)
     configuration = msgspec.structs.replace(configuration, clients=(*configuration.clients, odd))
-    from core.group import key_pair
+    from support.core.group import key_pair
 
     authenticator = ReplicaAuthenticator(0, key_pair(1), configuration)
     request = Request(bytes.fromhex(odd.public_key), 0, 1, ())

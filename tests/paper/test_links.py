@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group
 from quorate.config import Settings
 from quorate.core import pings, retransmission, state_transfer, view_change
 from quorate.core.estimates import BANDWIDTH_LASTS, BLOCK_BYTES, NEARBY, UNEVEN, Estimate, Estimator, believed
@@ -12,6 +11,7 @@ from quorate.core.links import UNDER_WAY_MAX
 from quorate.core.suspicion import timers
 from quorate.core.transfer import Transfer
 from quorate.messages.protocol import Checkpoint, FetchBatches, Message, NewView, PrePrepare, Status, ViewChange
+from support.core.group import Group
 
 MILLISECOND = 1000
 TIMEOUT = 1000 * MILLISECOND

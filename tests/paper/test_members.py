@@ -5,7 +5,6 @@ from itertools import product
 import pytest
 from msgspec.structs import asdict, replace
 
-from core.group import configuration_of, key_pair
 from quorate import native
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.auth.chain import follow
@@ -25,7 +24,8 @@ from quorate.messages.codec import decode, decode_envelope
 from quorate.messages.members import Transition, decode_members, encode_members
 from quorate.messages.protocol import Checkpoint, Commit, NewConfiguration, Prepare, PrePrepare, Reply, Request
 from quorate.messages.reads import Read, ReadReply
-from samples import long_except
+from support.core.group import configuration_of, key_pair
+from support.samples import long_except
 
 FIRST = configuration_of(4)
 KEYS = [member.public_key for member in FIRST.replicas]

@@ -12,15 +12,14 @@ from typing import get_args
 
 import pytest
 
-from core.test_invariants import BROKEN
 from quorate.auth.authenticator import Scheme, policy_of
 from quorate.config import ClusterConfiguration, Member
 from quorate.core.replica import DISPATCH
 from quorate.core.state import Mode
 from quorate.messages.protocol import Message
+from support.core.broken_states import BROKEN
+from support.protocol_page import ROOT, RULES, rows
 
-ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs" / "internals" / "protocol.md").read_text()
 ID = re.compile(
     r"\b(?:ACCESS|BACKUP|COM|CP|DEC|DIG|DISK|EPOCH|EXEC|FETCH|FRAME|GC|GUARD|INV|KEY|LINK|MEMBER|NV|PP|PREP|REC|REQ|RO|SEP"
     r"|SESS|ST|STAT|TENT|TIME|TIMER|VC|VOTE)-(?:\d+|A|B)\b"
@@ -29,18 +28,7 @@ KINDS = {kind.__name__: kind for kind in get_args(Message)}
 NOT_FOR_REPLICAS = {"Reply", "ReadReply", "Inspect", "Inspection", "BackupPieces"}
 
 
-def rows(columns: int) -> list[list[str]]:
-    """The rows of the page's tables that have so many columns, without their heads."""
-    cells = [
-        [cell.strip() for cell in line.strip("| \n").split(" | ")] for line in PAGE.splitlines() if line[:1] == "|"
-    ]
-    return [
-        row for row in cells if len(row) == columns and row[0] not in ("id", "message") and not row[0].startswith("-")
-    ]
-
-
 MESSAGES = rows(7)
-RULES = rows(5)
 
 
 def test_every_message_stands_in_the_table_once() -> None:

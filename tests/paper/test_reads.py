@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, key_pair, total_of
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.reads import Certificates
 from quorate.client.votes import Votes
@@ -19,6 +18,7 @@ from quorate.core.reads import WRITES
 from quorate.messages.access import RevokeClient, encode_access
 from quorate.messages.protocol import Commit, Decided, FetchState, Message, Outcome, Reply
 from quorate.messages.reads import READ_BYTES_MAX, READ_OPERATIONS_MAX, Answer, Read, ReadReply
+from support.core.group import Group, key_pair, total_of
 
 SMALL = Settings(checkpoint_interval=4)
 COMMITTED = Settings(checkpoint_interval=4, tentative_execution=False)

@@ -5,8 +5,6 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from core.group import Group, key_pair, total_of
-from paper.test_durable_votes import Recorder, says, votes_of
 from quorate.config import Settings
 from quorate.core.context import Core
 from quorate.core.effects import Persist
@@ -28,6 +26,8 @@ from quorate.messages.protocol import (
 from quorate.messages.protocol import Status as StatusMessage
 from quorate.messages.records import CheckpointRecord, RecoveryRecord, StableRecord
 from quorate.messages.recoveries import half_of
+from support.core.durable_votes import Recorder, says, votes_of
+from support.core.group import Group, key_pair, total_of
 
 SMALL = Settings(checkpoint_interval=4, recovery_pause_ms=1000)
 SIGNED = Settings(checkpoint_interval=4, recovery_pause_ms=1000, replica_authentication="signature")

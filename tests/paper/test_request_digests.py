@@ -8,9 +8,6 @@ from itertools import product
 import pytest
 from msgspec.structs import replace
 
-from core import group as groups
-from core.compiled import BOTH_RULES
-from core.group import Group, configuration_of, key_pair, total_of
 from quorate.auth.authenticator import VERIFIED_MAX, ClientAuthenticator, ReplicaAuthenticator
 from quorate.auth.keys import PublicKey
 from quorate.compiled_replica import CompiledReplica
@@ -22,6 +19,9 @@ from quorate.messages.access import RaiseStateFormat, encode_access
 from quorate.messages.codec import Envelope, decode_envelope, encode, encode_batch, encode_envelope
 from quorate.messages.protocol import Batch, Commit, Prepare, PrePrepare, Request
 from quorate.messages.reads import Read
+from support.core import group as groups
+from support.core.compiled import BOTH_RULES
+from support.core.group import Group, configuration_of, key_pair, total_of
 
 LARGE = (b"add 1", b"?" * 2000)
 POLICIES = pytest.mark.parametrize("policy", ["signature", "mac"])

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core import view_change
 from quorate.core.log import open_batch
@@ -29,6 +28,7 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from quorate.messages.protocol import Status as StatusMessage
+from support.core.group import Group, total_of
 
 SMALL = Settings(checkpoint_interval=4)
 DIGEST = b"d" * 32

@@ -12,7 +12,7 @@ from types import ModuleType
 
 import pytest
 
-from paper.test_protocol_tables import RULES
+from support.protocol_page import RULES
 
 SOURCES = Path(__file__).parents[2] / "src"
 ENTRY_POINTS = ("quorate.runtime.bootstrap.run_replica", "quorate.client.aio.connect", "quorate.cli.backup._back_up")

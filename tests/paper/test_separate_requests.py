@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core import large_requests
 from quorate.core.log import OpenBatch, Phase, Slim, open_batch, open_proposal
@@ -30,6 +29,7 @@ from quorate.messages.protocol import (
     Status,
     ViewChange,
 )
+from support.core.group import Group, total_of
 
 LARGE = (b"add 1",) * 300
 """Operations that make a large request together."""

@@ -7,7 +7,6 @@ from hashlib import blake2b
 
 import pytest
 
-from core.group import Group, configuration_of, drawn, key_pair, total_of
 from quorate.auth.authenticator import MAC_BYTES, ClientAuthenticator, ReplicaAuthenticator
 from quorate.client.votes import Votes
 from quorate.config import Settings
@@ -18,6 +17,7 @@ from quorate.messages.codec import Envelope, encode, encode_envelope
 from quorate.messages.protocol import Commit, NewKey, Outcome, Prepare, PrePrepare, Reply
 from quorate.messages.reads import Read
 from quorate.messages.records import KeyRecord
+from support.core.group import Group, configuration_of, drawn, key_pair, total_of
 
 PERIODIC = Settings(checkpoint_interval=4, key_refresh_ms=2000)
 SOMETIMES = Settings(checkpoint_interval=4, key_refresh_ms=60_000)

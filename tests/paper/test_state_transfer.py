@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core.checkpoints import state_is_needed
 from quorate.core.pieces import PIECES_BYTES_MAX
@@ -14,6 +13,7 @@ from quorate.lab.sim.frozen_state import state_of
 from quorate.messages.protocol import Checkpoint, FetchState, StatePieces
 from quorate.messages.protocol import Status as StatusMessage
 from quorate.messages.records import CheckpointRecord, StableRecord
+from support.core.group import Group, total_of
 
 SMALL = Settings(checkpoint_interval=4)
 WRONG = b"w" * 32

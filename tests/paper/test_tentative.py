@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from core.group import Group, total_of
 from quorate.config import Settings
 from quorate.core import view_change
 from quorate.core.effects import Persist, SendReply
@@ -24,6 +23,7 @@ from quorate.messages.protocol import (
     Reply,
 )
 from quorate.messages.records import PreparedRecord
+from support.core.group import Group, total_of
 
 SMALL = Settings(checkpoint_interval=4)
 

@@ -12,7 +12,6 @@ from typing import Any, Final
 import msgspec
 import uvloop
 
-from core.group import configuration_of, key_pair
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.config import Settings
 from quorate.folders.folder import ReplicaFolder, ReplicaSettings
@@ -25,6 +24,7 @@ from quorate.net.limits import LinkLimits
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.disk.compiled_writer import CompiledKeeper
+from support.core.group import configuration_of, key_pair
 
 SIZES: Final = FrameBytesMax(1 << 20, 1 << 20)
 PATIENCE: Final = 60.0

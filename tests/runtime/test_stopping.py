@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from core.group import Group
-from core.test_hand_over import is_in_view, step_down
 from quorate.runtime import stopping
 from quorate.runtime.stopping import Stopping
+from support.core.group import Group
+from support.core.hand_over import is_in_view, step_down
 
 
 class Stage:

@@ -12,7 +12,7 @@ from quorate.lab.sim.world import World
 from quorate.services.conformance import assert_conforms
 from quorate.services.loading import load_service
 from quorate.store import tree
-from sim.test_liveness import PLAN
+from support.plans import PLAN
 
 SERVICE = "archive:Archive"
 

@@ -16,9 +16,9 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from files.fuse.rig import Rig, kill, why_no_mount
 from quorate.cli.options import Seconds
 from quorate.lab.attack.members import make_laboratory
+from support.files.rig import Rig, kill, why_no_mount
 
 HERE = Path(__file__).resolve().parent
 LIES = (

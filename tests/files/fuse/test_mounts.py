@@ -22,13 +22,13 @@ from random import Random
 import pytest
 from click.testing import CliRunner
 
-from end_to_end.conftest import Helpers, eventually
-from files.fuse.rig import SECONDS, Rig, kill, unmount, why_no_mount
 from quorate import connect_sync
 from quorate.cli.main import cli
 from quorate.files.client import Files
 from quorate.files.fuse import device
 from quorate.files.protocol.operations import FOUND, ROOT, GetRoot, Lookup, Read, SetQuota, SetVolume
+from support.clusters import Helpers, eventually
+from support.files.rig import SECONDS, Rig, kill, unmount, why_no_mount
 
 pytestmark = pytest.mark.processes
 

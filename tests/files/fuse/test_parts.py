@@ -8,62 +8,23 @@ import socket
 import struct
 from itertools import count
 from mmap import PAGESIZE
-from pathlib import Path
 from random import Random
 
 import pytest
 from click.testing import CliRunner
 
-from files.machine import Machine
 from quorate.cli.main import cli
-from quorate.errors import RequestRefused
 from quorate.files.client import AsyncFiles
 from quorate.files.fuse import locks, mount, open_files, server, wire
 from quorate.files.fuse.cluster import MOUNT, Cluster
 from quorate.files.fuse.gathering import Author, Gathered
-from quorate.files.fuse.job import Volume
-from quorate.files.fuse.kernel_cache import KernelCache
-from quorate.files.fuse.lease import Lease, Locker
-from quorate.files.fuse.open_files import OpenFiles
-from quorate.files.fuse.room import Room
-from quorate.files.fuse.root import Root
+from quorate.files.fuse.lease import Locker
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import Caller
 from quorate.files.protocol.limits import STEPS_MAX
+from support.files.kernel import Client, Kernel, NoCache, opened_volume
 
 AUTHOR = Author(MOUNT, 0)
-
-
-class Client:
-    """It can lose answers, or the quorum."""
-
-    connected = ()
-    calls = delay = 0
-
-    def __init__(self):
-        self.machine, self.answers_to_lose, self.quorum = Machine(), 0, asyncio.Event()
-        self.quorum.set()
-
-    async def invoke(self, operation, timeout):
-        await self.quorum.wait()
-        await asyncio.sleep(self.delay)
-        self.calls += 1
-        answer = self.machine.service.execute(operation, self.machine.context())
-        if self.answers_to_lose:
-            self.answers_to_lose -= 1
-            raise RequestRefused("the session was closed")
-        return answer
-
-    query = invoke
-
-
-async def opened_volume():
-    client = Client()
-    cluster = Cluster(AsyncFiles(client))
-    lease = Lease(cluster, 30)
-    await lease.begin()
-    root = Root(cluster, client.machine.run(op.GetRoot()), client.machine.run(op.GetSpace(op.ROOT)))
-    return client, Volume(root, cluster, lease, OpenFiles(lease, 1 << 20), Room(cluster, op.ROOT))
 
 
 def test_writes_that_continue_each_other_become_one():
@@ -384,48 +345,6 @@ def test_a_full_server_refuses_requests_and_still_hears_an_interrupt(run, monkey
     with kernel, device:
         kernel.setblocking(False)
         run(scenario())
-
-
-class NoCache(KernelCache):
-    """Where no kernel is."""
-
-    def __init__(self):
-        super().__init__(-1, Path())
-        os.close(self._source)
-        self.can_start = True
-
-    async def _order(self, *_):
-        if not self.can_start:
-            raise BlockingIOError(errno.EAGAIN, "too many processes")
-        return True
-
-
-class Kernel:
-    """Sends a server the requests of many threads. It has one file open."""
-
-    def __init__(self, client, volume):
-        self.inode = client.machine.create()
-        self.handle = volume.open_files.add(self.inode, may_write=True).number
-        self.cache = NoCache()
-        self.server = server.Server(-1, volume, self.cache)
-        self.server._send = self._take_reply
-        self.replies, self.result = {}, b""
-
-    def _take_reply(self, message):
-        error, unique = struct.unpack_from("=4xiQ", message)
-        if unique:
-            self.result = message[16:]
-            self.replies.pop(unique).set_result(-error)
-
-    def ask(self, thread, opcode, node, body, uid=0):
-        self.replies[thread] = reply = asyncio.get_running_loop().create_future()
-        self.server._receive(wire.Request(opcode, thread, node, uid, uid, thread, body))
-        return reply
-
-    def flock(self, owner, kind, opcode=wire.Opcode.SETLKW):
-        return self.ask(
-            owner, opcode, self.inode, struct.pack("=QQQQIII", self.handle, owner, 0, 2**63 - 1, kind, 0, 1)
-        )
 
 
 def test_a_lock_and_an_open_fail_if_the_kernel_may_keep_an_old_size(run):

@@ -5,11 +5,11 @@ from itertools import permutations
 
 import pytest
 
-from files.fuse.test_parts import Kernel, opened_volume
-from files.machine import Machine
 from quorate.files.fuse import clock, wire
 from quorate.files.protocol import operations as op
 from quorate.files.protocol.results import Lease
+from support.files.kernel import Kernel, opened_volume
+from support.files.machine import Machine
 
 SECOND = 10**9
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from files.nfs import wire
-from files.nfs.wire import MNT, MOUNT, Direct, Mount, export_of, sattr
 from quorate.files.nfs.directions import Directions
 from quorate.files.nfs.status import Status
 from quorate.files.nfs.xdr import opaque, words
+from support.files import wire
+from support.files.wire import MNT, MOUNT, Direct, Mount, export_of, sattr
 
 
 @pytest.fixture

@@ -5,12 +5,12 @@ import socket
 import pytest
 from click.testing import CliRunner
 
-from end_to_end.conftest import run_quorate
 from quorate.cli.gateway import gateway
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
+from support.clusters import run_quorate
 
 
 def client_of(tmp_path, service, settings):

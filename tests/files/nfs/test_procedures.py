@@ -2,8 +2,6 @@
 
 import pytest
 
-from files.nfs import wire
-from files.nfs.wire import EXCLUSIVE, GUARDED, UNCHECKED, Direct, Mount, credentials, export_of, sattr
 from quorate.errors import OperationFailed, PermissionDenied
 from quorate.files.client import result_of
 from quorate.files.nfs.status import Status, status_of
@@ -12,6 +10,8 @@ from quorate.files.protocol import operations as op
 from quorate.files.protocol.calls import encode_answer
 from quorate.files.protocol.errors import Errno
 from quorate.messages.reads import READ_BYTES_MAX
+from support.files import wire
+from support.files.wire import EXCLUSIVE, GUARDED, UNCHECKED, Direct, Mount, credentials, export_of, sattr
 
 ALICE, BOB = credentials(1000), credentials(1001)
 

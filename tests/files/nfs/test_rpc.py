@@ -4,12 +4,12 @@ from random import Random
 
 import pytest
 
-from files.nfs import wire
-from files.nfs.wire import Direct, Mount, call, credentials, export_of, reply_to
 from fuzz import nfs
 from quorate.files.nfs.rpc import RECORD_BYTES_MAX, read_mark
 from quorate.files.nfs.xdr import Malformed, opaque, words
-from samples import short_and_long
+from support.files import wire
+from support.files.wire import Direct, Mount, call, credentials, export_of, reply_to
+from support.samples import short_and_long
 
 ACCEPTED, DENIED = words(1, 1, 0, 0, 0), words(1, 1, 1)
 GARBAGE, BAD_CREDENTIALS = ACCEPTED + words(4), DENIED + words(1, 1)

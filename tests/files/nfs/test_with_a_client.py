@@ -14,10 +14,10 @@ from threading import Event
 import nfs_rs
 import pytest
 
-from end_to_end.conftest import Helpers, RunningCluster, eventually, run_quorate
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
+from support.clusters import Helpers, RunningCluster, eventually, run_quorate
 
 pytestmark = pytest.mark.processes
 

@@ -7,7 +7,7 @@ far. What was concluded (accepted, prepared, committed, decided, executed, the v
 
 Forgetting can only add runs (a traitor may be believed two votes, one after the other, of which a real replica takes
 one). It takes none away: `docs/internals/small-worlds.md` says why, and
-`tests/sim/test_small_worlds_reductions.py` checks it.
+`tests/lab/small_worlds/test_small_worlds_reductions.py` checks it.
 """
 
 from __future__ import annotations

@@ -1,0 +1,88 @@
+"""Whole worlds: the same seeds every time, and a few that nobody has seen yet."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from quorate.config import Settings
+from quorate.lab.campaign.selection import Selection
+from quorate.lab.sim.explore import Campaign, run_seed
+from quorate.lab.sim.plan import troubles_of
+from quorate.lab.sim.profiles import MIXED, PROFILES, draw_plan
+from support.samples import long_except
+
+CRASHES = ("", " between effects", " while writing")
+
+
+def survives(seed: int, profile: str, replicas: int, defaults: bool | None = None) -> None:
+    report = run_seed(seed, Campaign(profile, replicas, defaults=defaults))
+    assert report.verdict is None, f"{report.verdict}\nrun it again: {report.command}"
+    assert report.outcome.completed > 0
+
+
+@pytest.mark.parametrize("profile", [name for name, profile in PROFILES.items() if profile.plot is None])
+@pytest.mark.parametrize("seed", long_except(range(4), [0]))
+def test_four_replicas(profile: str, seed: int) -> None:
+    """The profiles with a plot have the same seeds in `test_plots`."""
+    survives(seed, profile, 4)
+
+
+@pytest.mark.parametrize(("seed", "profile"), [(31000419, "piles")])
+def test_seeds_that_failed_in_a_campaign(seed: int, profile: str) -> None:
+    """31000419: BATCHES had more bytes than a link takes where `batch_bytes_max` and `reply_bytes_max` are small."""
+    survives(seed, profile, 4, defaults=False)
+
+
+@pytest.mark.parametrize("profile", ["traitors", "churn", "everything"])
+@pytest.mark.parametrize("seed", long_except(range(2), [0]))
+def test_seven_replicas(profile: str, seed: int) -> None:
+    survives(seed, profile, 7)
+
+
+@pytest.mark.parametrize("replicas", long_except([5, 6, 10], [5]))
+def test_other_sizes(replicas: int) -> None:
+    survives(1, "churn", replicas)
+
+
+def test_a_read_of_a_client_that_is_shut_out_is_not_declined_either() -> None:
+    survives(50001050, "access", 4, defaults=False)
+
+
+@pytest.mark.parametrize("turn", long_except(range(10), [0, 1]))
+def test_fresh_seeds(turn: int) -> None:
+    """The failure says which seed it was; add it to the ones above then."""
+    seed = random.SystemRandom().randrange(2**40)
+    print(f"quorate sim --seed {seed}")
+    survives(seed, MIXED, 4)
+
+
+@pytest.mark.parametrize("world_of", [lambda seed: Campaign(), Selection().world_of], ids=["sim", "campaign"])
+def test_at_least_half_of_all_worlds_have_the_default_settings(world_of) -> None:
+    assert sum(world_of(seed).plan(seed).settings == Settings() for seed in range(2000)) >= 1000
+
+
+def test_every_network_and_every_trouble_is_drawn() -> None:
+    """Nothing that the profiles promise is forgotten."""
+    plans = [draw_plan(seed, "everything", replicas) for seed in range(200) for replicas in (4, 7)]
+    assert {plan.network.kind for plan in plans} == {"room", "rough", "stormy", "country", "busy", "satellite"}
+    assert {draw_plan(seed, "impatient").network.kind for seed in range(40)} == {"country", "globe", "busy"}
+    assert set().union(*map(troubles_of, plans)) == {
+        *("partition, two-way", "partition, one-way", "partition, star", "partition, one alone"),
+        *(f"crash{when}{tail}" for when in CRASHES for tail in ("", ", lost tail", ", torn write")),
+        *("crash, votes lost", "slow disk", "full disk", "bit rot", "pause", "slow process", "client death"),
+        *("clock jump", "clock drift", "wrong clock"),
+    }
+
+
+@pytest.mark.long
+def test_all_that_can_befall_a_disk_does_and_what_was_lost_is_recovered() -> None:
+    on_disks = {"lost tail", "torn write", "bit rot", "state rot", "slow sync", "full disk"}
+    wanted = {*on_disks, "recovery", "read", "read that had to be ordered"}
+    happened = set[str]()
+    for seed in range(100, 150):
+        happened |= set(run_seed(seed, Campaign("crashes", defaults=False)).outcome.happened)
+        if happened >= wanted:
+            break
+    assert happened == wanted

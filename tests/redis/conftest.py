@@ -1,0 +1,64 @@
+"""A real redis-server beside the service, and ways to ask both."""
+
+from __future__ import annotations
+
+import shutil
+import socket
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from quorate.local.addresses import free_ports
+from support.redis.subjects import Oracle, Subject
+
+
+@pytest.fixture(scope="session")
+def redis_port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
+    """A redis-server for the session, on a port of its own."""
+    binary = shutil.which("redis-server")
+    if binary is None:
+        pytest.skip("redis-server is not installed (apt install redis-server): nothing to compare with")
+    port = free_ports(1)[0]
+    folder: Path = tmp_path_factory.mktemp("redis")
+    options = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", str(folder)]
+    with (folder / "log").open("wb") as log, subprocess.Popen([binary, *options], stdout=log, stderr=log) as server:
+        try:
+            _wait_for(port)
+            yield port
+        finally:
+            server.terminate()
+
+
+def _wait_for(port: int) -> None:
+    for _ in range(200):
+        try:
+            socket.create_connection(("127.0.0.1", port)).close()
+        except ConnectionRefusedError:
+            time.sleep(0.05)
+        else:
+            return
+    pytest.fail("redis-server did not start")
+
+
+@pytest.fixture
+def oracle(redis_port: int) -> Iterator[Oracle]:
+    """A connection to an empty real server."""
+    connection = Oracle(redis_port)
+    connection.start_over(2)
+    yield connection
+    connection.close()
+
+
+@pytest.fixture
+def subject() -> Subject:
+    """A new service that answers in RESP2."""
+    return Subject()
+
+
+@pytest.fixture
+def new_subject() -> type[Subject]:
+    """For tests that need several services, or RESP3."""
+    return Subject

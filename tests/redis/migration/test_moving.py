@@ -1,0 +1,267 @@
+"""All data move from a real redis-server into the service and back, and what went wrong is noticed."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import subprocess
+from collections.abc import Iterator
+from io import BytesIO
+from pathlib import Path
+from typing import Any
+
+import hiredis
+import pytest
+
+from quorate.errors import ConfigurationError
+from quorate.local.addresses import free_ports
+from quorate.redis import rdb
+from quorate.redis.engine import RedisService
+from quorate.redis.engine.limits import Limits
+from quorate.redis.migration.comparing import Comparison, compare_all
+from quorate.redis.migration.file import write_file
+from quorate.redis.migration.place import ClusterPlace, MovingFailed, refuse_old_format, sizes
+from quorate.redis.migration.reading import Reading
+from quorate.redis.migration.server import PASSWORD_VARIABLE, ServerPlace, TlsFiles, parse_url
+from quorate.redis.migration.writing import write_all
+from quorate.redis.rdb.checksum import checksum
+from support.redis.contents import NEWER_COMMANDS, UNSUPPORTED, VALUES, commands_for
+from support.redis.migration import IN_2050, Service, move, nothing, server
+
+CODE = "#!lua name=mine\nredis.register_function('seven', function() return 7 end)"
+
+
+@pytest.fixture
+def filled(oracle: Any) -> Iterator[Any]:
+    """A server with values of every kind in several databases, some of which expire."""
+    for database in (0, 5, 15):
+        oracle.ask("SELECT", database)
+        for key, value in VALUES.items():
+            for command in commands_for(key, value):
+                oracle.ask(*command)
+        oracle.ask("PEXPIREAT", b"hash", IN_2050 + database)
+    oracle.ask("SELECT", 0)
+    oracle.ask("SET", "huge", "x" * (3 << 20))
+    oracle.ask("FUNCTION", "LOAD", "REPLACE", CODE)
+    yield oracle
+    oracle.ask("FUNCTION", "FLUSH")
+
+
+def test_everything_moves_there_and_back(filled: Any, redis_port: int, subject: Any, tmp_path: Path) -> None:
+    async def move() -> list[Comparison]:
+        cluster, file = ClusterPlace(Service(subject)), tmp_path / "dump.rdb"
+        async with server(redis_port) as place:
+            reading = Reading(place.name, place)
+            await write_all(reading, cluster, nothing)
+            there = await compare_all(reading, cluster, nothing)
+            filled.ask("FLUSHALL")
+            filled.ask("FUNCTION", "FLUSH")
+            await write_all(Reading("cluster", cluster), place, nothing)
+            back = await compare_all(reading, cluster, nothing)
+            with file.open("wb") as out:
+                await write_file(reading, out, nothing)
+            await write_all(Reading("file", file), cluster, nothing)
+            return [there, back, await compare_all(Reading("file", file), cluster, nothing)]
+
+    for comparison in asyncio.run(move()):
+        assert comparison.is_equal, comparison.examples
+        assert (comparison.keys, comparison.libraries) == (3 * len(VALUES) + 1, 1)
+    assert subject.ask("PEXPIRETIME", "hash", database=15) == b":%d\r\n" % (IN_2050 + 15)
+    assert subject.ask("FCALL", "seven", 0) == b":7\r\n"
+
+
+def test_differences_are_found(filled: Any, redis_port: int, subject: Any) -> None:
+    async def compare() -> Comparison:
+        cluster = ClusterPlace(Service(subject))
+        async with server(redis_port) as place:
+            reading = Reading(place.name, place)
+            await write_all(reading, cluster, nothing)
+            subject.ask("DEL", "set", database=5)
+            subject.ask("HSET", "hash", "name", "other")
+            subject.ask("PERSIST", "hash", database=15)
+            subject.ask("FUNCTION", "FLUSH")
+            return await compare_all(reading, cluster, nothing)
+
+    comparison = asyncio.run(compare())
+    assert not comparison.is_equal
+    assert sorted(comparison.examples) == [(0, b"hash"), (5, b"set"), (15, b"hash")]
+    assert (comparison.different, comparison.missing_libraries) == (3, 1)
+
+
+def test_what_can_be_read_of_a_damaged_file_is_written(subject: Any, tmp_path: Path) -> None:
+    async def read(size: int | None) -> None:
+        path = tmp_path / "damaged.rdb"
+        path.write_bytes(whole[:size])
+        await write_all(Reading("file", path), ClusterPlace(Service(subject)), nothing)
+
+    async def fill() -> bytes:
+        subject.ask("MSET", *(part for number in range(2000) for part in (number, b"x" * 100)))
+        out = BytesIO()
+        await write_file(Reading("cluster", ClusterPlace(Service(subject))), out, nothing)
+        subject.ask("FLUSHALL")
+        return out.getvalue()
+
+    whole = asyncio.run(fill())
+    with pytest.raises(MovingFailed, match=r"at byte .* too early"):
+        asyncio.run(read(len(whole) // 2))
+    assert 0 < int(subject.ask("DBSIZE")[1:]) < 1000
+    asyncio.run(read(None))
+    assert subject.ask("DBSIZE") == b":2000\r\n"
+    with pytest.raises(MovingFailed, match="no RDB file"):
+        asyncio.run(read(0))
+
+
+def test_a_server_that_refuses_is_named(oracle: Any, redis_port: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def count(url: str) -> int:
+        async with ServerPlace(parse_url(url), TlsFiles()) as place:
+            return sum((await sizes(place)).values())
+
+    oracle.ask("SET", "key", "value")
+    oracle.ask("CONFIG", "SET", "requirepass", "a/b")
+    try:
+        for url in ("redis://127.0.0.1", "redis://:wrong@127.0.0.1", "redis://nobody:a%2Fb@127.0.0.1"):
+            with pytest.raises(ConfigurationError, match=PASSWORD_VARIABLE):
+                asyncio.run(count(f"{url}:{redis_port}"))
+        assert asyncio.run(count(f"redis://:a%2Fb@127.0.0.1:{redis_port}")) == 1
+        monkeypatch.setenv(PASSWORD_VARIABLE, "a/b")
+        assert asyncio.run(count(f"redis://127.0.0.1:{redis_port}")) == 1
+    finally:
+        oracle.ask("CONFIG", "SET", "requirepass", "")
+    for url in ("redis://127.0.0.1:x", "redis://127.0.0.1/5", "unix://"):
+        with pytest.raises(ConfigurationError):
+            parse_url(url)
+
+
+def test_a_cluster_with_an_old_state_is_refused(subject: Any) -> None:
+    class OldService(Service):
+        def submit(self, *arguments: Any, **options: Any) -> asyncio.Future[bytes]:
+            context = subject.context()._replace(state_format=1)
+            result = asyncio.get_running_loop().create_future()
+            result.set_result(subject.service.execute(arguments[0], context))
+            return result
+
+    with pytest.raises(ConfigurationError, match="quorate upgrade"):
+        asyncio.run(refuse_old_format(ClusterPlace(OldService(subject))))
+
+
+@pytest.mark.parametrize("state_format", [2, 3])
+def test_counters_count_alike_there_and_back(oracle: Any, redis_port: int, new_subject: Any, state_format: int) -> None:
+    """Redis keeps small ones sparse, and remembers what it has counted."""
+    subject, counts = new_subject(state_format=state_format), (0, 3, 70, 900, 5000)
+
+    async def scenario() -> None:
+        cluster = ClusterPlace(Service(subject))
+        async with server(redis_port) as place:
+            assert (await move(place, cluster)).is_equal
+            assert [subject.ask("PFCOUNT", key) for key in counts] == before
+            assert (subject.ask("GET", 3) == oracle.ask("GET", 3)) is (state_format == 3)
+            for key in counts:
+                assert subject.ask("PFADD", key, *range(-99, 0)) == oracle.ask("PFADD", key, *range(-99, 0))
+            after = [oracle.ask("PFCOUNT", key) for key in counts]
+            oracle.ask("FLUSHALL")
+            assert (await move(cluster, place)).is_equal
+            assert [oracle.ask("PFCOUNT", key) for key in counts] == after
+
+    for count in counts:
+        oracle.ask("PFADD", count, *range(count))
+    before = [oracle.ask("PFCOUNT", key) for key in counts]
+    asyncio.run(scenario())
+
+
+def test_a_counter_that_cannot_be_is_an_error(oracle: Any, subject: Any) -> None:
+    sparse, dense = (b"HYLL%c" % form + bytes(10) + b"\x80" for form in (1, 0))
+    for runs in (b"", b"\x7f\xfe", b"\x7f\xff\x80", b"\x7f\xff\x7f\xff", b"\x7f\xfe\x80"):
+        for each in (oracle, subject):
+            each.ask("SET", "key", sparse + runs)
+        assert subject.ask("PFCOUNT", "key") == oracle.ask("PFCOUNT", "key"), runs
+    for register in (49, 50, 51, 63):
+        subject.ask("SET", "key", dense + (register * 0x41041).to_bytes(3, "little") * 4096)
+        assert subject.ask("PFCOUNT", "key").startswith(b":" if register == 49 else b"-INVALIDOBJ")
+
+
+class Altered:
+    """A real server, some of whose replies are replaced."""
+
+    def __init__(self, place: Any, replies: dict[bytes, Any]) -> None:
+        self._place, self._replies, self.name = place, replies, place.name
+
+    async def run(self, database: int, commands: Any, *, only_reads: bool = False) -> list[Any]:
+        real = await self._place.run(database, commands)
+        return [self._replies.get(command[0], reply) for command, reply in zip(commands, real, strict=True)]
+
+
+def of_version_99(body: bytes) -> bytes:
+    return body + b"c\0" + checksum(body + b"c\0").to_bytes(8, "little")
+
+
+@pytest.mark.parametrize(
+    ("replies", "named"),
+    [
+        ({b"HPEXPIRETIME": [IN_2050]}, "the key 'key' of database 0: a hash with fields that expire"),
+        ({b"TYPE": b"ReJSON-RL"}, "the key 'key' of database 0: a value of the type ReJSON-RL"),
+        ({b"FUNCTION": of_version_99(b""), b"DUMP": of_version_99(b"c")}, "the key 'key' of database 0: a value of"),
+        ({b"FUNCTION": hiredis.ReplyError("NOPERM")}, "the functions, which"),
+        ({b"FUNCTION": rdb.dump_libraries([b"#!js name=x\n"])}, "the function library '#!js name=x', which"),
+    ],
+)
+def test_what_a_server_has_besides_is_named(
+    oracle: Any, redis_port: int, subject: Any, replies: dict[bytes, Any], named: str
+) -> None:
+    async def scenario(skipped: list[rdb.Skipped] | None) -> None:
+        async with server(redis_port) as place:
+            await move(Altered(place, replies), ClusterPlace(Service(subject)), skipped)
+
+    oracle.ask("HSET", "key", "field", 1)
+    with pytest.raises(MovingFailed, match="cannot keep " + named):
+        asyncio.run(scenario(None))
+    asyncio.run(scenario(skipped := []))
+    assert [str(each)[: len(named)] for each in skipped] == [named]
+    assert subject.ask("EXISTS", "key") == b":%d\r\n" % (skipped[0].name is None)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("program", os.environ.get("NEWER_REDIS_SERVERS", "").split())
+def test_data_move_between_newer_servers_and_the_cluster(program: str, subject: Any, tmp_path: Path) -> None:
+    """NEWER_REDIS_SERVERS has the paths of redis-server 8.8 and valkey-server 9."""
+
+    async def scenario() -> None:
+        cluster, skipped = ClusterPlace(Service(subject)), []
+        async with server(port) as place:
+            await place.run(0, [command for key, value in VALUES.items() for command in commands_for(key, value)])
+            await place.run(0, [command.encode().split() for command in NEWER_COMMANDS])
+            await place.run(0, [[b"FUNCTION", b"LOAD", CODE.encode()]])
+            assert (await move(place, cluster, skipped)).is_equal
+            assert {each.name for each in skipped} == set(UNSUPPORTED[Path(program).name.partition("-")[0]])
+            await place.run(0, [[b"FLUSHALL"]])
+            assert (await move(cluster, place)).is_equal
+            with (tmp_path / "dump.rdb").open("wb") as file:
+                await write_file(Reading("cluster", cluster), file, nothing)
+            assert await place.run(0, [[b"DEBUG", b"RELOAD", b"NOSAVE"], [b"PFCOUNT", b"visitors"]]) == [b"OK", 3]
+            assert (await compare_all(Reading("cluster", cluster), place, nothing)).is_equal
+
+    port = free_ports(1)[0]
+    options = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--enable-debug-command", "local"]
+    with subprocess.Popen([program, *options], cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert any("Ready to accept connections" in line for line in process.stdout)
+            asyncio.run(scenario())
+        finally:
+            process.terminate()
+
+
+def test_a_batch_may_need_more_than_one_budget_of_work(oracle: Any, redis_port: int, subject: Any) -> None:
+    async def scenario() -> Comparison:
+        async with server(redis_port) as place:
+            return await move(place, ClusterPlace(Service(subject)))
+
+    subject.service = RedisService(Limits(work=1_000_000))
+    for number in range(300):
+        oracle.ask("RPUSH", number, *range(20))
+    comparison = asyncio.run(scenario())
+    assert (comparison.is_equal, comparison.keys) == (True, 300)
+
+
+def test_reading_a_sparse_counter_is_paid_for(subject: Any) -> None:
+    subject.service = RedisService(Limits(work=1_000_000))
+    subject.ask("SET", "key", b"HYLL\1" + bytes(11) + b"\x80" * 16384)
+    assert b"operation_work_ms" in subject.ask("PFADD", "key")

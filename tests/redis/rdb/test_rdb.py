@@ -1,0 +1,122 @@
+"""Redis' own format: what real servers write is read, and the other way round."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterable
+from io import BytesIO
+from pathlib import Path
+
+import pytest
+
+from quorate.redis.rdb import (
+    Hash,
+    Key,
+    MalformedData,
+    SnapshotWriter,
+    Source,
+    UnknownForm,
+    Unsupported,
+    Value,
+    dump,
+    read_snapshot,
+    restore,
+)
+from quorate.redis.rdb.checksum import checksum
+from quorate.redis.rdb.packed import read_listpack, write_listpack
+from support.redis.contents import UNSUPPORTED, VALUES, comparable
+
+FILES = ["redis-6.2.rdb", "redis-7.2.rdb"]
+
+
+def file_with(items: Iterable[Key]) -> bytes:
+    blocks: list[bytes] = []
+    writer = SnapshotWriter(blocks.append)
+    for item in items:
+        writer.add(item)
+    writer.end()
+    return b"".join(blocks)
+
+
+def read_file(name: str) -> bytes:
+    return (Path(__file__).parent / name).read_bytes()
+
+
+@pytest.mark.parametrize("name", FILES)
+def test_the_files_of_real_servers_are_read(name: str) -> None:
+    source = Source(more=BytesIO(read_file(name)).read)
+    found = {item.name: item for item in read_snapshot(source) if isinstance(item, Key)}
+
+    assert {key: comparable(item.value) for key, item in found.items()} == {
+        key: comparable(value) for key, value in VALUES.items()
+    }
+
+
+@pytest.mark.parametrize("name", ["redis-8.8.rdb", "valkey-9.1.rdb"])
+def test_of_newer_servers_each_key_is_read_or_named(name: str) -> None:
+    skipped, reasons = [], UNSUPPORTED[name.partition("-")[0]]
+    found = {item.name: item for item in read_snapshot(Source(read_file(name)), skipped.append)}
+
+    assert all(comparable(found[key].value) == comparable(value) for key, value in VALUES.items())
+    assert found[b"persisted"].value == Hash({b"a": b"1"})
+    assert not any(key.deadline for key in found.values())
+    assert {each.name for each in skipped} == set(reasons)
+    assert all(reasons[each.name] in each.reason for each in skipped)
+    with pytest.raises(Unsupported, match=r"cannot keep the key '.+' of database 0: "):
+        list(read_snapshot(Source(read_file(name))))
+
+
+def test_a_newer_file_is_read_as_far_as_it_is_known() -> None:
+    items = read_snapshot(Source(b"REDIS0020\0\1a\1b\x63\3new?"))
+    assert next(items) == Key(0, b"a", b"b")
+    with pytest.raises(UnknownForm, match="the key 'new' of database 0: a value of the unknown form 99"):
+        next(items)
+
+
+@pytest.mark.parametrize("value", VALUES.values(), ids=list(map(repr, VALUES)))
+def test_what_is_written_is_read_again(value: Value) -> None:
+    assert restore(dump(value)) == value
+
+
+def test_a_file_that_is_written_is_read_again() -> None:
+    items = [Key(number % 3, key, value, 5 * number or None) for number, (key, value) in enumerate(VALUES.items())]
+    data = file_with(sorted(items, key=lambda item: item.database))
+
+    assert sorted(read_snapshot(Source(data)), key=str) == sorted(items, key=str)
+
+
+def test_damage_is_noticed() -> None:
+    """Whatever byte changes, the result is MalformedData and no other exception."""
+    choose = random.Random(7)
+    data = file_with(Key(0, key, value) for key, value in VALUES.items() if not key.startswith(b"large"))
+    for _ in range(300):
+        damaged = bytearray(data)
+        damaged[choose.randrange(len(data))] ^= choose.randrange(1, 256)
+        with pytest.raises(MalformedData):
+            list(read_snapshot(Source(bytes(damaged))))
+    with pytest.raises(MalformedData, match="too early"):
+        list(read_snapshot(Source(data[:-9])))
+
+
+def test_a_payload_cannot_unpack_to_more_than_is_allowed() -> None:
+    with pytest.raises(MalformedData, match="too large"):
+        restore(dump(b"x" * 1000), longest=999)
+
+
+def test_a_file_may_be_larger_than_any_value() -> None:
+    """The limit counts for each key anew."""
+    items = [Key(0, b"%d" % number, b"x" * 900) for number in range(5)]
+    data = file_with(items)
+    assert list(read_snapshot(Source(data, longest=1000))) == items
+
+
+def test_the_checksum_is_that_of_redis() -> None:
+    data = random.Random(1).randbytes(40_000)
+    assert checksum(b"123456789") == 0xE9C6D914C4B8D9CA
+    assert checksum(data) == checksum(data[999:], checksum(data[:999]))
+
+
+@pytest.mark.parametrize("size", [0, 63, 64, 124, 125, 126, 4095, 4096, 16_377, 16_378, 16_379, 2_097_140, 2_097_150])
+def test_strings_of_all_sizes_fit_into_listpacks(size: int) -> None:
+    elements: list[bytes | int] = [b"x" * size, 5, -(2**63), b"end"]
+    assert read_listpack(write_listpack(elements)) == elements

@@ -1,0 +1,429 @@
+"""The shape of the source, as a test: import direction, banned modules, sizes (docs/internals/architecture.md)."""
+
+from __future__ import annotations
+
+import ast
+import sys
+from collections.abc import Iterator, Sequence
+from functools import cache
+from graphlib import TopologicalSorter
+from pathlib import Path
+
+SOURCE = Path(__file__).parents[2] / "src" / "quorate"
+FILES = sorted(SOURCE.rglob("*.py"))
+
+MAY_IMPORT: dict[str, set[str]] = {
+    # The pure centre. Arrows point inward only.
+    "errors": set(),
+    "messages": {"errors"},
+    "config": {"errors", "messages"},
+    "nesting": set(),
+    "core": {"config", "errors", "messages", "nesting"},
+    "wording": set(),
+    "generals": {"wording"},
+    "native": set(),
+    "folder_sync": set(),
+    "own_command": set(),
+    "service_import": set(),
+    "objects": {"core", "errors", "nesting"},
+    # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
+    "auth": {"config", "core", "errors", "folder_sync", "messages", "native"},
+    "folders": {"auth", "config", "errors", "folder_sync", "messages"},
+    "net": {"auth", "config", "core", "errors", "messages", "native"},
+    "state": {"errors", "messages", "native"},
+    "storage": {"config", "errors", "folder_sync", "messages", "native"},
+    "store": {"errors", "folder_sync", "messages"},
+    "services": {
+        *("config", "core", "errors", "folder_sync", "messages", "native", "nesting", "objects", "service_import"),
+        *("state", "store"),
+    },
+    # Each service has a package. Its engine runs in the replicas.
+    "redis": {"services"},
+    "redis.rdb": set(),
+    "redis.engine": {"config", "core", "errors", "messages", "native", "nesting", "redis.rdb", "state"},
+    "files": {"files.protocol", "services"},
+    "files.protocol": set(),
+    "files.engine": {"core", "files.protocol", "services", "store"},
+    "client": {
+        *("auth", "config", "core", "errors", "folders", "messages", "native", "net", "objects"),
+        "service_import",
+    },
+    "runtime": {
+        "own_command",
+        *("auth", "compiled_replica", "config", "core", "errors", "folders", "messages", "native", "net", "services"),
+        *("folder_sync", "storage", "store"),
+    },
+    "compiled_replica": {"config", "core", "messages", "native"},
+    "local": {"errors", "own_command"},
+    "monitor": {"auth", "client", "config", "core", "errors", "folders", "gateways", "net", "runtime", "storage"},
+    # The laboratory. `lab.sim` and `runtime` drive the same core, and never meet.
+    "lab": set(),
+    "lab.sites": set(),
+    "lab.relay": {"config", "folders", "lab.sites", "local"},
+    "lab.adversary": {"auth", "client", "config", "core", "errors", "messages"},
+    "lab.sim": {
+        *("auth", "client", "compiled_replica", "config", "core", "errors", "lab.adversary", "messages", "native"),
+        *("lab.sites", "net", "services", "state", "storage", "store"),
+    },
+    "lab.run_file": {"core", "errors", "lab.sim", "messages"},
+    "lab.page": {
+        *("config", "core", "errors", "generals", "lab.adversary", "lab.attack", "lab.run_file", "lab.sim"),
+        *("client", "local", "messages"),
+    },
+    "lab.small_worlds": {"config", "core", "errors", "lab.sim", "messages"},
+    "lab.twins": {"auth", "config", "core", "errors", "lab.sim", "messages"},
+    "lab.campaign": {"errors", "lab.sim"},
+    "lab.classroom": {"config", "core", "errors", "generals", "lab.adversary", "lab.sim", "messages"},
+    "lab.attack": {
+        *(
+            "auth",
+            "client",
+            "config",
+            "core",
+            "errors",
+            "folders",
+            "lab.adversary",
+            "lab.run_file",
+            "lab.sim",
+            "messages",
+            "net",
+        ),
+        *("runtime", "services"),
+    },
+    "lab.chaos": {
+        *("client", "config", "core", "errors", "folders", "lab.attack", "lab.sim", "local", "objects", "runtime"),
+        *("lab.relay", "services", "storage", "store"),
+    },
+    # Outermost: nothing but the command line imports them.
+    "gateways": set(),
+    "redis.gateway": {"client", "config", "errors", "folders", "gateways", "messages", "native", "redis.engine"},
+    "redis.text": {"errors"},
+    "redis.tools": {"messages", "redis.engine", "services"},
+    "redis.lab": {"client", "errors", "lab.attack", "lab.chaos", "lab.sim", "redis.engine"},
+    "redis.migration": {"errors", "gateways", "redis.engine", "redis.gateway", "redis.rdb"},
+    "files.large_reads": {"client", "files.protocol", "store"},
+    "files.client": {"client", "errors", "files.large_reads", "files.protocol"},
+    "files.calling": {"errors", "files.client", "files.protocol"},
+    "files.fuse": {"client", "errors", "files.calling", "files.client", "files.protocol"},
+    "files.nfs": {"errors", "files.client", "files.protocol"},
+    "files.paths": {"client", "errors", "files.calling", "files.client", "files.protocol", "services"},
+    "files.fsspec": {
+        *("client", "errors", "files.client", "files.fsspec_files", "files.fsspec_mapper", "files.paths"),
+        "files.fsspec_names",
+        "files.protocol",
+    },
+    "files.fsspec_mapper": set(),
+    "files.fsspec_names": set(),
+    "files.fsspec_files": {"files.client", "files.paths"},
+    "files.text": {"errors", "files.protocol"},
+    "files.tools": {"files.protocol"},
+    "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
+    "backup": {
+        *("auth", "client", "config", "core", "errors", "folders", "messages", "runtime", "service_import"),
+        *("folder_sync", "services", "storage", "store"),
+    },
+    "admin": {"auth", "backup", "config", "core", "errors", "folders", "net"},
+    "cli": {
+        *("files.fuse", "files.paths", "files.protocol", "admin", "own_command"),
+        *("auth", "backup", "client", "config", "core", "errors", "folders", "gateways", "generals", "local"),
+        *("lab.adversary", "lab.attack", "lab.campaign", "lab.chaos", "lab.classroom", "lab.page"),
+        *(
+            *("files.client", "files.nfs", "files.protocol"),
+            *("lab.relay", "lab.run_file", "lab.sites"),
+            "lab.sim",
+            "lab.small_worlds",
+            "lab.twins",
+            "messages",
+            "monitor",
+            "native",
+            "net",
+            "objects",
+            "redis.engine",
+            "redis.gateway",
+            "redis.migration",
+            "runtime",
+            "service_import",
+            "services",
+            "wording",
+        ),
+    },
+    "__main__": {"cli"},
+    "blocking": {"client", "errors", "objects"},
+    "batteries": {"blocking", "objects"},
+    "testing": {"batteries", "client", "core", "errors", "messages", "objects", "services"},
+    "pytest_plugin": {"testing"},
+    "former_places": set(),
+    "__init__": {
+        *("batteries", "client", "config", "core", "errors", "former_places", "objects", "services", "state"),
+        "store",
+    },
+}
+"""Which part of the package may import which. A new part has to be given its place here."""
+
+COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")
+"""`up --lab` starts a laboratory, and `status` says who is a traitor there."""
+
+CORE_PORTS = {"ports", "quorum"}
+MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
+    "auth": CORE_PORTS,
+    "net": CORE_PORTS,
+    "services": CORE_PORTS,
+    "redis.engine": CORE_PORTS,
+    "files.engine": CORE_PORTS,
+    "client": {*CORE_PORTS, "estimates"},
+    "objects": CORE_PORTS,
+    "cli": CORE_PORTS,
+    "monitor": CORE_PORTS,
+    "backup": {
+        *CORE_PORTS,
+        "access",
+        "approvals",
+        "context",
+        "execution",
+        "guard",
+        "log",
+        "members",
+        "replay",
+        "replica",
+        "tables",
+        "vouchers",
+    },
+    "__init__": CORE_PORTS,
+    "lab.adversary": {*CORE_PORTS, "effects", "new_view"},
+    "runtime": {*CORE_PORTS, "effects", "replay", "replica", "tables"},
+    "compiled_replica": {*CORE_PORTS, "context", "effects", "execution", "log", "replica", "report", "tables"},
+}
+"""Which modules of the core the others may know. The simulator looks inside: it judges."""
+
+BANNED_IN_RULES = {
+    *("asyncio", "datetime", "logging", "os", "random", "secrets", "select", "signal", "socket", "subprocess", "sys"),
+    *("threading", "time", "uuid", "uvloop", "concurrent", "multiprocessing", "pathlib"),
+}
+RULES = ["core", "messages", "files.engine", "files.protocol"]
+
+LINES_MAX = 600
+"""A file has one job. Where a job needs more lines than this, it is more than one."""
+FUNCTION_LINES_MAX = 40
+LONGER_FUNCTIONS = {
+    ("core/context.py", "__init__"): "the state of a replica, each field with what it means, stands in one place",
+}
+"""What is past a limit, and why. An entry that is not needed any more has to go."""
+
+
+@cache
+def tree_of(path: Path) -> ast.Module:
+    return ast.parse(path.read_text())
+
+
+@cache
+def nodes_of(path: Path) -> list[ast.AST]:
+    return list(ast.walk(tree_of(path)))
+
+
+def name_of(path: Path) -> str:
+    return path.relative_to(SOURCE).as_posix()
+
+
+def part_of(path: Path) -> str:
+    """The part of the package that a file belongs to."""
+    return part_named(path.relative_to(SOURCE).with_suffix("").parts)
+
+
+def part_named(names: Sequence[str]) -> str:
+    """The part of a module: `core`, or one of the laboratory's or a service's, as `lab.sim`."""
+    is_divided = names[0] in ("lab", "redis", "files") and names[1:2] not in ([], ("__init__",))
+    return ".".join(names[:2]) if is_divided else names[0]
+
+
+@cache
+def imports_of(path: Path) -> tuple[str, ...]:
+    """All modules that a file imports, dotted; `from quorate import x` as `quorate.x`."""
+    return tuple(_imports_of(path))
+
+
+def _imports_of(path: Path) -> Iterator[str]:
+    for node in nodes_of(path):
+        if isinstance(node, ast.Import):
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            assert node.level == 0, f"{name_of(path)}: imports are absolute"
+            assert node.module is not None
+            if node.module in ("quorate", "quorate.core", "quorate.core.suspicion", "quorate.lab", "quorate.redis"):
+                yield from (f"{node.module}.{alias.name}" for alias in node.names)
+            else:
+                yield node.module
+
+
+def of_package(path: Path) -> Iterator[list[str]]:
+    """The imports from this package, split at the dots, without `quorate` itself."""
+    for module in imports_of(path):
+        if module.startswith("quorate."):
+            yield module.split(".")[1:]
+
+
+def test_every_part_has_its_place() -> None:
+    assert {part_of(path) for path in FILES} <= set(MAY_IMPORT)
+
+
+def test_arrows_point_inward() -> None:
+    """docs/internals/architecture.md: who may import whom."""
+    for path in FILES:
+        part = part_of(path)
+        for module in of_package(path):
+            is_allowed = part_named(module) in MAY_IMPORT[part] | {part}
+            assert is_allowed, f"{name_of(path)} imports quorate.{'.'.join(module)}"
+
+
+def test_no_arrow_between_the_parts_leads_back() -> None:
+    left = dict(MAY_IMPORT)
+    while left:
+        free = {part for part, needed in left.items() if not needed & set(left)}
+        assert free, f"a circle among {sorted(left)}"
+        left = {part: needed for part, needed in left.items() if part not in free}
+
+
+def test_an_engine_knows_no_client_and_no_gateway() -> None:
+    """What replicas execute must not depend on how it reached them."""
+    engines = [part for part in MAY_IMPORT if part.endswith(".engine")]
+    assert engines
+    for engine in engines:
+        assert not {part for part in MAY_IMPORT[engine] if part in ("client", "net") or "gateway" in part}, engine
+
+
+def test_the_cores_state_is_its_own() -> None:
+    """Adapters know the Protocols that they satisfy; only the composition root makes a replica."""
+    for path in FILES:
+        if (part := part_of(path)) in MAY_IMPORT_OF_CORE:
+            for module in of_package(path):
+                if module[0] == "core":
+                    assert module[1] in MAY_IMPORT_OF_CORE[part], f"{name_of(path)} imports {'.'.join(module)}"
+
+
+def test_the_laboratory_is_no_part_of_production() -> None:
+    """Only the commands that open it, and the services' workloads for it, import anything of it."""
+    for path in FILES:
+        if "lab" not in path.relative_to(SOURCE).parts and not name_of(path).startswith(COMMANDS_OF_THE_LABORATORY):
+            assert "lab" not in {module[0] for module in of_package(path)}, name_of(path)
+
+
+def session_files() -> list[Path]:
+    """The client's session and what it uses of its own part."""
+    found, unread = [], ["session"]
+    while unread:
+        path = SOURCE / "client" / f"{unread.pop()}.py"
+        if path not in found:
+            found.append(path)
+            unread += [module[1] for module in of_package(path) if module[0] == "client"]
+    return found
+
+
+RULE_FILES = [path for path in FILES if part_of(path) in RULES] + session_files()
+
+
+def test_the_session_knows_rules_and_keys_alone() -> None:
+    """The client's rules are pure as the core is: no sockets, no files, no clock of their own."""
+    for path in session_files():
+        named = {module[0] for module in of_package(path)}
+        assert named <= {"auth", "client", "config", "core", "errors", "messages"}, name_of(path)
+
+
+def test_the_rules_are_pure() -> None:
+    """No clocks, no randomness, no I/O, no threads: data in, data out."""
+    for path in RULE_FILES:
+        used = {module.split(".")[0] for module in imports_of(path)}
+        assert not used & BANNED_IN_RULES, f"{name_of(path)}: {used & BANNED_IN_RULES}"
+        third_party = used - {"quorate", "msgspec"} - sys.stdlib_module_names
+        assert not third_party, f"{name_of(path)}: {third_party}"
+        names = {node.id for node in nodes_of(path) if isinstance(node, ast.Name)}
+        assert not names & {"open", "input", "print", "id", "hash", "globals", "breakpoint"}, name_of(path)
+
+
+def test_nothing_in_the_core_imports_in_a_circle() -> None:
+    """Inside the core, imports follow the paper's order."""
+    files = {path: path.relative_to(SOURCE).with_suffix("").parts for path in FILES if part_of(path) == "core"}
+    graph = {
+        ".".join(parts): {".".join(module) for module in of_package(path)} - type_only(path)
+        for path, parts in files.items()
+    }
+    while graph:
+        free = {name for name, needed in graph.items() if not needed & set(graph)}
+        assert free, f"a circle among {sorted(graph)}"
+        graph = {name: needed for name, needed in graph.items() if name not in free}
+
+
+def test_nothing_in_a_gateway_imports_in_a_circle() -> None:
+    """Not even for annotations: a module says with a Protocol what it needs of the one above it."""
+    graph = {
+        ".".join(path.relative_to(SOURCE).with_suffix("").parts): {".".join(module) for module in of_package(path)}
+        for path in FILES
+        if part_of(path).endswith(".gateway")
+    }
+    assert graph
+    TopologicalSorter(graph).prepare()  # raises CycleError, which names the circle
+
+
+def type_only(path: Path) -> set[str]:
+    """Modules of the core that a file imports for its annotations alone."""
+    found: set[str] = set()
+    for node in tree_of(path).body:
+        if isinstance(node, ast.If) and isinstance(node.test, ast.Name) and node.test.id == "TYPE_CHECKING":
+            for inner in ast.walk(node):
+                if isinstance(inner, ast.ImportFrom) and inner.module and inner.module.startswith("quorate.core."):
+                    found.add(inner.module.removeprefix("quorate."))
+    return found
+
+
+def test_nothing_unpickles_or_evaluates() -> None:
+    """Nothing unpickles what came off a wire; nothing runs text as code."""
+    for path in FILES:
+        used = {module.split(".")[0] for module in imports_of(path)}
+        assert not used & {"pickle", "marshal", "shelve", "dill", "cloudpickle", "tests"}, name_of(path)
+        called = {
+            node.func.id for node in nodes_of(path) if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)
+        }
+        assert not called & {"eval", "exec", "compile", "__import__"}, name_of(path)
+
+
+def test_source_knows_nothing_of_tests_and_owes_nothing() -> None:
+    """No import from tests, and no note of what is still to be done: that is what issues are for."""
+    for path in FILES:
+        of_tests = {"tests", "hypothesis", "conftest"} | (set() if path.name == "pytest_plugin.py" else {"pytest"})
+        assert not {module.split(".")[0] for module in imports_of(path)} & of_tests, name_of(path)
+        for number, line in enumerate(path.read_text().splitlines(), start=1):
+            assert not any(mark in line for mark in ("TO" + "DO", "FIX" + "ME", "XX" + "X:")), (
+                f"{name_of(path)}:{number}"
+            )
+
+
+def test_files_can_be_read_in_one_sitting() -> None:
+    """Past the limit, split by what it is about."""
+    for path in FILES:
+        assert len(path.read_text().splitlines()) <= LINES_MAX, name_of(path)
+
+
+def longer_functions() -> set[tuple[str, str]]:
+    return {
+        (name_of(path), node.name)
+        for path in FILES
+        for node in nodes_of(path)
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+        and node.end_lineno is not None
+        and node.end_lineno - node.lineno + 1 - lines_of_docstring(node) > FUNCTION_LINES_MAX
+    }
+
+
+def lines_of_docstring(node: ast.FunctionDef | ast.AsyncFunctionDef) -> int:
+    """A command's docstring is its help: it may be long."""
+    first = node.body[0]
+    return first.end_lineno - first.lineno + 1 if ast.get_docstring(node) and first.end_lineno else 0
+
+
+def test_functions_do_one_thing() -> None:
+    """Up to 20 lines, 40 at most; each exception with its reason, and none that is not needed."""
+    assert longer_functions() == set(LONGER_FUNCTIONS)
+
+
+def test_every_module_says_what_it_is_for() -> None:
+    """The first thing in a file is its docstring."""
+    silent = [name_of(path) for path in FILES if not ast.get_docstring(tree_of(path))]
+    assert silent == []

@@ -1,0 +1,44 @@
+"""Commands and workloads for tests of reconfiguration."""
+
+import importlib
+import json
+from contextlib import contextmanager
+
+import quorate
+from quorate.local.addresses import free_ports
+from support.clusters import run_quorate
+
+TALLY = """
+import quorate
+
+@quorate.replicated
+class Tally:
+    count: int = 0
+
+    def increment(self) -> int:
+        self.count += 1
+        return self.count
+"""
+
+
+def done(*arguments, code=0):
+    completed = run_quorate(*map(str, arguments), seconds=180)
+    assert completed.returncode == code, completed.stdout + completed.stderr
+    return completed.stdout + completed.stderr if code else completed.stdout
+
+
+def names(directory):
+    return [row["name"] for row in json.loads(done("member", "list", directory, "--json"))["replicas"]]
+
+
+@contextmanager
+def by_class(directory):
+    with quorate.connect_sync(directory / "client") as cluster:
+        yield cluster.open(importlib.import_module("tally").Tally, "one").increment
+
+
+def outsider(directory, folder):
+    """The public file of a newcomer whose folder is not in the cluster's."""
+    address = f"127.0.0.1:{free_ports(1)[0]}"
+    done("member", "prepare", folder, "--address", address, "--cluster", directory / "client")
+    return folder / "member.toml"

@@ -1,0 +1,26 @@
+"""Runs the folders that earlier releases wrote."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+from quorate.folders.folder import load_cluster
+from quorate.local.addresses import free_ports
+
+
+def quorate(helpers: Any, *words: str | Path) -> str:
+    """What a command prints that has to succeed."""
+    completed = helpers.quorate(*map(str, words), seconds=120.0)
+    assert completed.returncode == 0, completed.stdout + completed.stderr
+    return str(completed.stdout)
+
+
+def move_to_free_ports(cluster: Path) -> None:
+    """The ports in the archive may be taken on this machine: give each replica another one, in every member's file."""
+    replicas = load_cluster(cluster).configuration.replicas
+    new_ports = {str(member.port): str(port) for member, port in zip(replicas, free_ports(4), strict=True)}
+    for file in cluster.glob("*/cluster.toml"):
+        text = re.sub(r"(?<=^port = )\d+$", lambda found: new_ports[found[0]], file.read_text(), flags=re.MULTILINE)
+        file.write_text(text)

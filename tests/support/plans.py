@@ -1,0 +1,23 @@
+"""A plan for simulated worlds."""
+
+from __future__ import annotations
+
+from quorate.config import Settings
+from quorate.lab.sim.plan import ClientPlan, NetworkPlan, Plan
+
+PLAN = Plan(
+    seed=1,
+    profile="by hand",
+    replicas=4,
+    settings=Settings(
+        checkpoint_interval=4,
+        request_authentication="mac",
+        view_change_timeout_ms=50,
+        view_change_timeout_max_ms=400,
+        status_interval_ms=20,
+    ),
+    network=NetworkPlan(),
+    clients=(ClientPlan(requests=5), ClientPlan(requests=5)),
+    safety=500_000,
+    liveness=3_000_000,
+)
