@@ -10,9 +10,10 @@ from contextlib import ExitStack
 
 import pytest
 
+from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.local import addresses
-from quorate.local.addresses import LOOPBACK, free_ports, hold, parse_address, why_not_free
+from quorate.local.addresses import LOOPBACK, free_ports, hold, why_not_free
 
 
 def test_free_ports_are_distinct_and_free() -> None:
@@ -74,10 +75,11 @@ def test_an_address_of_another_machine_is_told() -> None:
     [("127.0.0.1:6379", ("127.0.0.1", 6379)), ("[::1]:1", ("::1", 1)), ("localhost:65535", ("localhost", 65535))],
 )
 def test_an_address_is_read(text: str, address: tuple[str, int]) -> None:
-    assert parse_address(text, "--redis") == address
+    assert Address.parse(text, "--redis") == address
+    assert f"{Address(*address)}" == text
 
 
 @pytest.mark.parametrize("text", ["", "6379", ":6379", "host", "host:", "host:0", "host:65536", "host:x"])
 def test_what_is_no_address_is_refused_with_the_option(text: str) -> None:
     with pytest.raises(ConfigurationError, match=r"--redis .*expected HOST:PORT"):
-        parse_address(text, "--redis")
+        Address.parse(text, "--redis")

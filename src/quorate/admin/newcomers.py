@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
 
+from quorate.address import Address
 from quorate.admin.monitors import copy_monitors
 from quorate.auth.keyfile import is_encrypted
 from quorate.cli.client import NO_KEY, certifier
@@ -92,7 +93,9 @@ def need_usable_address(directory: Path, member: Member, host: str, port: int) -
         return
     reason = why_not_free(host, port)
     if reason and not (reason == TAKEN and port == member.port):  # by the replica itself
-        raise ConfigurationError(f"{member.name} cannot listen on {host}:{port}: {reason}; name another address")
+        raise ConfigurationError(
+            f"{member.name} cannot listen on {Address(host, port)}: {reason}; name another address"
+        )
 
 
 def is_folder_of(folder: Path, member: Member) -> bool:

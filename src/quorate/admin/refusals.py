@@ -52,7 +52,7 @@ async def refuse_taken_addresses(step: Membership) -> None:
         wanted, *taken = await asyncio.gather(*map(_addresses_if_known, (moving, *others)))
         for other, addresses in zip(others, taken, strict=True):
             if wanted & addresses:
-                raise ConfigurationError(f"{moving.host}:{moving.port} is the address of {other.name}: name another")
+                raise ConfigurationError(f"{moving.address} is the address of {other.name}: name another")
 
 
 async def _addresses_if_known(member: Member) -> set[tuple[str, int]]:

@@ -162,7 +162,7 @@ def describe(configuration: ClusterConfiguration, settings: Settings, membership
     keys = {member.public_key for member in membership.replicas}
     lines = [f"{member.name} leaves" for key, member in before.items() if key not in keys]
     for at, member in enumerate(membership.replicas):
-        where = f"{member.host}:{member.port}"
+        where = member.address
         if member.public_key not in before:
             lines.append(f"{member.name} joins as replica {at}, at {where}, with the key {member.public_key[:16]}…")
         elif at in membership.moved:

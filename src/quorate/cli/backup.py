@@ -409,7 +409,7 @@ def _print_restored(file: Path, restored: Restored, anchor: Anchor, is_new: bool
     what = "folder" if is_new else "folder, with `storage` and the new `cluster.toml`,"
     say(f"Nothing of the old cluster may run. On other machines, put each {what} in the place of the old one:")
     for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):
-        say(f"  {folder}  replica {replica_id} at {member.host}:{member.port}; start it: quorate replica {folder}")
+        say(f"  {folder}  replica {replica_id} at {member.address}; start it: quorate replica {folder}")
     taken = "cluster.toml and authority.pem" if restored.has_new_authority else "cluster.toml"
     say(f"Clients and gateways keep their other files, and take the new {taken} from {cluster.client()}.")
     _warn(restored.summary, lacks_classes=False)

@@ -171,7 +171,7 @@ def show(configuration: ClusterConfiguration, as_json: bool) -> None:
         return
     say(f"{describe_group(len(replicas))}; {configuration.service}, {settings.durability}, {settings.transport}")
     for one in replicas:
-        say(f"  replica        {one.name} at {one.host}:{one.port}, key {one.public_key[:KEY_DIGITS]}…")
+        say(f"  replica        {one.name} at {one.address}, key {one.public_key[:KEY_DIGITS]}…")
     for admin in admins:
         say(f"  administrator  {admin.name}, key {admin.public_key[:KEY_DIGITS]}…")
     if admins:

@@ -15,9 +15,10 @@ import click
 import uvloop
 
 import quorate
+from quorate.address import Address
 from quorate.admin.monitors import load_requester
 from quorate.cli.gateway_tls import GatewayCertificate, certificate_of
-from quorate.cli.metrics import Address, gateway_metrics, metrics_option
+from quorate.cli.metrics import gateway_metrics, metrics_option
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import Seconds, log_level_option, wait_option
 from quorate.cli.output import print_json, say
@@ -28,7 +29,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.folders.folder import CLIENT_FOLDER, CLUSTER_FILE
-from quorate.local.addresses import LOOPBACK, parse_address
+from quorate.local.addresses import LOOPBACK
 from quorate.monitor.service_manager import notify
 from quorate.redis.engine.limits import LONGEST_STRING_BY_DEFAULT, limits_for
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
@@ -146,7 +147,7 @@ def redis(
     """
     configure_logging("text", log_level)
     log_if_native_is_missing()
-    host, port = parse_address(listen, "--listen")
+    host, port = Address.parse(listen, "--listen")
     certificate = certificate_of(tls_cert, tls_key, tls_ca)
     _, configuration = load_requester(client_dir)
     others = other_users(clients, configuration)
@@ -373,4 +374,4 @@ def _announce(server: RespServer, as_json: bool) -> None:
     if as_json:
         print_json({"protocol": REDIS, "host": host, "port": port, "pid": os.getpid()})
         return
-    say(f"Redis protocol at {host}:{port}")
+    say(f"Redis protocol at {Address(host, port)}")

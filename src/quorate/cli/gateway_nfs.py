@@ -18,9 +18,10 @@ import click
 import uvloop
 
 import quorate
+from quorate.address import Address
 from quorate.admin.monitors import load_requester
 from quorate.cli.gateway import connects
-from quorate.cli.metrics import Address, gateway_metrics, metrics_option
+from quorate.cli.metrics import gateway_metrics, metrics_option
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option, wait_option
 from quorate.cli.output import print_json, say
@@ -38,7 +39,7 @@ from quorate.files.nfs.server import listening
 from quorate.files.protocol.limits import TRANSFER_BYTES_MAX, UNIT_BYTES
 from quorate.files.protocol.operations import DEFAULT_VOLUME, GetRoot
 from quorate.gateways.traffic import Traffic
-from quorate.local.addresses import LOOPBACK, parse_address
+from quorate.local.addresses import LOOPBACK
 from quorate.monitor.service_manager import notify
 from quorate.runtime.telemetry import configure_logging
 from quorate.services.registry import FILES, need_service
@@ -114,7 +115,7 @@ def nfs(
     or the address cannot be had.
     """
     listener = _Listener(
-        *parse_address(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics
+        *Address.parse(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics
     )
     key_pair, configuration = load_requester(client_dir)
     _check_cluster(client_dir, configuration)
@@ -155,12 +156,14 @@ async def _serve(listener: _Listener, client_dir: Path, handles: Handles, volume
         try:
             await stack.enter_async_context(listening(serve, host, port, listener.source_ports))
         except OSError as error:
-            raise ConfigurationError(f"--listen {host}:{port}: {error.strerror}; name another address") from error
+            raise ConfigurationError(
+                f"--listen {Address(host, port)}: {error.strerror}; name another address"
+            ) from error
         stack.enter_context(gateway_metrics(listener.metrics, client, "nfs", partial(deepcopy, traffic), [client_dir]))
         if await connects(client, patience, is_over):
             await _check_volume(client, volume, patience)
             advice = "The export's name works once. To mount it, or to list it with libnfs:"
-            listener.announce(f"NFS protocol at {host}:{port}\n{advice}", name.current)
+            listener.announce(f"NFS protocol at {Address(host, port)}\n{advice}", name.current)
             notify("READY=1")
             await is_over.wait()
 

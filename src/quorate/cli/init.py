@@ -11,6 +11,7 @@ from typing import Literal
 import click
 from click.core import ParameterSource
 
+from quorate.address import PORT_MAX, Address
 from quorate.cli.output import say
 from quorate.cli.passphrase import choose_passphrase, passphrase_option
 from quorate.cli.renewal import renew as renew_cluster
@@ -19,7 +20,6 @@ from quorate.config import Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, create_cluster
-from quorate.local.addresses import PORT_MAX, parse_address
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.services.loading import load_service, service_named
 from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
@@ -173,7 +173,7 @@ def addresses_of(replicas: int, hosts: tuple[str, ...], port_base: int) -> list[
 
 def address_of(text: str, option: str) -> tuple[str, int]:
     """The address of one replica, from HOST:PORT."""
-    host, port = parse_address(text, option)
+    host, port = Address.parse(text, option)
     if not _is_host(host):
         raise ConfigurationError(f"{option} {text}: expected a machine's name or address, {_advice_on(host)}")
     return host, port
@@ -214,7 +214,7 @@ def describe_group(replicas: int) -> str:
 
 def _explain(cluster: ClusterFolder) -> None:
     for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):
-        say(f"  {folder}  replica {replica_id} at {member.host}:{member.port}; start it: quorate replica {folder}")
+        say(f"  {folder}  replica {replica_id} at {member.address}; start it: quorate replica {folder}")
     say(f"  {cluster.client()}  a client that is an administrator; for example: quorate status {cluster.client()}")
     say(f"  {cluster.clients()[-1]}  a client that is none: give this one to applications and gateways")
     if cluster.configuration.settings.transport == "tls":

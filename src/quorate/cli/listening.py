@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack
 from pathlib import Path
 
+from quorate.address import Address
 from quorate.cli.output import own_name
 from quorate.cli.supervisor import Listener
 from quorate.config import Member
@@ -43,7 +44,7 @@ def replicas_that_cannot_listen(cluster: ClusterFolder, gateway: Listener | None
 def _why_not_at(folder: Path, member: Member, probes: ExitStack) -> str | None:
     host = load_replica_settings(folder).listen_host or member.host
     reason = why_not_free(host, member.port, probes)
-    return reason and f"cannot listen on {host}:{member.port}: {reason}"
+    return reason and f"cannot listen on {Address(host, member.port)}: {reason}"
 
 
 def _remedy_for(why: str) -> str:

@@ -11,6 +11,7 @@ from typing import Final
 import click
 import msgspec
 
+from quorate.address import Address
 from quorate.admin import newcomers
 from quorate.admin.monitors import copy_monitors
 from quorate.admin.refusals import another_change
@@ -87,7 +88,13 @@ def list_members(directory: Path, timeout: float, as_json: bool) -> None:
     say(f"configuration {configuration.number}, digest {configuration.identity().hex()}")
     say(describe_group(configuration.replica_count))
     cells = [
-        [str(row["id"]), row["name"], f"{row['host']}:{row['port']}", row["public_key"][:KEY_DIGITS], row["status"]]
+        [
+            str(row["id"]),
+            row["name"],
+            str(Address(row["host"], row["port"])),
+            row["public_key"][:KEY_DIGITS],
+            row["status"],
+        ]
         for row in rows
     ]
     print_table(["id", "name", "address", "key", "status"], cells)

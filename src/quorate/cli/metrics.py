@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from quorate.local.addresses import parse_address
+from quorate.address import Address
 
 if TYPE_CHECKING:
     from quorate.cli.gateway_tls import GatewayCertificate
@@ -19,12 +19,10 @@ if TYPE_CHECKING:
     from quorate.monitor.pulse import Pulse
     from quorate.runtime.health.disk_probe import Disk
 
-Address = tuple[str, int]
-
 metrics_option: Final = click.option(
     "--metrics",
     metavar="HOST:PORT",
-    callback=lambda context, option, text: None if text is None else parse_address(text, "--metrics"),
+    callback=lambda context, option, text: None if text is None else Address.parse(text, "--metrics"),
     help="Serve /metrics for Prometheus, /livez and /readyz there, over HTTP and to anybody.",
 )
 

@@ -340,7 +340,7 @@ def _summary(configuration: ClusterConfiguration, membership: Membership, chain:
     defaults = Settings(**{name: getattr(configuration.settings, name) for name in NEVER_LIVE})
     before = next((settings_in(one) for one in chain if one.number == membership.number - 1), defaults)
     replicas = [
-        one.name + (f" (to {one.host}:{one.port})" if at in membership.moved else "")
+        one.name + (f" (to {one.address})" if at in membership.moved else "")
         for at, one in enumerate(membership.replicas)
     ]
     changed = [f"{name}={value}" for name, value in membership.settings.items() if getattr(before, name, None) != value]

@@ -92,7 +92,7 @@ def warn_of_other_address(old: ClusterConfiguration, member: Member, source: str
     """Warn if *source* has a replica that stays at another address. It may be from before a move."""
     for one in named_replicas(old):
         if one.public_key == member.public_key and (one.host, one.port) != (member.host, member.port):
-            warning = f"WARNING: {one.name} was last at {one.host}:{one.port}, unlike in {source}"
+            warning = f"WARNING: {one.name} was last at {one.address}, unlike in {source}"
             click.echo(printable(warning), err=True)
 
 

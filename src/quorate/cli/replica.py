@@ -13,7 +13,8 @@ import click
 import uvloop
 
 from quorate import native
-from quorate.cli.metrics import Address, metrics_option, replica_metrics
+from quorate.address import Address
+from quorate.cli.metrics import metrics_option, replica_metrics
 from quorate.cli.native_notice import log_if_native_is_missing
 from quorate.cli.options import log_level_option
 from quorate.cli.output import printable

@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from quorate.address import Address
 from quorate.admin.newcomers import is_folder_of, retire
 from quorate.admin.standing import Standing, standing_of
 from quorate.cli.output import own_name, printable, say
@@ -54,7 +55,7 @@ class Listener(NamedTuple):
     port: int
 
     def __str__(self) -> str:
-        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+        return str(Address(self.host, self.port))
 
 
 class Supervisor:
@@ -197,7 +198,7 @@ class Supervisor:
         is_newcomers = is_here(folder) and (folder / MEMBER_FILE).exists() and is_folder_of(folder, member)
         if not is_newcomers or is_running(folder) or member.public_key in self._left_out:
             return
-        address = [f"{LOOPBACK}:{free_ports(1)[0]}"] if self._metrics else []
+        address = [str(Address(LOOPBACK, free_ports(1)[0]))] if self._metrics else []
         child = await self._start_replica(member, member.name, ["--metrics", *address] if address else [])
         say(f"{member.name} is started: pid {child.pid}" + "".join(f", http://{one}" for one in address))
 

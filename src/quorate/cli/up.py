@@ -11,12 +11,12 @@ from typing import Final, Literal, NamedTuple
 import click
 import uvloop
 
+from quorate.address import PORT_MAX, Address
 from quorate.auth.files import is_empty
 from quorate.backup.restore import UNFINISHED_FILE
 from quorate.cli.check import warnings_of
 from quorate.cli.init import describe_group
 from quorate.cli.listening import replicas_that_cannot_listen
-from quorate.cli.metrics import Address
 from quorate.cli.native_notice import tell_if_native_is_missing
 from quorate.cli.options import log_level_option
 from quorate.cli.output import printable, say
@@ -38,7 +38,7 @@ from quorate.folders.folder import (
     load_replica,
 )
 from quorate.lab.attack.members import is_laboratory, make_laboratory
-from quorate.local.addresses import DENIED, LOOPBACK, PORT_MAX, TAKEN, free_ports, hold, parse_address, why_not_free
+from quorate.local.addresses import DENIED, LOOPBACK, TAKEN, free_ports, hold, why_not_free
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
@@ -142,7 +142,7 @@ def up(
         raise ConfigurationError("a laboratory's callers have no certificates: leave out --tls, or --lab")
     if metrics is not None and (no_metrics or lab):
         raise ConfigurationError("no metrics are served with --no-metrics or --lab: leave that out, or --metrics")
-    first = None if metrics is None else parse_address(metrics, "--metrics")
+    first = None if metrics is None else Address.parse(metrics, "--metrics")
     found = _find_cluster(directory, Wanted(replicas, service, durability, lab, tls))
     replicated = (service or DEFAULT_SERVICE) if found is None else found.configuration.service
     tell_if_native_is_missing()
@@ -167,15 +167,15 @@ def _metrics_addresses(
     count = configuration.replica_count + (gateway is not None)
     used = {member.port for member in configuration.replicas} | ({gateway.port} if gateway else set())
     if first is None:
-        return [f"{LOOPBACK}:{port}" for port in free_ports(count + len(used)) if port not in used][:count]
-    host, ports = first[0], range(first[1], first[1] + count)
+        return [str(Address(LOOPBACK, port)) for port in free_ports(count + len(used)) if port not in used][:count]
+    host, ports = first.host, range(first.port, first.port + count)
     for port in ports:
         reason = "it is no port" if port > PORT_MAX else "the cluster uses it" if port in used else None
         if reason := reason or why_not_free(host, port):
             raise ConfigurationError(
-                f"--metrics needs {count} ports in a row, but {host}:{port}: {reason}; name others"
+                f"--metrics needs {count} ports in a row, but {Address(host, port)}: {reason}; name others"
             )
-    return [f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for port in ports]
+    return [str(Address(host, port)) for port in ports]
 
 
 def _find_cluster(directory: Path, wanted: Wanted) -> ClusterFolder | None:
@@ -256,12 +256,12 @@ def _compare(directory: Path, configuration: ClusterConfiguration, wanted: Wante
 
 
 def _listener(gateway: Gateway, address: str | None) -> Listener:
-    address, option = f"{LOOPBACK}:{gateway.port}" if address is None else address, gateway.option
-    host, port = parse_address(address, option)
+    address, option = str(Address(LOOPBACK, gateway.port)) if address is None else address, gateway.option
+    host, port = Address.parse(address, option)
     reason = why_not_free(host, port)
     if reason is not None:
-        free = {TAKEN: f"{host}:{port % PORT_MAX + 1}", DENIED: f"{host}:{6000 + port}"}
-        other = free.get(reason, f"{LOOPBACK}:{port}")
+        free = {TAKEN: Address(host, port % PORT_MAX + 1), DENIED: Address(host, 6000 + port)}
+        other = free.get(reason, Address(LOOPBACK, port))
         raise ConfigurationError(f"{option} {address}: {reason}; name another, for example {option} {other}")
     hold(port)  # or a replica of a new cluster may be given it
     return Listener(gateway, host, port)

@@ -71,7 +71,7 @@ class Watcher:
 
     async def await_newcomer(self, configuration: ClusterConfiguration, member: Member) -> None:
         """Wait `--timeout` seconds for a newcomer to answer: it may have been started only a moment ago."""
-        until, where = time.monotonic() + self._options.timeout, f"{member.host}:{member.port}"
+        until, where = time.monotonic() + self._options.timeout, member.address
         while True:
             hello = await self.greet(configuration, member)
             if hello is not None and hello.public_key.hex() == member.public_key:

@@ -12,7 +12,6 @@ from typing import Final
 from quorate.errors import ConfigurationError
 
 LOOPBACK: Final = "127.0.0.1"
-PORT_MAX: Final = 65535
 TAKEN: Final = "it is taken by another program"
 """What `why_not_free` says of a port that somebody listens on."""
 DENIED: Final = "this user may not listen there"
@@ -101,12 +100,3 @@ def _listen(host: str, port: int, probes: ExitStack) -> None:
             missing += 1
             if error.errno not in _NOT_HERE or missing == len(places):
                 raise
-
-
-def parse_address(text: str, option: str) -> tuple[str, int]:
-    """HOST:PORT, as an option gives it; an IPv6 address stands in brackets."""
-    host, separator, port = text.rpartition(":")
-    host = host.removeprefix("[").removesuffix("]")
-    if not separator or not host or not port.isdecimal() or not 1 <= int(port) <= PORT_MAX:
-        raise ConfigurationError(f"{option} {text}: expected HOST:PORT, for example {LOOPBACK}:6379")
-    return host, int(port)

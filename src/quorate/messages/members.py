@@ -13,6 +13,7 @@ from typing import Annotated, Final, TypeVar
 import msgspec
 from msgspec import Meta, Struct
 
+from quorate.address import Address
 from quorate.errors import MalformedMessage
 from quorate.messages.protocol import REPLICAS_MAX, Digest, Natural, ReplicaId, Request
 
@@ -34,6 +35,11 @@ class Member(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True
     public_key: HexKey
     name: Annotated[str, Meta(pattern=MEMBER_NAME)] = ""
     """It stays when the replica's id changes. Empty: `replica-` and the id."""
+
+    @property
+    def address(self) -> Address:
+        """Where the others reach it."""
+        return Address(self.host, self.port)
 
 
 class Membership(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):

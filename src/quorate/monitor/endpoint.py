@@ -19,6 +19,7 @@ from typing import Any, Final, Protocol
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
 from prometheus_client.metrics_core import Metric
 
+from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.monitor.pulse import Pulse
 
@@ -49,7 +50,7 @@ def serving(subject: Subject, host: str, port: int) -> Iterator[int]:
         server = _Server(subject, host, port)
     except (OSError, UnicodeError) as error:
         reason = getattr(error, "strerror", None) or error
-        raise ConfigurationError(f"--metrics {host}:{port}: {reason}; name another address") from error
+        raise ConfigurationError(f"--metrics {Address(host, port)}: {reason}; name another address") from error
     with server:
         Thread(target=server.serve_forever, name="metrics", daemon=True).start()
         try:

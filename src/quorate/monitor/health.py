@@ -161,7 +161,7 @@ def _replica(configuration: ClusterConfiguration, replica_id: int, answer: Answe
     row: dict[str, object] = {
         "id": replica_id,
         "name": configuration.name_of(replica_id),
-        "address": f"{member.host}:{member.port}",
+        "address": str(member.address),
         "reachable": not isinstance(answer, NoAnswer),
         "has_other_classes": False,
     }

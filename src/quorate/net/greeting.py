@@ -10,6 +10,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final, cast
 
+from quorate.address import Address
 from quorate.net.connection import Link
 from quorate.net.handshake import (
     NONCE_BYTES,
@@ -87,7 +88,7 @@ class Greeting(asyncio.Protocol):
         self._transport = cast(asyncio.Transport, transport)
         peer_name = transport.get_extra_info("peername")
         if peer_name:
-            self.address = f"{peer_name[0]}:{peer_name[1]}"
+            self.address = str(Address(*peer_name[:2]))
         connected: socket.socket = transport.get_extra_info("socket")
         with suppress(OSError):  # it was closed already: reading will tell
             for level, option, value in _KEEPALIVE:

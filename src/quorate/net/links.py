@@ -15,6 +15,7 @@ from errno import EADDRINUSE
 from socket import gaierror
 from typing import Final
 
+from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.net.addresses import HostName
 from quorate.net.connection import (
@@ -183,7 +184,7 @@ class Listener:
                 why = "is taken: stop what listens there, or choose another port"
             else:
                 why = f"cannot be listened on ({_why(error)}): choose an address of this machine"
-            raise ConfigurationError(f"{host}:{port} {why}") from error
+            raise ConfigurationError(f"{Address(host, port)} {why}") from error
 
     def close(self) -> None:
         """Accept nothing more, and close all links after what they have queued."""
@@ -293,7 +294,7 @@ class Dialer:
         tell: Tell = _tell_nobody,
         switchboard: Switchboard | None = None,
     ) -> None:
-        self.address: Final = f"{host}:{port}"
+        self.address: Final = str(Address(host, port))
         self.counters: Final[dict[str, int]] = {} if counters is None else counters
         self.link: Link | None = None
         """The open link; None: there is none."""

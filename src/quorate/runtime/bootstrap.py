@@ -288,7 +288,7 @@ async def _connect(assembly: Assembly) -> tuple[Identity, Listener, list[Dialer]
             assembly.handler,
             counters=listener.counters,
             credentials=credentials,
-            tell=partial(refused, f"dialer of {member.host}:{member.port}"),
+            tell=partial(refused, f"dialer of {member.address}"),
             switchboard=assembly.switchboard,
         )
         for member in members[: folder.replica_id]
@@ -336,7 +336,7 @@ def _watch_storage(assembly: Assembly) -> None:
 
 def _announce(assembly: Assembly) -> None:
     member = assembly.folder.member
-    fields = {"address": f"{member.host}:{member.port}", "pid": os.getpid()}
+    fields = {"address": str(member.address), "pid": os.getpid()}
     assembly.telemetry.say(logging.INFO, "started", fields)
     if assembly.found.damage is not None and assembly.replica.report().needs_state:
         remedy = "what differs is fetched from the other replicas; see to the disk"

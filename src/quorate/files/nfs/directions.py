@@ -5,6 +5,8 @@ from __future__ import annotations
 import shlex
 from typing import Final, NamedTuple
 
+from quorate.address import Address
+
 _ALL_ADDRESSES: Final = {"0.0.0.0": "127.0.0.1", "::": "::1"}
 _OPTIONS: Final = "hard,actimeo=1,nosuid,nodev"
 """Programs wait for a cluster that is away, and caches hold for a second. Any client of the volume can make a program
@@ -34,5 +36,4 @@ class Directions(NamedTuple):
 
     @property
     def _server(self) -> str:
-        host = _ALL_ADDRESSES.get(self.host, self.host)
-        return f"[{host}]" if ":" in host else host
+        return Address(_ALL_ADDRESSES.get(self.host, self.host), self.port).url_host

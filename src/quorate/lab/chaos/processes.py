@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from quorate.address import Address
 from quorate.folders.folder import ClusterFolder, load_replica
 from quorate.lab.attack import namespaces
 from quorate.lab.attack.paths import Path as LinkPath
@@ -89,7 +90,7 @@ class LocalMachines:
     async def _start_gateway(self, gateway: int) -> None:
         host, port = self._gateway_addresses[gateway]
         service, folder = self._cluster.configuration.service, self._cluster.path / GATEWAYS[gateway]
-        arguments = ["gateway", gateway_name(service), str(folder), "--listen", f"{host}:{port}"]
+        arguments = ["gateway", gateway_name(service), str(folder), "--listen", str(Address(host, port))]
         arguments += ["--timeout", str(_GATEWAY_SECONDS), "--wait", str(_PATIENCE_SECONDS)]
         self._gateways[gateway] = await self._start(GATEWAYS[gateway], arguments, ())
 

@@ -9,6 +9,7 @@ from contextlib import suppress
 from time import perf_counter
 from typing import Final, Protocol, cast
 
+from quorate.address import Address
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.gateways.ports import Invoker
 from quorate.redis.engine.operation import encode_command
@@ -491,4 +492,4 @@ def _failure_of(answer: asyncio.Future[bytes]) -> RequestFailed | None:
 def _address(transport: asyncio.BaseTransport, which: str) -> str:
     """One end of the connection, as Redis writes it. It is unknown if the client is gone already."""
     host, port = (transport.get_extra_info(which) or ("?", 0))[:2]
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    return str(Address(host, port))

@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.gateways.ports import Invoker
 from quorate.gateways.traffic import Traffic
@@ -62,7 +63,7 @@ async def serve_redis(
         await server.listen(host, port, tls)
     except OSError as error:
         reason = "is in use by another program" if error.errno == errno.EADDRINUSE else f"cannot be had ({error})"
-        raise ConfigurationError(f"{host}:{port} {reason}: choose another address with {option}") from None
+        raise ConfigurationError(f"{Address(host, port)} {reason}: choose another address with {option}") from None
     return server
 
 

@@ -12,6 +12,7 @@ from urllib.parse import unquote, urlsplit
 
 import hiredis
 
+from quorate.address import Address
 from quorate.errors import ConfigurationError
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.migration.place import Command, MovingFailed
@@ -25,7 +26,7 @@ _BLOCK: Final = 1 << 20
 _NOTHING: Final = object()
 
 
-class Address(NamedTuple):
+class ServerUrl(NamedTuple):
     """Where a server is, and as whom to use it."""
 
     name: str
@@ -38,7 +39,7 @@ class Address(NamedTuple):
     is_encrypted: bool
 
 
-def parse_url(url: str) -> Address:
+def parse_url(url: str) -> ServerUrl:
     """The address in a URL such as `redis://user:password@host:6379`. Raises ConfigurationError."""
     try:
         parts = urlsplit(url)
@@ -53,8 +54,8 @@ def parse_url(url: str) -> Address:
     host = parts.hostname or "127.0.0.1"
     password = os.fsencode(unquote(parts.password)) if parts.password else os.environb.get(PASSWORD_VARIABLE.encode())
     user = os.fsencode(unquote(parts.username or ""))
-    name = f"the Redis server at {path or f'{host}:{port}'}"
-    return Address(name, host, port, path, user, password or b"", parts.scheme == "rediss")
+    name = f"the Redis server at {path or Address(host, port)}"
+    return ServerUrl(name, host, port, path, user, password or b"", parts.scheme == "rediss")
 
 
 class TlsFiles(NamedTuple):
@@ -78,7 +79,7 @@ class TlsFiles(NamedTuple):
 class ServerPlace:
     """A connection to a server. Satisfies `Place`."""
 
-    def __init__(self, address: Address, tls: TlsFiles) -> None:
+    def __init__(self, address: ServerUrl, tls: TlsFiles) -> None:
         self._address = address
         self._tls = tls.context() if address.is_encrypted else None
         self.name = address.name

@@ -192,7 +192,7 @@ def _place_of(folder: ReplicaFolder, change: object) -> dict[str, object]:
     return {
         "change": msgspec.to_builtins(change),
         "replica_count": folder.configuration.replica_count,
-        "address": f"{folder.member.host}:{folder.member.port}",
+        "address": str(folder.member.address),
         "durability": folder.configuration.settings.durability,
     }
 

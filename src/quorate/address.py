@@ -1,0 +1,33 @@
+"""A host and a port, as options take them and as messages show them."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from quorate.errors import ConfigurationError
+
+PORT_MAX: Final = 65535
+
+
+class Address(NamedTuple):
+    """A TCP address. Its text is HOST:PORT, with an IPv6 host in brackets."""
+
+    host: str
+    port: int
+
+    @classmethod
+    def parse(cls, text: str, option: str) -> Address:
+        """Read HOST:PORT. Raises a ConfigurationError that names *option*."""
+        host, _, port = text.rpartition(":")
+        host = host.removeprefix("[").removesuffix("]")
+        if not host or not port.isdecimal() or not 1 <= int(port) <= PORT_MAX:
+            raise ConfigurationError(f"{option} {text}: expected HOST:PORT, for example 127.0.0.1:6379")
+        return cls(host, int(port))
+
+    @property
+    def url_host(self) -> str:
+        """The host as a URL has it."""
+        return f"[{self.host}]" if ":" in self.host else self.host
+
+    def __str__(self) -> str:
+        return f"{self.url_host}:{self.port}"
