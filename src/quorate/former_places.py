@@ -78,7 +78,12 @@ PLACES: Final = {
         "catalogue control course dialects liar measure members namespaces paths replica turncoat verdict workload",
     ),
     **_moved("quorate", "quorate.admin", "founding"),
-    **_moved("quorate.cli", "quorate.admin", "standing refusals kept_wishes newcomers added_clients monitors"),
+    **_moved("quorate.cli", "quorate.admin", "standing refusals kept_wishes newcomers added_clients monitors versions"),
+    **_moved(
+        "quorate.cli",
+        "quorate.cli.common",
+        "options output passphrase signals reading_bar native_notice metrics gateway_certificates gateway_tls",
+    ),
     **_moved(
         "quorate.cli",
         "quorate.cli.laboratory",

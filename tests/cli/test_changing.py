@@ -28,7 +28,7 @@ def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkey
     configuration, faults_left = configuration_of(4), 0
     keys = [member.public_key for member in configuration.replicas]
     monkeypatch.setattr(watching, "standing_of", standing_of)
-    monkeypatch.setattr(watching, "load_requester", lambda folder: (None, configuration))
+    monkeypatch.setattr(watching, "load_requester", lambda *_: (None, configuration))
     watcher = watching.Watcher(watching.Options(tmp_path, timeout=0, wait=0, is_confirmed=True, as_json=False))
     asyncio.run(watcher.until_all_vote(None, keys[3:], keys[:3]))
     assert "replica-0 is joining" in capsys.readouterr().out

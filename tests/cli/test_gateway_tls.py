@@ -21,7 +21,7 @@ from cryptography.x509.oid import NameOID
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from quorate.cli.gateway_tls import GatewayCertificate, certificate_of
+from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError
 from quorate.redis.engine import RedisService

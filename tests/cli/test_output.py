@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from quorate.cli import output
+from quorate.cli.common import output
 from quorate.wording import counted
 
 

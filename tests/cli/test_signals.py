@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from quorate.cli import signals
+from quorate.cli.common import signals
 
 
 def test_a_signal_that_follows_at_once_lets_the_clean_up_go_on(monkeypatch):

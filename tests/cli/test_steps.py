@@ -48,7 +48,7 @@ def cluster(tmp_path, monkeypatch):
     monkeypatch.setattr(changing, "connect", lambda folder: nullcontext(cluster))
     monkeypatch.setattr(changing, "standing_of", standing_of)
     monkeypatch.setattr(watching, "standing_of", standing_of)
-    monkeypatch.setattr(watching, "load_requester", lambda folder: (None, None))
+    monkeypatch.setattr(watching, "load_requester", lambda *_: (None, None))
     monkeypatch.setattr(changing, "in_time", lambda asked, seconds: asked)
     monkeypatch.setattr(changing, "pin_version", lambda client: asyncio.sleep(0))
     monkeypatch.setattr(watching.Watcher, "greet", lambda *_: asyncio.sleep(0))

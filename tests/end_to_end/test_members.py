@@ -23,9 +23,9 @@ from redis.retry import Retry
 import quorate
 from end_to_end.counting import Counting, by_appending, by_redis
 from quorate.admin.standing import standing_of
+from quorate.admin.versions import put_into_force
 from quorate.cli.backup import _back_up
 from quorate.cli.main import cli
-from quorate.cli.versions import put_into_force
 from quorate.client.changes import LIVE_RANGES, Wish, next_step
 from quorate.folders.folder import load_configuration, load_member
 from quorate.lab.attack.control import Lie, ask

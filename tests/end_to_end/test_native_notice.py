@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from quorate.cli.native_notice import TOLD, install_command
+from quorate.cli.common.native_notice import TOLD, install_command
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from quorate.auth.certificates import CERTIFICATE_FILE, Authority
-from quorate.cli.gateway_tls import GatewayCertificate
+from quorate.cli.common.gateway_tls import GatewayCertificate
 from quorate.config import Settings
 from quorate.errors import RequestTimeout
 from quorate.folders.folder import ClusterFolder, create_cluster

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorate.cli.init import describe_group
+from quorate.admin.standing import describe_group
 from quorate.folders.folder import ClusterFolder
 from quorate.monitor.health import assess, describe_cluster, entered_view
 from support.health_answers import SILENT, answer

@@ -121,9 +121,12 @@ MAY_IMPORT: dict[str, set[str]] = {
     "files.lab": {"errors", "files.protocol", "lab.attack", "lab.sim"},
     "backup": {
         *("auth", "client", "config", "core", "errors", "folders", "messages", "runtime", "service_import"),
-        *("folder_sync", "services", "storage", "store"),
+        *("folder_sync", "objects", "services", "storage", "store"),
     },
-    "admin": {"auth", "backup", "config", "core", "errors", "folders", "net"},
+    "admin": {
+        *("auth", "backup", "client", "config", "core", "errors", "folders", "local", "messages", "monitor", "net"),
+        *("objects", "own_command", "runtime", "service_import", "services", "wording"),
+    },
     "cli": {
         *("files.fuse", "files.paths", "files.protocol", "admin", "own_command"),
         *("auth", "backup", "client", "config", "core", "errors", "folders", "gateways", "generals", "local"),
@@ -173,6 +176,7 @@ MAY_IMPORT_OF_CORE: dict[str, set[str]] = {
     "files.engine": CORE_PORTS,
     "client": {*CORE_PORTS, "estimates"},
     "objects": CORE_PORTS,
+    "admin": CORE_PORTS,
     "cli": CORE_PORTS,
     "monitor": CORE_PORTS,
     "backup": {

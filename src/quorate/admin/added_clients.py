@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, renew_certificate
 from quorate.auth.files import replace_file
+from quorate.auth.keyfile import PassphraseSource
 from quorate.auth.keys import KeyPair
-from quorate.cli.passphrase import ask_passphrase
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLIENT_FOLDER, ClusterFolder, load_client
 
@@ -35,25 +35,27 @@ def note(authority: Path, name: str, folder: Path) -> None:
     (authority / _FOLDER / f"{name}.folder").write_bytes(os.fsencode(folder.absolute()))
 
 
-def open_client(folder: Path, authority: Authority) -> Added:
+def open_client(folder: Path, authority: Authority, passphrase_of: PassphraseSource) -> Added:
     """Raises ConfigurationError unless it is the folder of a client that believes this authority."""
-    key_pair, configuration = load_client(folder, ask_passphrase)
+    key_pair, configuration = load_client(folder, passphrase_of)
     authority.refuse_unless_believed(folder / AUTHORITY_FILE)
     name = next(client.name for client in configuration.clients if client.public_key == key_pair.public_key.hex())
     return Added(name, folder, key_pair)
 
 
-def renew(cluster: ClusterFolder, authority: Authority, named: Sequence[Added]) -> list[tuple[Path, str]]:
+def renew(
+    cluster: ClusterFolder, authority: Authority, named: Sequence[Added], passphrase_of: PassphraseSource
+) -> list[tuple[Path, str]]:
     """Make a certificate for each client that is *named*, noted, or listed in `cluster.toml`. Returns the files, with
     the names of their clients. Raises OSError."""
     place = cluster.authority() / _FOLDER
     for client in named:
         note(cluster.authority(), client.name, client.folder)
-    own = load_client(cluster.path / CLIENT_FOLDER, ask_passphrase)[0].public_key.hex()
+    own = load_client(cluster.path / CLIENT_FOLDER, passphrase_of)[0].public_key.hex()
     listed = {client.name for client in cluster.configuration.clients if client.public_key != own}
     renewed = []
     for name in sorted(listed | {path.stem for path in place.glob("*.folder")}):
-        found = _noted(place / f"{name}.folder", authority)
+        found = _noted(place / f"{name}.folder", authority, passphrase_of)
         if found is not None:
             renew_certificate(found.folder, authority, f"client {name}", None, found.key_pair)
             renewed.append((found.folder / CERTIFICATE_FILE, name))
@@ -64,10 +66,10 @@ def renew(cluster: ClusterFolder, authority: Authority, named: Sequence[Added]) 
     return renewed
 
 
-def _noted(path: Path, authority: Authority) -> Added | None:
+def _noted(path: Path, authority: Authority, passphrase_of: PassphraseSource) -> Added | None:
     """None: the folder was moved to the client's machine, or cannot be opened here."""
     try:
-        found = open_client(Path(os.fsdecode(path.read_bytes())), authority)
+        found = open_client(Path(os.fsdecode(path.read_bytes())), authority, passphrase_of)
     except (FileNotFoundError, ConfigurationError):
         return None
     return found if found.name == path.stem else None

@@ -7,8 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from quorate.auth.keyfile import PassphraseSource
 from quorate.auth.keys import KeyPair
-from quorate.cli.passphrase import ask_passphrase
 from quorate.config import ClientEntry, ClusterConfiguration
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLIENT_FOLDER, client_folder_of, is_here, load_client, replica_folders
@@ -18,14 +18,14 @@ LINE_FILE: Final = "monitor"
 """In a monitor's own folder: its line for the replicas' files."""
 
 
-def load_requester(folder: Path) -> tuple[KeyPair, ClusterConfiguration]:
+def load_requester(folder: Path, passphrase_of: PassphraseSource) -> tuple[KeyPair, ClusterConfiguration]:
     """The key and the configuration of a client, for a command that sends requests. Replicas ignore those of a monitor,
     so the command would wait in vain."""
     if (client_folder_of(folder) / LINE_FILE).is_file():
         raise ConfigurationError(
             f"{folder} is a monitor's folder, and this command needs a client's: `quorate client add` makes one"
         )
-    return load_client(folder, ask_passphrase)
+    return load_client(folder, passphrase_of)
 
 
 def admit(directory: Path, entry: ClientEntry, own_folder: Path) -> list[str]:

@@ -9,10 +9,9 @@ from itertools import count
 from pathlib import Path
 
 from quorate.address import Address
+from quorate.admin.certificates import certifier
 from quorate.admin.monitors import copy_monitors
-from quorate.auth.keyfile import is_encrypted
-from quorate.cli.client import NO_KEY, certifier
-from quorate.cli.passphrase import choose_passphrase
+from quorate.auth.keyfile import PassphraseSource, is_encrypted
 from quorate.client.changes import has_left, named_former_replicas, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
@@ -25,12 +24,14 @@ from quorate.folders.folder import (
     load_configuration,
     public_key_of,
 )
-from quorate.folders.member_folders import create_member, destroy_key, has_another_key, mark_left
+from quorate.folders.member_folders import NO_KEY, create_member, destroy_key, has_another_key, mark_left
 from quorate.local.addresses import TAKEN, free_ports, is_elsewhere, names_no_machine, why_not_free
 from quorate.runtime.lifetime import is_running
 
 
-def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted: int) -> tuple[Member, ...]:
+def make_newcomers(
+    directory: Path, configuration: ClusterConfiguration, wanted: int, passphrase_of: PassphraseSource
+) -> tuple[Member, ...]:
     """Make the folders of so many replicas beside the others. Raises ConfigurationError if they run elsewhere."""
     host = _shared_host(configuration)
     beside = [directory / configuration.name_of(at) for at in range(configuration.replica_count)]
@@ -39,10 +40,11 @@ def make_newcomers(directory: Path, configuration: ClusterConfiguration, wanted:
             f"the replicas do not all run from {directory}, on this machine: make the new one's folder on its own "
             f"machine with `quorate member prepare`, start it, and name its {MEMBER_FILE} here"
         )
-    passphrase = choose_passphrase() if is_encrypted(directory / CLIENT_FOLDER / KEY_FILE) else None
+    own_key = directory / CLIENT_FOLDER / KEY_FILE
+    passphrase = passphrase_of(own_key) if is_encrypted(own_key) else None
     made = []
     for port, name in zip(_ports(configuration, host, wanted), _unused_names(directory, configuration), strict=False):
-        certify = certifier(configuration, directory, None, name, host)
+        certify = certifier(configuration, directory, None, passphrase_of, name, host)
         made.append(
             create_member(directory / name, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
         )

@@ -8,13 +8,13 @@ from contextlib import suppress
 from typing import Final
 
 from quorate.admin.standing import Standing
-from quorate.cli.output import own_name
 from quorate.config import Member, Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestFailed
 from quorate.messages.members import Membership
 from quorate.monitor.links import can_form_quorums
 from quorate.net.addresses import addresses_of
+from quorate.own_command import own_name
 from quorate.services import registry
 
 _LOOKUP_SECONDS: Final = 3.0

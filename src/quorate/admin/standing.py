@@ -11,7 +11,6 @@ from typing import Any, Final, NamedTuple, TypeVar, cast
 
 import msgspec
 
-from quorate.cli.output import own_name
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import named_replicas
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings
@@ -21,6 +20,7 @@ from quorate.messages.members import Membership, decode_members
 from quorate.monitor.disks import is_full
 from quorate.monitor.health import Answer, NoAnswer, assess, may_vote
 from quorate.monitor.survey import ask_all
+from quorate.own_command import own_name
 
 GLANCE_SECONDS: Final = 1.0
 """The time for an answer while a change is watched. A dead replica must not slow that down."""
@@ -170,3 +170,14 @@ def describe(configuration: ClusterConfiguration, settings: Settings, membership
     old = msgspec.structs.asdict(settings)
     changed = (name for name, value in membership.settings.items() if old.get(name) != value and name not in NEVER_LIVE)
     return lines + [f"{name} becomes {membership.settings[name]} (was {old.get(name)})" for name in changed]
+
+
+def describe_group(replicas: int) -> str:
+    """n and f, in words."""
+    quorums = quorums_of(replicas)
+    counted, verb = ("1 replica", "tolerates") if replicas == 1 else (f"{replicas} replicas", "tolerate")
+    if quorums.faults:
+        return f"{counted}, of which {quorums.faults} may crash or lie"
+    if replicas > quorums.quorum:
+        return f"{counted}, of which {replicas - quorums.quorum} may crash but none may lie: of four, one may"
+    return f"{counted}, which {verb} no faults: four tolerate one"

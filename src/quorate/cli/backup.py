@@ -15,6 +15,7 @@ from rich.progress import Progress, TextColumn
 
 from quorate.admin.monitors import load_requester
 from quorate.admin.newcomers import retiring_former
+from quorate.admin.standing import describe_group
 from quorate.auth.files import is_empty
 from quorate.backup.certificate import fingerprint
 from quorate.backup.classes import sources_of
@@ -28,12 +29,12 @@ from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
 from quorate.cli import refounding
-from quorate.cli.init import addresses_of, describe_group
-from quorate.cli.options import Seconds
-from quorate.cli.output import iso_time, print_json, say
-from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
-from quorate.cli.reading_bar import reading_bar
-from quorate.cli.signals import signals_as_ctrl_c
+from quorate.cli.common.options import Seconds
+from quorate.cli.common.output import iso_time, print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
+from quorate.cli.common.reading_bar import reading_bar
+from quorate.cli.common.signals import signals_as_ctrl_c
+from quorate.cli.init import addresses_of
 from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
 from quorate.errors import BackupRefused, ConfigurationError
@@ -106,7 +107,7 @@ def backup(
             directory = result.folder or directory
             configuration = configuration_at(directory)
         else:
-            configuration = load_requester(directory)[1]
+            configuration = load_requester(directory, ask_passphrase)[1]
             result = asyncio.run(_back_up(directory, out, tell, timeout, stable))
         out.seek(0)
         anchor = Anchor(configuration, f"the public keys in {directory}")
@@ -130,7 +131,7 @@ def _nothing(path: object, data: bytes) -> None:
 
 
 async def _back_up(directory: Path, out: Any, tell: Tell, timeout: float, stable: bool) -> Result:
-    key_pair, configuration = load_requester(directory)
+    key_pair, configuration = load_requester(directory, ask_passphrase)
     supplement = Supplement(
         sources=sources_of(configuration.service),
         authorities=authorities_in(client_folder_of(directory), configuration),

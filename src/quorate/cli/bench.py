@@ -18,10 +18,10 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from quorate.admin.monitors import load_requester
-from quorate.cli.native_notice import tell_if_native_is_missing
-from quorate.cli.options import Seconds
-from quorate.cli.output import print_json, say
-from quorate.cli.passphrase import passphrase_option
+from quorate.cli.common.native_notice import tell_if_native_is_missing
+from quorate.cli.common.options import Seconds
+from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.waiting import ClientLimits
 from quorate.errors import ConfigurationError, RequestFailed
@@ -124,7 +124,7 @@ def bench(
 
     Exit codes: 0 measured; 1 an operation failed; 2 an option or DIRECTORY is wrong.
     """
-    _, configuration = load_requester(directory)
+    _, configuration = load_requester(directory, ask_passphrase)
     load = _operations(configuration.service, operation, only_reads)
     tell_if_native_is_missing()
     latencies, elapsed = uvloop.run(_measure(directory, load, only_reads, clients, seconds))

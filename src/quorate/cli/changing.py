@@ -11,10 +11,9 @@ import msgspec
 from quorate.admin.kept_wishes import Kept, WishFile
 from quorate.admin.newcomers import is_folder_of
 from quorate.admin.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
-from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, describe, in_time, standing_of
-from quorate.cli.init import describe_group
-from quorate.cli.output import own_name, print_json, say
-from quorate.cli.versions import pin_version
+from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, describe, describe_group, in_time, standing_of
+from quorate.admin.versions import pin_version
+from quorate.cli.common.output import print_json, say
 from quorate.cli.watching import LOOK_SECONDS, Options, Watcher
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import Wish, all_steps, is_same_step, named_replicas, replica_named
@@ -23,6 +22,7 @@ from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied,
 from quorate.folders.folder import KEY_FILE
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
+from quorate.own_command import own_name
 
 
 class Change:

@@ -9,8 +9,8 @@ from typing import Final
 
 import click
 
-from quorate.cli.output import print_json, say
-from quorate.cli.versions import path_of
+from quorate.admin.versions import path_of
+from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.objects.checks.determinism import Finding, examine_files, replicated_classes
 from quorate.objects.checks.outline import module_in

@@ -14,34 +14,27 @@ import click
 from msgspec.structs import replace
 
 from quorate.admin import added_clients, monitors
-from quorate.admin.founding import certify_self
-from quorate.auth.certificates import AUTHORITY_FILE, open_authority, renew_certificate
-from quorate.auth.files import replace_file
-from quorate.auth.keyfile import read_seed
-from quorate.auth.keys import KeyPair
-from quorate.cli.options import directory_argument, json_option, timeout_option
-from quorate.cli.output import own_name, print_json, print_table, say
-from quorate.cli.passphrase import ask_passphrase, choose_passphrase, passphrase_option
+from quorate.admin.certificates import authority_of, certifier
+from quorate.cli.common.options import directory_argument, json_option, timeout_option
+from quorate.cli.common.output import print_json, print_table, say
+from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.client.administration import Administration
 from quorate.client.aio import connect
 from quorate.config import KEY_PREFIX_MAX, ClientEntry, ClusterConfiguration
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestTimeout
 from quorate.folders.folder import (
-    AUTHORITY_FOLDER,
     CLIENT_FILE,
     CLUSTER_FILE,
     KEY_FILE,
-    client_folder_of,
     create_client,
     load_client,
     load_client_file,
 )
-from quorate.folders.member_folders import prepare_client
+from quorate.folders.member_folders import NO_KEY, prepare_client
 from quorate.messages.access import CLIENT_NAME, PREFIXES_MAX, AccessRow
+from quorate.own_command import own_name
 
 _Answer = TypeVar("_Answer")
-NO_KEY: Final = "0" * 64
-"""Stands for a public key that is still to be made."""
 KEY_DIGITS: Final = 16
 """How many digits of a key are shown. So many are enough to name it."""
 
@@ -168,12 +161,12 @@ def _add_with_folder(
 ) -> _ChangedClient:
     is_new, name = not (out / KEY_FILE).exists(), wanted.name
     if is_new:
-        certify = certifier(configuration, directory, authority, f"client {name}")
+        certify = certifier(configuration, directory, authority, ask_passphrase, f"client {name}")
         passphrase = choose_passphrase() if encrypt_keys else None
         entry = create_client(out, configuration, wanted, passphrase, certify)
     else:
         entry = _present(out, wanted)
-    place = _authority_of(directory, authority)
+    place = authority_of(directory, authority)
     if monitor:
         done = _ChangedClient(name, entry.public_key, None, monitors.admit(directory, entry, out))
     else:
@@ -239,35 +232,6 @@ def _submit(directory: Path, entry: ClientEntry, out: Path | None, timeout: floa
         f"{entry.name} may use the cluster since sequence number {number}: it may {describe(AccessRow(entry.grant()))}"
     )
     return _ChangedClient(entry.name, entry.public_key, number, [line])
-
-
-def _authority_of(directory: Path, named: Path | None) -> Path:
-    return named or client_folder_of(directory).parent / AUTHORITY_FOLDER
-
-
-def certifier(
-    configuration: ClusterConfiguration, directory: Path, authority: Path | None, name: str, host: str | None = None
-) -> Callable[[Path, KeyPair], None]:
-    """With TLS, makes the certificate of a new client or replica, and says which authorities it believes: those that
-    the member in *directory* does."""
-    if configuration.settings.transport == "tcp" or not configuration.has_dealer:
-        return lambda folder, key_pair: certify_self(folder, key_pair, configuration, name)
-    administrator = client_folder_of(directory)
-    place = _authority_of(directory, authority)
-    if not (place / KEY_FILE).exists():
-        raise ConfigurationError(
-            f"{place / KEY_FILE} does not exist: this cluster uses TLS; name with --authority the folder `authority` "
-            "that `quorate init` made, whose key signs the new certificate"
-        )
-    signs = open_authority(place, read_seed(place / KEY_FILE, ask_passphrase))
-    signs.refuse_unless_believed(administrator / AUTHORITY_FILE)
-    believed = (administrator / AUTHORITY_FILE).read_text(encoding="utf-8")
-
-    def certify(folder: Path, key_pair: KeyPair) -> None:
-        replace_file(folder / AUTHORITY_FILE, believed, 0o644)
-        renew_certificate(folder, signs, name, host, key_pair)
-
-    return certify
 
 
 def _checked(prefixes: tuple[str, ...]) -> tuple[str, ...]:
@@ -381,7 +345,7 @@ def _as_object(row: AccessRow) -> dict[str, object]:
 
 def administer(directory: Path, timeout: float, ask: Callable[[Administration], Awaitable[_Answer]]) -> _Answer:
     """Send a change as the client of *directory*."""
-    monitors.load_requester(directory)
+    monitors.load_requester(directory, ask_passphrase)
 
     async def connected() -> _Answer:
         async with connect(directory) as client:

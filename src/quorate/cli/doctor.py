@@ -17,9 +17,9 @@ from msgspec.structs import asdict
 import quorate
 from quorate.auth.files import write_new
 from quorate.backup.verification import anchor_of, open_backup, verify
-from quorate.cli.options import Seconds
-from quorate.cli.output import print_json, print_table, printable, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.options import Seconds
+from quorate.cli.common.output import print_json, print_table, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.status import own_certificate
 from quorate.client.aio import AsyncClient, connect
 from quorate.config import ClusterConfiguration
@@ -33,6 +33,7 @@ from quorate.monitor.health import Answer, NoAnswer, assess
 from quorate.monitor.survey import survey
 from quorate.runtime.health.inspection import CONNECTED
 from quorate.runtime.health.monitors import without_data
+from quorate.wording import printable
 
 ACT_NOW: Final = 1
 ACT_SOON: Final = 3

@@ -22,11 +22,11 @@ from rich.live import Live
 from rich.text import Text
 
 from quorate.admin.monitors import load_requester
+from quorate.cli.common.options import Seconds, wait_option
+from quorate.cli.common.output import print_json, print_table, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.cli.main import Failure
-from quorate.cli.options import Seconds, wait_option
-from quorate.cli.output import print_json, print_table, printable, say
-from quorate.cli.passphrase import passphrase_option
-from quorate.cli.signals import signals_as_ctrl_c
 from quorate.errors import ConfigurationError
 from quorate.files.client import refusal
 from quorate.files.paths.connection import CALL_SECONDS, Connection
@@ -35,7 +35,7 @@ from quorate.files.paths.local import Local, names_descriptor
 from quorate.files.paths.places import Place
 from quorate.files.paths.remote import Remote, Volume
 from quorate.files.protocol.operations import DEFAULT_VOLUME
-from quorate.wording import counted
+from quorate.wording import counted, printable
 
 _TYPES: Final = {S_IFREG: "file", S_IFDIR: "directory", S_IFLNK: "link"}
 _ID_MAX: Final = 2**32 - 1
@@ -86,7 +86,7 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
     @passphrase_option
     @wraps(command)
     def connected(client_dir: Path, volume: str, timeout: float, patience: float, **arguments: Any) -> None:
-        load_requester(client_dir)
+        load_requester(client_dir, ask_passphrase)
         try:
             with signals_as_ctrl_c(), Connection(client_dir, patience, timeout) as connection:
                 command(Volume(connection, os.fsencode(volume)), **arguments)

@@ -12,17 +12,18 @@ import click
 from msgspec.structs import asdict, replace
 
 from quorate.admin import founding
+from quorate.admin.certificates import certifier
+from quorate.admin.standing import describe_group
 from quorate.auth.chain import follow
 from quorate.auth.files import write_new
 from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import fingerprint
 from quorate.backup.verification import configuration_at, open_backup
 from quorate.cli import refounding
-from quorate.cli.client import KEY_DIGITS, certifier
-from quorate.cli.init import describe_group
-from quorate.cli.options import json_option
-from quorate.cli.output import own_name, print_json, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.client import KEY_DIGITS
+from quorate.cli.common.options import json_option
+from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.settings import parse_setting
 from quorate.client.changes import named_replicas, refuse_extremes
 from quorate.config import Beginning, ClientEntry, ClusterConfiguration, Member, Settings
@@ -47,6 +48,7 @@ from quorate.messages.approvals import APPROVALS_MAX
 from quorate.net.handshake import Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
+from quorate.own_command import own_name
 from quorate.runtime.lifetime import has_started, hold_folder
 from quorate.services.loading import service_named
 from quorate.services.registry import DEFAULT_SERVICE
@@ -299,7 +301,7 @@ def _join_client(
         raise ConfigurationError(f"{folder / KEY_FILE} is not the key that {folder / CLIENT_FILE} names: restore both")
     if not configuration.has_dealer or not (folder / CLUSTER_FILE).exists():
         beside = file if file.is_dir() else file.parent
-        certifier(configuration, beside, authority, f"client {own.name}")(folder, key_pair)
+        certifier(configuration, beside, authority, ask_passphrase, f"client {own.name}")(folder, key_pair)
     founding.install(folder, configuration if own in configuration.clients else replace(configuration, clients=(own,)))
 
 

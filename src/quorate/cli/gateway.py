@@ -17,12 +17,12 @@ import uvloop
 import quorate
 from quorate.address import Address
 from quorate.admin.monitors import load_requester
-from quorate.cli.gateway_tls import GatewayCertificate, certificate_of
-from quorate.cli.metrics import gateway_metrics, metrics_option
-from quorate.cli.native_notice import log_if_native_is_missing
-from quorate.cli.options import Seconds, log_level_option, wait_option
-from quorate.cli.output import print_json, say
-from quorate.cli.passphrase import passphrase_option
+from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of
+from quorate.cli.common.metrics import gateway_metrics, metrics_option
+from quorate.cli.common.native_notice import log_if_native_is_missing
+from quorate.cli.common.options import Seconds, log_level_option, wait_option
+from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import AsyncClient
 from quorate.client.request_sizes import largest_operation
 from quorate.config import ClusterConfiguration
@@ -149,7 +149,7 @@ def redis(
     log_if_native_is_missing()
     host, port = Address.parse(listen, "--listen")
     certificate = certificate_of(tls_cert, tls_key, tls_ca)
-    _, configuration = load_requester(client_dir)
+    _, configuration = load_requester(client_dir, ask_passphrase)
     others = other_users(clients, configuration)
     need_service(client_dir, configuration.service, REDIS, "a Redis gateway")
     if others and read_password(client_dir) is None:
@@ -181,7 +181,7 @@ def other_users(clients: tuple[str, ...], configuration: ClusterConfiguration) -
             raise ConfigurationError(
                 f"--client {client}: write NAME=FOLDER, each name once, and none of them `default`"
             )
-        _, theirs = load_requester(Path(folder))
+        _, theirs = load_requester(Path(folder), ask_passphrase)
         if theirs.domain() != configuration.domain():
             raise ConfigurationError(f"--client {client}: {folder} is of another cluster, or of another start of it")
         if read_password(Path(folder)) is None:
@@ -237,7 +237,7 @@ def _limits(configuration: ClusterConfiguration, timeout: float) -> GatewayLimit
 
 def _user(name: bytes, folder: Path, invoker: AsyncClient) -> User:
     """A Redis user, and what its client may do. That stands in the client's folder and never changes."""
-    key_pair, configuration = load_requester(folder)
+    key_pair, configuration = load_requester(folder, ask_passphrase)
     public_key = key_pair.public_key.hex()
     entries = [entry.grant() for entry in configuration.clients if entry.public_key == public_key]
     may_only_read, prefixes = (entries[0].is_read_only, entries[0].prefixes) if entries else (False, ())

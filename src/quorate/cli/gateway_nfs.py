@@ -20,12 +20,12 @@ import uvloop
 import quorate
 from quorate.address import Address
 from quorate.admin.monitors import load_requester
+from quorate.cli.common.metrics import gateway_metrics, metrics_option
+from quorate.cli.common.native_notice import log_if_native_is_missing
+from quorate.cli.common.options import log_level_option, wait_option
+from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.gateway import connects
-from quorate.cli.metrics import gateway_metrics, metrics_option
-from quorate.cli.native_notice import log_if_native_is_missing
-from quorate.cli.options import log_level_option, wait_option
-from quorate.cli.output import print_json, say
-from quorate.cli.passphrase import passphrase_option
 from quorate.client.aio import CONNECT_SECONDS, AsyncClient
 from quorate.client.request_sizes import largest_operation
 from quorate.config import ClusterConfiguration
@@ -117,7 +117,7 @@ def nfs(
     listener = _Listener(
         *Address.parse(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics
     )
-    key_pair, configuration = load_requester(client_dir)
+    key_pair, configuration = load_requester(client_dir, ask_passphrase)
     _check_cluster(client_dir, configuration)
     configure_logging("text", log_level)
     log_if_native_is_missing()

@@ -12,12 +12,12 @@ import click
 from click.core import ParameterSource
 
 from quorate.address import PORT_MAX, Address
-from quorate.cli.output import say
-from quorate.cli.passphrase import choose_passphrase, passphrase_option
+from quorate.admin.standing import describe_group
+from quorate.cli.common.output import say
+from quorate.cli.common.passphrase import choose_passphrase, passphrase_option
 from quorate.cli.renewal import renew as renew_cluster
 from quorate.cli.renewal import renew_certificates as renew_cluster_certificates
 from quorate.config import Settings
-from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, create_cluster
 from quorate.messages.protocol import REPLICAS_MAX
@@ -199,17 +199,6 @@ def _advice_on(host: str) -> str:
     if re.fullmatch(r"([^:/]+|\[.*\]):\d+", host):
         return "without a port: --port-base chooses the ports"
     return "without brackets" if host.startswith("[") else "for example 10.0.0.1"
-
-
-def describe_group(replicas: int) -> str:
-    """n and f, in words."""
-    quorums = quorums_of(replicas)
-    counted, verb = ("1 replica", "tolerates") if replicas == 1 else (f"{replicas} replicas", "tolerate")
-    if quorums.faults:
-        return f"{counted}, of which {quorums.faults} may crash or lie"
-    if replicas > quorums.quorum:
-        return f"{counted}, of which {replicas - quorums.quorum} may crash but none may lie: of four, one may"
-    return f"{counted}, which {verb} no faults: four tolerate one"
 
 
 def _explain(cluster: ClusterFolder) -> None:

@@ -10,8 +10,8 @@ from pathlib import Path
 import click
 
 from quorate.admin.monitors import load_requester
-from quorate.cli.options import Seconds
-from quorate.cli.passphrase import passphrase_option
+from quorate.cli.common.options import Seconds
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.services.registry import describe
 
@@ -56,7 +56,7 @@ def invoke(folder: Path, operation: tuple[str, ...], timeout: float) -> None:
     Exit codes: 0 executed; 1 the service answered with an error or failed, or no answer came in time; 2 FOLDER
     is no client's folder.
     """
-    _, configuration = load_requester(folder)
+    _, configuration = load_requester(folder, ask_passphrase)
     service = describe(configuration.service)
     result = asyncio.run(_invoke(folder, service.encode([os.fsencode(word) for word in operation]), timeout))
     click.echo(service.for_people(result) if sys.stdout.isatty() else service.for_programs(result))

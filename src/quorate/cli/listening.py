@@ -6,13 +6,13 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from quorate.address import Address
-from quorate.cli.output import own_name
 from quorate.cli.supervisor import Listener
 from quorate.config import Member
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, ClusterFolder, load_configuration, load_replica_settings
 from quorate.local.addresses import TAKEN, why_not_free
+from quorate.own_command import own_name
 
 
 def replicas_that_cannot_listen(cluster: ClusterFolder, gateway: Listener | None) -> dict[str, str]:

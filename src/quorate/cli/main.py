@@ -13,10 +13,11 @@ from typing import Final, NamedTuple, cast
 import click
 
 import quorate
-from quorate.cli.options import WANTS_JSON
-from quorate.cli.output import print_json, printable
+from quorate.cli.common.options import WANTS_JSON
+from quorate.cli.common.output import print_json
 from quorate.errors import AwaitsApproval, ConfigurationError, QuorateError
 from quorate.local.parent import end_with_parent
+from quorate.wording import printable
 
 _UNWRITABLE: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF})
 """Errors after which an open file, such as standard output, accepts nothing more. Click handles a closed pipe
@@ -68,7 +69,7 @@ GROUPS: Final = {
         "client": _Command("quorate.cli.client:client", "Access control: add, list and revoke clients."),
         "member": _Command("quorate.cli.member:member", "Add, remove, replace and move replicas while it runs."),
         "settings": _Command("quorate.cli.settings:settings", "Show the settings, or change them while it runs."),
-        "stage": _Command("quorate.cli.versions:stage", "Stage a new version of replicated classes."),
+        "stage": _Command("quorate.cli.stage:stage", "Stage a new version of replicated classes."),
         "upgrade": _Command("quorate.cli.upgrade:upgrade", "Switch to staged classes, or finish a rolling upgrade."),
         "recover": _Command("quorate.cli.recover:recover", "Recover a replica that was compromised or lost its disk."),
         "skip": _Command("quorate.cli.skip:skip", "Skip a batch of operations that crashes every replica."),

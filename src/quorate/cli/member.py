@@ -13,16 +13,17 @@ import msgspec
 
 from quorate.address import Address
 from quorate.admin import newcomers
+from quorate.admin.certificates import certifier
 from quorate.admin.monitors import copy_monitors
 from quorate.admin.refusals import another_change
-from quorate.admin.standing import Standing, in_time, look, standing_of
+from quorate.admin.standing import Standing, describe_group, in_time, look, standing_of
 from quorate.backup.verification import configuration_at
 from quorate.cli.changing import Change
-from quorate.cli.client import KEY_DIGITS, NO_KEY, certifier
-from quorate.cli.init import address_of, describe_group
-from quorate.cli.options import directory_argument, json_option, timeout_option
-from quorate.cli.output import own_name, print_json, print_table, printable, say
-from quorate.cli.passphrase import choose_passphrase, passphrase_option
+from quorate.cli.client import KEY_DIGITS
+from quorate.cli.common.options import directory_argument, json_option, timeout_option
+from quorate.cli.common.output import print_json, print_table, say
+from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
+from quorate.cli.init import address_of
 from quorate.cli.watching import Options, change_options
 from quorate.client.aio import connect
 from quorate.client.changes import Wish, exchange, has_left, named_replicas, replica_named
@@ -36,10 +37,12 @@ from quorate.folders.folder import (
     load_configuration_file,
     load_member,
 )
-from quorate.folders.member_folders import create_member
+from quorate.folders.member_folders import NO_KEY, create_member
 from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX
+from quorate.own_command import own_name
 from quorate.runtime.lifetime import is_running
+from quorate.wording import printable
 
 _files = click.argument("files", nargs=-1, type=click.Path(path_type=Path))
 _RESERVED: Final = (CLIENT_FOLDER, APPLICATION_FOLDER, AUTHORITY_FOLDER)
@@ -181,7 +184,7 @@ def _change_replicas(
             return exchange(standing.configuration, keys, joining)
         if standing.change is not None:
             raise another_change()
-        made = newcomers.make_newcomers(options.directory, standing.configuration, count)
+        made = newcomers.make_newcomers(options.directory, standing.configuration, count, ask_passphrase)
         for one in () if is_running(options.directory) else made:
             click.echo(f"start it: {own_name()} replica {options.directory / one.name}", err=options.as_json)
         return Wish(keys, made)
@@ -302,7 +305,9 @@ def prepare(
     configuration = certify = None
     if cluster is not None:
         configuration = load_configuration_file(cluster) if cluster.is_file() else configuration_at(cluster)
-        certify = certifier(configuration, cluster.parent if cluster.is_file() else cluster, authority, name, host)
+        certify = certifier(
+            configuration, cluster.parent if cluster.is_file() else cluster, authority, ask_passphrase, name, host
+        )
     passphrase = choose_passphrase() if encrypt_keys else None
     made = create_member(folder, Member(host, port, NO_KEY, name), configuration, passphrase, certify)
     if cluster is not None:

@@ -18,10 +18,10 @@ import uvloop
 
 import quorate
 from quorate.admin.monitors import load_requester
-from quorate.cli.native_notice import log_if_native_is_missing
-from quorate.cli.options import log_level_option, wait_option
-from quorate.cli.output import print_json, say
-from quorate.cli.passphrase import passphrase_option
+from quorate.cli.common.native_notice import log_if_native_is_missing
+from quorate.cli.common.options import log_level_option, wait_option
+from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import RequestTimeout
 from quorate.files.fuse import device
 from quorate.files.fuse.mount import Wanted, open_volume, serve
@@ -83,7 +83,7 @@ def mount(
     """
     configure_logging("text", log_level)
     log_if_native_is_missing()
-    _, configuration = load_requester(client_dir)
+    _, configuration = load_requester(client_dir, ask_passphrase)
     need_service(client_dir, configuration.service, FILES, "a mount")
     wanted = Wanted(device.prepare(folder), volume, allow_other, lease)
     uvloop.run(_until_signal(_mount(client_dir, wanted, patience, as_json)))

@@ -13,14 +13,13 @@ from quorate.admin.kept_wishes import forget_proposal
 from quorate.admin.monitors import load_requester
 from quorate.admin.newcomers import is_made_beside
 from quorate.admin.refusals import refuse_harm
-from quorate.admin.standing import Standing, describe, in_time, standing_of
+from quorate.admin.standing import Standing, describe, describe_group, in_time, standing_of
+from quorate.admin.versions import carry_out, pending_version, refuse_unless_staged
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
-from quorate.cli.init import describe_group
-from quorate.cli.options import directory_argument, json_option, timeout_option
-from quorate.cli.output import iso_time, print_json, print_table, printable, say
-from quorate.cli.passphrase import passphrase_option
-from quorate.cli.versions import carry_out, pending_version, refuse_unless_staged
+from quorate.cli.common.options import directory_argument, json_option, timeout_option
+from quorate.cli.common.output import iso_time, print_json, print_table, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.watching import Options, Watcher, change_options
 from quorate.client.administration import Administration
 from quorate.client.aio import AsyncClient, connect
@@ -41,6 +40,7 @@ from quorate.messages.access import (
 )
 from quorate.messages.approvals import APPROVALS_MAX, HOUR, PROPOSAL_SECONDS, AuditEntry, subject_of_membership
 from quorate.messages.members import Membership, Transition, decode_members
+from quorate.wording import printable
 
 _number = click.argument("number", type=click.IntRange(1, 2**62))
 
@@ -113,7 +113,7 @@ def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
 
     Exit codes: 0 listed; 1 it was refused, or no answer came in time; 2 DIRECTORY is wrong.
     """
-    load_requester(directory)
+    load_requester(directory, ask_passphrase)
 
     async def run() -> None:
         async with connect(directory) as client:
@@ -156,7 +156,7 @@ def approve(options: Options, number: int) -> None:
     Exit codes: 0 it is approved; 1 it was refused, or is not done in time; 2 there is no such proposal, or the cluster
     would stop.
     """
-    load_requester(options.directory)
+    load_requester(options.directory, ask_passphrase)
     try:
         asyncio.run(_approve(options, number))
         outcome, fields = f"proposal {number} is carried out", {"number": number, "is_done": True}
@@ -294,7 +294,7 @@ def audit(directory: Path, timeout: float, as_json: bool) -> None:
             entries = await in_time(client.access.audit_log(), timeout)
             return entries, await in_time(client.access.rows(), timeout), client.configuration
 
-    load_requester(directory)
+    load_requester(directory, ask_passphrase)
     entries, clients, configuration = asyncio.run(ask())
     describer, details = _Describer(configuration, configuration.settings, clients), _summaries_of(configuration)
     if as_json:

@@ -16,8 +16,8 @@ from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from quorate.admin.monitors import load_requester
 from quorate.backup.place import put_in_place, refuse_existing
-from quorate.cli.output import print_json, printable, say
-from quorate.cli.passphrase import passphrase_option
+from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.redis_scripts import erasing, scripts
 from quorate.client.aio import connect
 from quorate.client.request_sizes import largest_operation
@@ -30,7 +30,7 @@ from quorate.redis.migration.place import ClusterPlace, MovingFailed, Place, ref
 from quorate.redis.migration.reading import Reading, read_all
 from quorate.redis.migration.server import SCHEMES, ServerPlace, TlsFiles, parse_url
 from quorate.redis.migration.writing import write_all
-from quorate.wording import counted
+from quorate.wording import counted, printable
 
 _REDIS: Final = "redis"
 _HOW_TO_SKIP: Final = "With --skip-unsupported, everything else is copied"
@@ -173,7 +173,7 @@ Copy = Callable[[AsyncExitStack, Place, Tell], Awaitable[Comparison]]
 
 
 def _check(directory: Path) -> None:
-    service = load_requester(directory)[1].service
+    service = load_requester(directory, ask_passphrase)[1].service
     if service != _REDIS:
         raise ConfigurationError(f"{directory} is of a cluster that replicates {service}, not {_REDIS}")
 

@@ -12,9 +12,9 @@ import msgspec
 
 from quorate.admin.monitors import load_requester
 from quorate.cli.client import KEY_DIGITS, find_client
-from quorate.cli.options import Seconds
-from quorate.cli.output import print_json, print_table
-from quorate.cli.passphrase import passphrase_option
+from quorate.cli.common.options import Seconds
+from quorate.cli.common.output import print_json, print_table
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.errors import ConfigurationError, MalformedMessage, QuorateError, RequestTimeout
 from quorate.messages.access import Grant
@@ -81,7 +81,7 @@ def _run(
     as_json: bool,
     timeout: float,
 ) -> None:
-    _, configuration = load_requester(directory)
+    _, configuration = load_requester(directory, ask_passphrase)
     if configuration.service != "redis":
         raise ConfigurationError(f"{directory} is a cluster of the service {configuration.service}, not of redis")
     if set(deny) & set(allow):

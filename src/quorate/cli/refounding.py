@@ -15,10 +15,10 @@ from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
 from quorate.backup.refounding import first_checkpoint, refuse_loss, refuse_other_state, restore_own
 from quorate.backup.verification import Summary, anchor_of, open_backup, vouches_for
-from quorate.cli.output import printable, say
-from quorate.cli.passphrase import ask_passphrase
-from quorate.cli.reading_bar import reading_bar
-from quorate.cli.signals import signals_as_ctrl_c
+from quorate.cli.common.output import say
+from quorate.cli.common.passphrase import ask_passphrase
+from quorate.cli.common.reading_bar import reading_bar
+from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.client.changes import named_replicas
 from quorate.config import Beginning, ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
@@ -34,6 +34,7 @@ from quorate.folders.folder import (
     render_configuration,
 )
 from quorate.runtime.lifetime import hold_folder
+from quorate.wording import printable
 
 _DAY: Final = 24 * 3600 * 1_000_000
 _DAYS_MAX: Final = 30

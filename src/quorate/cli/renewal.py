@@ -13,8 +13,8 @@ from quorate.admin.newcomers import retiring_former
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, open_authority, renew_certificate
 from quorate.auth.files import replace_file
 from quorate.auth.keyfile import read_seed
-from quorate.cli.output import say
-from quorate.cli.passphrase import ask_passphrase
+from quorate.cli.common.output import say
+from quorate.cli.common.passphrase import ask_passphrase
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
@@ -97,12 +97,14 @@ def renew_certificates(directory: Path, clients: Sequence[Path] = ()) -> None:
     here = [member for member in cluster.members() if is_here(member[0])]
     for folder, _, _ in here:
         authority.refuse_unless_believed(folder / AUTHORITY_FILE)
-    named = [added_clients.open_client(folder, authority) for folder in clients]
+    named = [added_clients.open_client(folder, authority, ask_passphrase) for folder in clients]
     try:
         for folder, name, host in here:
             renew_certificate(folder, authority, name, host, load_key(folder / KEY_FILE, ask_passphrase))
         others = _issue_for_replicas_elsewhere(cluster, authority)
-        others += [(path, f"client {name}") for path, name in added_clients.renew(cluster, authority, named)]
+        others += [
+            (path, f"client {name}") for path, name in added_clients.renew(cluster, authority, named, ask_passphrase)
+        ]
     except OSError as error:
         raise ConfigurationError(
             f"{directory}: a certificate cannot be written: {error.strerror}; doing it again mends what is half done"

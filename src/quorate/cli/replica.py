@@ -14,11 +14,10 @@ import uvloop
 
 from quorate import native
 from quorate.address import Address
-from quorate.cli.metrics import metrics_option, replica_metrics
-from quorate.cli.native_notice import log_if_native_is_missing
-from quorate.cli.options import log_level_option
-from quorate.cli.output import printable
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.metrics import metrics_option, replica_metrics
+from quorate.cli.common.native_notice import log_if_native_is_missing
+from quorate.cli.common.options import log_level_option
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError, UnknownStateFormat
 from quorate.folders.folder import LEFT, HasLeft, load_replica
 from quorate.messages.records import RecoveryRecord
@@ -38,6 +37,7 @@ from quorate.runtime.hand_over import hand_over
 from quorate.runtime.health.disk_probe import Disk
 from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
 from quorate.runtime.telemetry import LogFormat, configure_logging
+from quorate.wording import printable
 
 DEFECT = 3
 

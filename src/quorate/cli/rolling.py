@@ -13,9 +13,9 @@ from typing import Any, Final
 
 import click
 
-from quorate.cli.options import Seconds
-from quorate.cli.output import print_json, printable, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.options import Seconds
+from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import AsyncClient, connect
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
@@ -24,6 +24,7 @@ from quorate.folders.folder import load_client
 from quorate.monitor.health import assess
 from quorate.monitor.rolling import doubt, doubt_after, next_of
 from quorate.monitor.survey import ask_all, survey
+from quorate.wording import printable
 
 STOPPED: Final = 1
 _FIRST_SECONDS: Final = 10.0

@@ -10,7 +10,7 @@ import msgspec
 
 from quorate.admin.standing import Standing, look
 from quorate.cli.changing import Change
-from quorate.cli.output import print_json, print_table
+from quorate.cli.common.output import print_json, print_table
 from quorate.cli.watching import Options, change_options
 from quorate.client.changes import Wish
 from quorate.config import NEVER_LIVE, Settings

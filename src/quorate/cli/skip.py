@@ -7,12 +7,13 @@ from typing import Final, NamedTuple
 
 import click
 
+from quorate.cli.common.output import print_json, say
 from quorate.cli.main import Failure
-from quorate.cli.output import own_name, print_json, say
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import CLUSTER_FILE, REPLICA_FILE, is_here, load_configuration, replica_folders
+from quorate.own_command import own_name
 from quorate.runtime.disk.attempts import Notes, read_notes
 from quorate.runtime.disk.skipped import Batch, read_skipped, write_skipped
 from quorate.runtime.lifetime import LOCK_FILE, is_running

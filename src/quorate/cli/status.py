@@ -12,9 +12,9 @@ import click
 
 from quorate.admin.standing import Standing
 from quorate.auth.keys import KeyPair
-from quorate.cli.options import Seconds
-from quorate.cli.output import print_json, print_table, printable, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.options import Seconds
+from quorate.cli.common.output import print_json, print_table, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.renewal import remedy_for
 from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
@@ -35,7 +35,7 @@ from quorate.monitor.health import (
 )
 from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
-from quorate.wording import counted
+from quorate.wording import counted, printable
 
 UNHEALTHY: Final = 1
 _COLUMNS: Final = {

@@ -15,8 +15,8 @@ from typing import Any, Final, NamedTuple
 from quorate.address import Address
 from quorate.admin.newcomers import is_folder_of, retire
 from quorate.admin.standing import Standing, standing_of
-from quorate.cli.output import own_name, printable, say
-from quorate.cli.versions import switch
+from quorate.admin.versions import switch
+from quorate.cli.common.output import say
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import named_former_replicas, named_replicas
 from quorate.config import Member
@@ -27,11 +27,13 @@ from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
 from quorate.monitor.survey import ask_all
+from quorate.own_command import own_name
 from quorate.runtime.disk.durability import STORAGE_FOLDER
 from quorate.runtime.health.inspection import CONNECTED
 from quorate.runtime.lifetime import environment_for, is_running
 from quorate.services.loading import source_of
 from quorate.services.registry import Gateway, describe, gateway_name
+from quorate.wording import printable
 
 PROGRESS_SECONDS: Final = 10.0
 """How often the start says which replicas it waits for."""

@@ -12,15 +12,15 @@ import click
 import uvloop
 
 from quorate.address import PORT_MAX, Address
+from quorate.admin.standing import describe_group
 from quorate.auth.files import is_empty
 from quorate.backup.restore import UNFINISHED_FILE
 from quorate.cli.check import warnings_of
-from quorate.cli.init import describe_group
+from quorate.cli.common.native_notice import tell_if_native_is_missing
+from quorate.cli.common.options import log_level_option
+from quorate.cli.common.output import say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.listening import replicas_that_cannot_listen
-from quorate.cli.native_notice import tell_if_native_is_missing
-from quorate.cli.options import log_level_option
-from quorate.cli.output import printable, say
-from quorate.cli.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.renewal import start_new_history
 from quorate.cli.supervisor import Listener, Supervisor
 from quorate.client.following import write_down
@@ -44,6 +44,7 @@ from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
 from quorate.services.loading import load_service, service_named
 from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES, Gateway, describe
+from quorate.wording import printable
 
 DEFAULT_REPLICAS: Final = 4
 Durability = Literal["sync", "async", "memory"]

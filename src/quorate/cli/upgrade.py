@@ -9,10 +9,10 @@ from typing import cast
 import click
 
 from quorate.admin.monitors import load_requester
-from quorate.cli.options import Seconds, json_option
-from quorate.cli.output import print_json, say
-from quorate.cli.passphrase import passphrase_option
-from quorate.cli.versions import Switched, switch
+from quorate.admin.versions import Switched, switch
+from quorate.cli.common.options import Seconds, json_option
+from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
@@ -49,7 +49,7 @@ def upgrade(directory: Path, module: str | None, timeout: float, as_json: bool) 
     Exit codes: 0 the cluster uses the newest one; 1 a replica does not have it or cannot be asked, the client is no
     administrator, or no answer came in time; 2 DIRECTORY is no client's folder, or there is no such MODULE.
     """
-    load_requester(directory)
+    load_requester(directory, ask_passphrase)
     if module is not None:
         _switch(directory, module, timeout, as_json)
         return

@@ -15,9 +15,8 @@ import click
 
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, standing_of
-from quorate.cli.options import Seconds, directory_argument, json_option, timeout_option
-from quorate.cli.output import own_name, printable
-from quorate.cli.passphrase import passphrase_option
+from quorate.cli.common.options import Seconds, directory_argument, json_option, timeout_option
+from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import AsyncClient
 from quorate.client.changes import is_same_step, named_replicas
 from quorate.config import ClusterConfiguration, Member
@@ -28,6 +27,8 @@ from quorate.monitor.health import JOINING, NORMAL
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
+from quorate.own_command import own_name
+from quorate.wording import printable
 
 LOOK_SECONDS: Final = 0.2
 REPEAT_SECONDS: Final = 5.0
@@ -64,7 +65,7 @@ class Watcher:
     def __init__(self, options: Options, after_timeout: str = "the same command again goes on waiting") -> None:
         self._options = options
         self._after_timeout = after_timeout
-        self._key_pair, _ = load_requester(options.directory)
+        self._key_pair, _ = load_requester(options.directory, ask_passphrase)
         self._said = ("", 0.0)
         self._progress = "the change is under way"
         self._until = time.monotonic() + options.wait

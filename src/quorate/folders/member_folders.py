@@ -14,6 +14,7 @@ import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Final
 
 import msgspec
 import tomli_w
@@ -39,6 +40,8 @@ from quorate.folders.folder import (
     render_configuration,
 )
 
+NO_KEY: Final = "0" * 64
+"""Stands for a public key that is still to be made."""
 _REPLICA_SETTINGS = (
     f"# What this replica alone has. Its id is its key's place in {CLUSTER_FILE}.\nformat = {NEWEST_FORMAT}\n"
     '# listen_host = "0.0.0.0"  # what to bind, where it is not the host that the others know this replica by\n'

@@ -16,7 +16,7 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from quorate.cli.options import Seconds
+from quorate.cli.common.options import Seconds
 from quorate.lab.attack.members import make_laboratory
 from support.files.rig import Rig, kill, why_no_mount
 

@@ -13,8 +13,8 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from quorate.admin.versions import switch
 from quorate.backup import classes
-from quorate.cli.versions import switch
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, NotReady
 from quorate.objects.calls import Call, decode_answer, encode, encode_all

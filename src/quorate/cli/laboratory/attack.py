@@ -15,9 +15,9 @@ from typing import Any, Final, NamedTuple
 import click
 import msgspec
 
+from quorate.cli.common.options import Seconds
+from quorate.cli.common.output import print_json
 from quorate.cli.laboratory.verdicts import print_catalogue, print_matrix, print_matrix_as_markdown, print_one, summary
-from quorate.cli.options import Seconds
-from quorate.cli.output import print_json
 from quorate.client.aio import connect
 from quorate.config import Settings
 from quorate.errors import ConfigurationError, QuorateError

@@ -18,7 +18,7 @@ import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
-from quorate.cli.output import print_json, say
+from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.lab.adversary.registry import CLIENT_STRATEGIES, REPLICA_STRATEGIES
 from quorate.lab.campaign.crew import assemble, cores

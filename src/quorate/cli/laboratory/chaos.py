@@ -17,9 +17,9 @@ from typing import Final, NamedTuple, cast
 import click
 import msgspec
 
-from quorate.cli.native_notice import tell_if_native_is_missing
-from quorate.cli.options import Seconds
-from quorate.cli.output import print_json, say
+from quorate.cli.common.native_notice import tell_if_native_is_missing
+from quorate.cli.common.options import Seconds
+from quorate.cli.common.output import print_json, say
 from quorate.client.aio import AsyncClient, connect
 from quorate.config import Settings
 from quorate.core.quorum import Quorums, quorums_of

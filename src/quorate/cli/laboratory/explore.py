@@ -13,7 +13,7 @@ import click
 from rich.progress import Progress as Bar
 from rich.progress import SpinnerColumn, TextColumn, TimeElapsedColumn
 
-from quorate.cli.output import print_json, say
+from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.lab.small_worlds.bounds import REPLICAS, Bounds
 from quorate.lab.small_worlds.narration import Story, tell

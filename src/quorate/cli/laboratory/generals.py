@@ -13,8 +13,8 @@ import click
 from rich.table import Table
 from rich.text import Text
 
+from quorate.cli.common.output import print_json, print_trimmed, say, terminal_width
 from quorate.cli.laboratory.quiz import quiz
-from quorate.cli.output import print_json, print_trimmed, say, terminal_width
 from quorate.generals import (
     ATTACK,
     CHOICES,

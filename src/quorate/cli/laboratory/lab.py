@@ -12,7 +12,7 @@ from typing import Final, NoReturn
 
 import click
 
-from quorate.cli.output import say
+from quorate.cli.common.output import say
 from quorate.errors import ConfigurationError
 from quorate.lab.page.export import export_tour
 from quorate.lab.page.live import LiveCluster

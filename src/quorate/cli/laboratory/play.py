@@ -11,7 +11,7 @@ from typing import Final
 
 import click
 
-from quorate.cli.output import print_json, print_table, say
+from quorate.cli.common.output import print_json, print_table, say
 from quorate.errors import ConfigurationError
 from quorate.lab.classroom import plays
 from quorate.lab.classroom.commands import COMMANDS

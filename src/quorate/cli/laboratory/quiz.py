@@ -6,7 +6,7 @@ from typing import Final
 
 import click
 
-from quorate.cli.output import print_json, say
+from quorate.cli.common.output import print_json, say
 from quorate.generals.oral import OralRun
 from quorate.generals.orders import Order
 from quorate.generals.quiz import YOU, Answer, Riddle, answer, riddle

@@ -12,7 +12,7 @@ import msgspec
 from click.core import ParameterSource
 from rich.progress import Progress
 
-from quorate.cli.output import print_json, say
+from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.lab.run_file.recorder import record_run
 from quorate.lab.sim.changing_world import world_of

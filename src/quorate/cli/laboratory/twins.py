@@ -9,7 +9,7 @@ from typing import NoReturn
 import click
 from rich.progress import Progress
 
-from quorate.cli.output import print_json, say
+from quorate.cli.common.output import print_json, say
 from quorate.errors import ConfigurationError
 from quorate.lab.sim.rules import RULES, RULES_HELP, RulesName
 from quorate.lab.sim.trace import describe

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from quorate.cli.output import print_json, print_table, say
+from quorate.cli.common.output import print_json, print_table, say
 from quorate.lab.attack.catalogue import ATTACKS, find_attack
 from quorate.lab.attack.verdict import Verdict
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from quorate.cli.gateway_tls import GatewayCertificate
-from quorate.cli.passphrase import ask_passphrase
+from quorate.cli.common.gateway_tls import GatewayCertificate
+from quorate.cli.common.passphrase import ask_passphrase
 from quorate.folders.folder import client_folder_of, load_client
 from quorate.monitor.gateway_metrics import CertificateFacts
 from quorate.net.tls import credentials_of

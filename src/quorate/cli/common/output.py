@@ -11,10 +11,11 @@ import json
 import shutil
 import sys
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import TYPE_CHECKING, Final, Literal
 
 import click
+
+from quorate.wording import printable
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -36,30 +37,6 @@ def console(width: int | None = None) -> Console:
     from rich.console import Console
 
     return Console(width=width or _WIDTH, highlight=False, markup=False, emoji=False)
-
-
-def own_name() -> str:
-    """How the user can call this program again: by its name if the shell finds it, otherwise by its path."""
-    called = Path(sys.argv[0])
-    found = shutil.which("quorate")
-    if called.name != "quorate":
-        return f"{sys.executable} -m quorate" if found is None else "quorate"
-    return "quorate" if found is not None and called.exists() and called.samefile(found) else str(called)
-
-
-def printable(text: str) -> str:
-    """A text that others chose, fit to be shown on one line: whatever is not printable is escaped.
-
-    A replica that lies, or a client with an odd prefix, could else move the cursor, colour the terminal or write lines
-    that look like ours. For example, the two characters ESC and `[` become `\\x1b[`.
-    """
-    if text.isprintable():
-        return text
-    return "".join(letter if letter.isprintable() else _escaped(letter) for letter in text)
-
-
-def _escaped(letter: str) -> str:
-    return letter.encode("unicode_escape", "surrogatepass").decode("ascii")
 
 
 def iso_time(microseconds: int) -> str:

@@ -12,7 +12,7 @@ import click
 from quorate.address import Address
 
 if TYPE_CHECKING:
-    from quorate.cli.gateway_tls import GatewayCertificate
+    from quorate.cli.common.gateway_tls import GatewayCertificate
     from quorate.client.aio import AsyncClient
     from quorate.folders.folder import ReplicaFolder
     from quorate.gateways.traffic import Traffic
@@ -60,7 +60,7 @@ def gateway_metrics(
         with answering(client):
             yield
         return
-    from quorate.cli.gateway_certificates import watch_certificates
+    from quorate.cli.common.gateway_certificates import watch_certificates
     from quorate.monitor.endpoint import serving
     from quorate.monitor.gateway_metrics import GatewayFacts, GatewayMetrics
 

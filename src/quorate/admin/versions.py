@@ -1,4 +1,4 @@
-"""`quorate stage`, and how a running cluster changes to another version of its replicated classes."""
+"""How a running cluster changes to another version of its replicated classes."""
 
 from __future__ import annotations
 
@@ -7,18 +7,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
-import click
-
 from quorate.admin.standing import Standing, standing_of
 from quorate.backup.classes import has_versions
-from quorate.cli.output import print_json, say
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
 from quorate.monitor.health import NoAnswer
 from quorate.monitor.survey import ask_all
 from quorate.objects.classes import SWITCH, VERSION
-from quorate.objects.code.sources import path_below_root
-from quorate.objects.code.versions import stage as keep
+from quorate.objects.code.versions import stage
 from quorate.objects.opened import call_of_service, results_of, written
 from quorate.service_import import search_current_folder
 from quorate.services.loading import source_of, try_version
@@ -34,33 +30,6 @@ class Switched(NamedTuple):
     """The version that was approved, and is not any more."""
 
 
-@click.command()
-@click.argument("module")
-@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-def stage(module: str, as_json: bool) -> None:
-    """Stage the present version of MODULE, so that a running cluster can change to it.
-
-    Run this on each machine, in the folder in which its replica is started, after you have put the new files there.
-    MODULE may be a package. It is loaded as a running replica would load it, and refused if that fails.
-    Nothing changes yet: `quorate upgrade DIRECTORY MODULE` lets all replicas change to the new version at once. The
-    version is kept in the folder MODULE.versions, beside the file.
-
-    \b
-    Example:  quorate stage bank
-              quorate upgrade shop bank
-
-    Exit codes: 0 the version is kept; 2 there is no such module, or its classes cannot be used.
-    """
-    path = path_of(module)
-    try_version(module, path)
-    version = _keep(path)
-    if as_json:
-        print_json({"module": module, "version": version})
-    else:
-        name = path_below_root(path)
-        say(f"{name} is kept as version {version}; `quorate upgrade DIRECTORY {module}` puts it into force")
-
-
 def path_of(module: str) -> Path:
     """The file of a module."""
     search_current_folder()
@@ -72,9 +41,10 @@ def path_of(module: str) -> Path:
     return path
 
 
-def _keep(path: Path) -> str:
+def keep(path: Path) -> str:
+    """Stage the present contents of a module's file. Returns their version."""
     try:
-        return keep(path)
+        return stage(path)
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be kept: {error.strerror}; is its folder writable?") from error
 
@@ -85,7 +55,7 @@ async def switch(client: AsyncClient, module: str, timeout: float) -> Switched:
         raise ConfigurationError(f"this cluster replicates {client.configuration.service}, not {module}")
     path = path_of(module)
     try_version(module, path)  # a version that cannot be used would stop all replicas
-    version = _keep(path)
+    version = keep(path)
     try:
         async with asyncio.timeout(timeout):
             if await _ask(client, VERSION) == version:
