@@ -1,101 +1,84 @@
 # Quorate. `make help` lists what there is. The virtual environment is .venv; nothing is installed outside of it, but for
-# Debian packages that `make test` and `make bench` need, and only when make is run by root.
+# Debian packages that a target needs, and only when make is run by root.
 
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 ARGS ?=
-WORKERS = $$(($$(nproc) + 1)) # one of them runs clusters, which often wait for something
-SHORT_IN_PYTHON := tests/messages tests/state tests/redis/gateway tests/runtime tests/redis/engine/test_service.py
-TESTS_IN_PYTHON := tests/messages tests/state tests/redis/gateway tests/runtime tests/services tests/auth tests/client
+PROFILE := release
+# One worker more than cores, because clusters often wait. Each worker collects all tests, so the number has a limit.
+WORKERS = $$(cores=$$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN); echo $$((cores < 4 ? cores + 1 : 5)))
+PYTEST = $(BIN)/pytest --quiet --numprocesses $(WORKERS) --dist loadgroup --no-loadscope-reorder
+IN_PYTHON := $(addprefix tests/,messages state folders runtime redis/gateway cli/test_gateway_command.py cli/test_gateway_tls.py)
+SHORT_IN_PYTHON := $(IN_PYTHON) tests/redis/engine/test_service.py
+TESTS_IN_PYTHON := $(IN_PYTHON) $(addprefix tests/,services redis/engine redis/migration auth client)
 LONG_IN_PYTHON := $(patsubst %,tests/%.py,runtime/disk/test_changed_settings $(addprefix redis/gateway/test_,clients waiting))
 DEBIAN_PYTHON := 3.13
 NEWEST_PYTHON := 3.15
 ON_OTHER_PYTHONS := tests/messages/test_codec.py tests/paper/test_4_2_normal_case.py tests/core/test_guard.py \
   tests/core/test_compiled_nesting.py tests/client/test_sync.py tests/end_to_end/test_watch.py tests/repository/test_api_reference.py
-SOME_OBJECTS := $(patsubst %,tests/objects/test_%.py,objects direct_calls containers annotations versions second_steps)
+SOME_OBJECTS := $(patsubst %,tests/objects/%.py,test_objects test_direct_calls test_containers values/test_annotations \
+  code/test_versions test_second_steps)
 ALL_OBJECTS := tests/objects --ignore tests/objects/test_types.py \
   --deselect tests/objects/code/test_imported_modules.py::test_a_backup_of_folders \
   --deselect tests/objects/like_python/test_generated_programs.py::test_a_fault_is_noticed
 on_python = $(LOCKED) tools/other_python.sh $(VENV) $(1) -m 'not long' --quiet $(ON_OTHER_PYTHONS) $(2)
-WITHOUT_CLUSTERS := -m 'not processes and not long'
-FILES_WITH_CLUSTERS = $(sort $(shell grep -rlF --include 'test_*.py' mark.processes tests))
-FIRST_HALF := $(wildcard tests/end_to_end/test_[a-n]*.py) # of these files, by the time they take
 LOCKED := PIP_CONSTRAINT=requirements.lock PIP_BUILD_CONSTRAINT=requirements.lock
 SHELL := /bin/bash
+unexport PYTHONDONTWRITEBYTECODE # or each process compiles its modules again
 .DEFAULT_GOAL := help
 
-.PHONY: help up native native-checked wheels test test-long lint site lock bench storage campaign chaos fuzz redis-py applications clean
+.PHONY: help up native native-checked wheels test test-full test-long lint site lock bench storage campaign chaos fuzz redis-py applications clean
 
 help:  ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
 
 up: $(VENV)/.installed  ## Start a cluster and a Redis gateway; make up ARGS="--replicas 7" passes options to `quorate up`.
-	@tools/build_native.sh $(VENV) release 62
-	@exec $(BIN)/quorate up $(ARGS)
+	@tools/build_native.sh $(VENV) release || export QUORATE_NATIVE_TOLD=1; exec $(BIN)/quorate up $(ARGS)
 
 native: $(VENV)/.installed  ## Build the native extension, which makes Quorate several times as fast; QUORATE_NATIVE=0 does without.
 	@tools/build_native.sh $(VENV) release
 
-native-checked: $(VENV)/.installed  ## The same with overflow checks, as the tests use it.
+native-checked: $(VENV)/.installed  ## The same with overflow checks, as `make test-full` uses it.
 	@tools/build_native.sh $(VENV) checked
 
 wheels: $(VENV)/.installed native  ## Build the packages quorate and quorate-native in dist, for CPython 3.11 and later.
 	@tools/build_wheels.sh $(VENV)
 
-test: $(BIN)/python  ## Lint, types and tests, on all processors; ARGS goes to pytest.
-	@$(MAKE) --no-print-directory --jobs 2 $(VENV)/.installed-for-development beside-pip
-	@$(MAKE) --no-print-directory native-checked
+# Without a Rust toolchain (exit code 3) the tests run in Python, except in CI.
+with_native = tools/build_native.sh $(VENV) $(1) || { [ $$? = 3 ] && [ "$$CI" != true ] && export QUORATE_NATIVE=0; } &&
+FOR_TESTS := $(VENV)/.installed-for-development packages-for-test
+
+test: $(FOR_TESTS)  ## Lint, types and the quick tests, in about six minutes; ARGS goes to pytest.
+	@$(call with_native,$(PROFILE)) $(PYTEST) --tier quick $(ARGS)
+
+test-full: $(FOR_TESTS)  ## The rest of CI: costly tests with overflow checks, other Pythons, and the manual's site.
 ifeq ($(ARGS),)
-	@$(MAKE) --no-print-directory --jobs 3 $(PASSES)
-else
-	@$(MAKE) --no-print-directory lint-python
-	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m 'not long' $(ARGS)
+	@$(call with_native,checked) $(MAKE) --no-print-directory --jobs 2 --output-sync $(PASSES)
 endif
+	@$(call with_native,checked) $(PYTEST) --tier full --durations 10 $(ARGS)
 
-# Two runs of apt would lock each other out, so all that may install a Debian package is one job.
-.PHONY: beside-pip
-beside-pip: packages-for-test
-	@$(MAKE) --no-print-directory lint-rust
-
-# A cluster often waits for something, so two of them and one busy process fill two processors. The last pass takes
-# all processors, and begins when one of the other three has ended.
-PASSES := tests-with-clusters-1 tests-with-clusters-2 other-checks tests-without-clusters
+PASSES := test-on-newest-python test-without-native test-on-debian-python site
 .PHONY: $(PASSES)
 
-tests-with-clusters-1: FILES = $(filter $(FIRST_HALF),$(FILES_WITH_CLUSTERS))
-tests-with-clusters-2: FILES = $(filter-out $(FIRST_HALF),$(FILES_WITH_CLUSTERS))
-tests-with-clusters-1 tests-with-clusters-2:
-	@report=$$($(BIN)/pytest -m 'processes and not long' --durations 10 $(FILES) 2>&1); code=$$?; \
-	  printf '\n$@:\n%s\n' "$$report"; exit $$code
+test-without-native:
+	QUORATE_NATIVE=0 $(BIN)/pytest -m 'not processes and not long' --quiet $(SHORT_IN_PYTHON) $(addprefix --ignore ,$(LONG_IN_PYTHON))
 
-other-checks:
-	@$(MAKE) --no-print-directory lint-python
-	@$(MAKE) --no-print-directory site
-	QUORATE_NATIVE=0 $(BIN)/pytest $(WITHOUT_CLUSTERS) --quiet $(SHORT_IN_PYTHON) $(addprefix --ignore ,$(LONG_IN_PYTHON))
+test-on-debian-python:
 	$(call on_python,$(DEBIAN_PYTHON),$(SOME_OBJECTS))
+
+test-on-newest-python:
 	$(call on_python,$(NEWEST_PYTHON),$(ALL_OBJECTS))
 
-tests-without-clusters:
-	$(BIN)/pytest --numprocesses $$(nproc) --dist loadgroup $(WITHOUT_CLUSTERS) --durations 10
-
-test-long: $(VENV)/.installed-for-development native-checked packages-for-test  ## What `make test` leaves out: long samples of seeds, attacks and small worlds.
-	$(BIN)/pytest --numprocesses $(WORKERS) --dist loadgroup -m long $(ARGS)
+test-long: $(FOR_TESTS) native-checked  ## What CI leaves out: long samples of seeds, attacks and small worlds.
+	$(PYTEST) --tier long $(ARGS)
 ifeq ($(ARGS),)
-	QUORATE_NATIVE=0 $(BIN)/pytest --numprocesses $$(nproc) -m 'not processes' --quiet $(TESTS_IN_PYTHON)
+	QUORATE_NATIVE=0 $(PYTEST) -m 'not processes' $(TESTS_IN_PYTHON)
 	$(call on_python,$(DEBIAN_PYTHON),$(ALL_OBJECTS))
 endif
 
-.PHONY: lint-python lint-rust
-lint: lint-python lint-rust  ## Lint, format and types, of Python and of Rust.
-
-lint-python: $(VENV)/.installed-for-development
-	$(BIN)/ruff check .
-	$(BIN)/ruff format --check .
-	$(BIN)/mypy
-
-lint-rust: | $(BIN)/python
-	$(if $(filter 0,$(QUORATE_NATIVE)),,MAKEFLAGS= tools/lint_rust.sh $(VENV))
+lint: $(FOR_TESTS)  ## Lint, format and types of Python and Rust, and the rules of architecture and manual.
+	@$(call with_native,$(PROFILE)) $(PYTEST) --tier quick tests/repository
 
 site: $(VENV)/.installed-for-development  ## Build the manual as a searchable site in build/site; fails on a broken link or anchor.
 	$(BIN)/python tools/build_site.py
@@ -195,9 +178,8 @@ $(BIN)/python:
 
 .PHONY: packages-for-test packages-for-bench packages-for-chaos
 
-packages-for-test: packages-for-chaos
-	@{ type -P redis-server && type -P redis-benchmark; } >/dev/null || $(call apt_install,redis-server redis-tools)
-	@type -P chromium >/dev/null || [ "$$(id -u)" != 0 ] || $(call apt_install,chromium)  # else what needs it is skipped
+packages-for-test:
+	@tools/install_test_tools.sh
 
 packages-for-chaos:
 	@type -P ip >/dev/null || [ "$$(id -u)" != 0 ] || $(call apt_install,iproute2)  # else what needs it is skipped
@@ -206,21 +188,8 @@ NFS_GUEST_PACKAGES := qemu-system-x86 busybox-static kmod socat libtirpc3 netbas
 packages-for-nfs-guest:
 	@dpkg --status $(NFS_GUEST_PACKAGES) >/dev/null 2>&1 || $(call apt_install,$(NFS_GUEST_PACKAGES))
 
-packages-for-bench: packages-for-test
+packages-for-bench:
+	@{ type -P redis-server && type -P redis-benchmark; } >/dev/null || $(call apt_install,redis-server redis-tools)
 	@type -P etcd >/dev/null || $(call apt_install,etcd-server) || $(call apt_install,etcd)
 
-# Install Debian packages when run by root, and keep their services from starting meanwhile; else say what to do.
-define apt_install
-{ \
-  if [ "$$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then \
-    echo "$(1) is missing: run \`sudo apt-get install $(1)\`, then make again" >&2; exit 1; \
-  fi; \
-  echo "installing $(1)"; \
-  policy=/usr/sbin/policy-rc.d; \
-  if [ ! -e $$policy ]; then \
-    printf '#!/bin/sh\nexit 101\n' > $$policy && chmod +x $$policy; trap "rm -f $$policy" EXIT; \
-  fi; \
-  export DEBIAN_FRONTEND=noninteractive; \
-  apt-get update -qq && apt-get install -y -qq --no-install-recommends $(1) >/dev/null; \
-}
-endef
+apt_install = { . tools/debian.sh; apt_install $(1); }

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import os
 import warnings
-from collections.abc import Awaitable, Callable
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterator
 from compileall import compile_dir
 from pathlib import Path
 from typing import Final
@@ -18,11 +20,15 @@ import quorate
 from quorate import native
 from quorate.config import Settings
 from quorate.folders.folder import ClusterFolder, create_cluster
+from support.deadlines import scaled
+
+pytest_plugins = ["support.tiers"]
+pytest.register_assert_rewrite("support.clusters", "support.core", "support.members")
 
 settings.register_profile("quorate", deadline=None)
 settings.load_profile("quorate")
 """How long an example takes says how busy the machine is, not whether it is right."""
-SECONDS: Final = 300
+SECONDS: Final = 100
 """The time limit of a test, with its fixtures. It is for tests that hang, so it has room for a busy machine. Those that
 are marked as slow or long have four times as much."""
 
@@ -35,21 +41,36 @@ def pytest_configure(config: pytest.Config) -> None:
     if not native.is_used and os.environ.get("QUORATE_NATIVE") != "0":
         raise pytest.UsageError(
             f"the tests need the native extension, and {native.why_not}; "
-            "`make native-checked` builds it, and QUORATE_NATIVE=0 tests without it"
+            "`make native` builds it, and QUORATE_NATIVE=0 tests without it"
         )
     if not hasattr(config, "workerinput"):
         compile_dir(Path(quorate.__file__).parent, quiet=2)
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Iterator[None]:
+    """The collected tests live to the end, so the garbage collector need not scan them again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.enable()
+
+
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Tests that start a real cluster share one worker: a cluster for each worker would overload the machine.
-    Long tests come first, so that none is left alone at the end."""
-    items.sort(key=lambda item: item.get_closest_marker("slow") is None)
+    usual, long = pytest.mark.timeout(scaled(SECONDS)), pytest.mark.timeout(scaled(4 * SECONDS))
     for item in items:
         takes_long = item.get_closest_marker("slow") or item.get_closest_marker("long")
-        item.add_marker(pytest.mark.timeout(4 * SECONDS if takes_long else SECONDS))  # a test's own one comes first
-        if item.get_closest_marker("processes"):
-            item.add_marker(pytest.mark.xdist_group("processes"))
+        item.add_marker(long if takes_long else usual)  # a test's own limit comes first
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """One line for each reason to skip. pytest would print one for each test."""
+    skipped = terminalreporter.stats.get("skipped", [])
+    for reason, count in Counter(report.longrepr[2].removeprefix("Skipped: ") for report in skipped).most_common():
+        terminalreporter.line(f"{count:5} skipped: {reason}", yellow=True)
 
 
 @pytest.fixture
@@ -72,7 +93,7 @@ def run(new_loop: Callable[[], asyncio.AbstractEventLoop]) -> Callable[[Awaitabl
 
     def run_it(scenario: Awaitable[None]) -> None:
         async def limited() -> None:
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(scaled(20)):
                 await scenario
 
         with asyncio.Runner(loop_factory=new_loop) as runner:

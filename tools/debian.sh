@@ -1,4 +1,4 @@
-# Sourced by the scripts that need Debian's Rust.
+# Installs Debian packages. Sourced by the Makefile and by scripts.
 
 rust_packages() {  # Debian's names for `build` or for `lint`; Debian 12 has a Rust that is new enough under other names
   case $1-$(. /etc/os-release; echo "${ID:-}${VERSION_ID:-}") in
@@ -9,7 +9,19 @@ rust_packages() {  # Debian's names for `build` or for `lint`; Debian 12 has a R
   esac
 }
 
-apt_install() {
+can_install() { [ "$(id -u)" = 0 ] && type -P apt-get >/dev/null; }
+
+apt_install() (  # without starting their services
+  if ! can_install; then
+    echo "$* is missing: run \`sudo apt-get install $*\`, then make again" >&2
+    exit 1
+  fi
+  echo "installing $*"
+  policy=/usr/sbin/policy-rc.d
+  if [ ! -e $policy ]; then
+    trap "rm -f $policy" EXIT
+    printf '#!/bin/sh\nexit 101\n' >$policy && chmod +x $policy
+  fi
   export DEBIAN_FRONTEND=noninteractive
-  apt-get update -qq && apt-get install -y -qq --no-remove --no-install-recommends "$@"
-}
+  apt-get update -qq && apt-get install -y -qq --no-remove --no-install-recommends "$@" >/dev/null
+)

@@ -16,6 +16,7 @@ from quorate.cli.main import cli
 from quorate.config import ClientEntry, Settings
 from quorate.folders.folder import ClusterFolder, create_client, create_cluster, load_client
 from quorate.net.tls import credentials_of
+from support.needs import need_root
 
 
 @pytest.fixture(autouse=True)
@@ -72,8 +73,8 @@ def test_renewal_makes_new_certificates_and_keeps_whom_members_believe(secured: 
     assert f"Copy {CERTIFICATE_FILE} of each folder over the old one" in result.stdout
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
 def test_renewal_by_root_leaves_each_certificate_to_its_owner(secured: ClusterFolder) -> None:
+    need_root()
     os.chown(secured.client() / CERTIFICATE_FILE, 65534, 65534)
 
     assert quorate("init", str(secured.path), "--renew-certificates").exit_code == 0

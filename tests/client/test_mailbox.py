@@ -23,10 +23,11 @@ from quorate.errors import QuorateError
 from quorate.messages.digests import reply_digest
 from quorate.messages.protocol import SEPARATE_BYTES, Outcome, Reply, Request
 from quorate.messages.reads import Answer, Read, ReadReply
+from support.needs import NO_NATIVE
 from support.net.members import members_of
 
 if not native.is_used:
-    pytest.skip(f"compiled parts: {native.why_not}", allow_module_level=True)
+    pytest.skip(NO_NATIVE, allow_module_level=True)
 
 from quorate_native import Switchboard
 

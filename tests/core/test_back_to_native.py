@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import pytest
-
-from quorate import native
 from quorate.config import Settings
 from quorate.core import normal_case
 from quorate.core.large_requests import SENT_ALONG
 from quorate.core.replica import Replica
 from support.core.compiled import compiled_rules
 from support.core.group import Group, total_of
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason=str(native.why_not))
+pytestmark = needs_native
 LARGE = (b"add 1",) * 300
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from quorate import native
 from quorate.compiled_replica import replica_for
 from quorate.messages.protocol import Decided, Prepare, Request
 from support.core.group import Group
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
+pytestmark = needs_native
 BACKUP, LIAR = 1, 3
 
 

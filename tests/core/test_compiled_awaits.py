@@ -4,13 +4,13 @@ from random import Random
 
 import pytest
 
-from quorate import native
 from quorate.core.awaits import COMPARED_MAX, KEPT
 from quorate.core.ports import Context
 from support.core.awaits import shut_out_from, wait_for_another
 from support.core.redis_group import RedisGroup, operation
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason="the native extension is not used")
+pytestmark = needs_native
 
 QUESTIONS = [*map(operation, (b"GET a", b"GET large", b"LLEN b", b"TTL a", b"SET a 1")), b"no operation"]
 WRITES = [b"INCR a", b"RPUSH b x", b"SET other 1", b"APPEND large " + bytes(100_000)]

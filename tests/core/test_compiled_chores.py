@@ -4,12 +4,12 @@ from collections import Counter
 
 import pytest
 
-from quorate import native
 from quorate.compiled_replica import replica_for
 from quorate.core import retransmission, scrub
 from support.core.group import Group
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
+pytestmark = needs_native
 
 
 @pytest.fixture

@@ -4,11 +4,11 @@ import gc
 
 import pytest
 
-from quorate import native
 from quorate.core.context import Core
 from quorate.lab.campaign.selection import Selection
 from quorate.lab.sim.explore import run_seed
 from quorate.lab.sim.profiles import PROFILES
+from support.needs import needs_native
 from support.samples import long_except
 
 
@@ -18,7 +18,7 @@ def count_cores():
     return sum(type(one) is Core for one in gc.get_objects())
 
 
-@pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
+@needs_native
 @pytest.mark.parametrize("profile", long_except(list(PROFILES), ["lossy", "members", "defects"]))
 def test_a_simulated_world_leaves_no_replica_behind(profile):
     selection = Selection(profile, (4,), (), "", (), "compiled")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate import native
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
+pytestmark = needs_native
 
 
 @pytest.mark.parametrize("calls_in_progress", [0, 50])

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from quorate import native
 from quorate.messages.reads import READ_OPERATIONS_MAX
 from support.core.redis_group import RedisGroup, operation
+from support.needs import needs_native
 from support.peak_memory import megabytes_needed_by
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
+pytestmark = needs_native
 
 
 GET = operation(b"GET name")

@@ -10,7 +10,6 @@ from msgspec.structs import replace
 from nacl.bindings import crypto_core_ed25519_add as add
 from nacl.bindings import crypto_scalarmult_ed25519_base_noclamp as times_base
 
-from quorate import native
 from quorate.auth.authenticator import ClientAuthenticator, ReplicaAuthenticator
 from quorate.auth.keys import PublicKey
 from quorate.config import ClientEntry
@@ -19,8 +18,9 @@ from quorate.messages.codec import Envelope, decode_envelope, encode, encode_env
 from quorate.messages.protocol import Request
 from quorate.services.counter import CounterService
 from support.core.group import configuration_of, drawn, key_pair
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
+pytestmark = needs_native
 CLIENT = key_pair(200)
 BASE_POINT = b"\x58" + b"\x66" * 31
 """The signature of somebody whose key is the neutral element, for every message: R is the base point, and S is 1."""

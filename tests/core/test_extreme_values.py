@@ -10,7 +10,6 @@ import pytest
 from msgspec import inspect
 from msgspec.structs import replace
 
-from quorate import native
 from quorate.compiled_replica import SETTING_MAX, can_be_compiled
 from quorate.config import Settings
 from quorate.core.log import open_batch
@@ -22,8 +21,8 @@ from quorate.messages.protocol import Batch, FetchBackup, PrePrepare
 from quorate.services.counter import CounterService
 from support.core.compiled import BOTH_RULES, compiled_rules
 from support.core.group import Group, configuration_of, total_of
+from support.needs import needs_native
 
-needs_native = pytest.mark.skipif(not native.is_used, reason=str(native.why_not))
 RUST = Path(__file__).parents[2] / "native" / "src" / "replica"
 NATURAL_MAX = (1 << 63) - 1
 

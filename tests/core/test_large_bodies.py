@@ -20,10 +20,10 @@ from quorate.messages.codec import batch_bytes, encode_batch
 from quorate.messages.protocol import Batch, Commit, PrePrepare
 from support.core.compiled import BOTH_RULES, compiled_rules
 from support.core.group import Group, total_of
+from support.needs import needs_native
 
 BODY = 10_000
 SETTINGS = Settings(checkpoint_interval=16, checkpoint_bytes=4 * BODY)
-NATIVE = pytest.mark.skipif(not native.is_used, reason=str(native.why_not))
 
 
 def write(group: Group, session: int, timestamp: int, size: int = BODY, client: int = 0) -> None:
@@ -116,7 +116,7 @@ def test_a_body_is_held_once(rules) -> None:
     assert 1 <= held / (4 * count * size) < 1.15
 
 
-@NATIVE
+@needs_native
 def test_both_cores_share_a_request_that_waits() -> None:
     group = Group(rules=compiled_rules())
     session, client = group.open_session(), group.clients[0].client_id
@@ -128,7 +128,7 @@ def test_both_cores_share_a_request_that_waits() -> None:
     assert group.core(1).waiting.get(client, session) is before
 
 
-@NATIVE
+@needs_native
 def test_pp_6_the_native_core_counts_large_batches_ahead_itself() -> None:
     settings = Settings(batch_bytes_max=64 << 10, request_bytes_max=64 << 10)
     group, taken = Group(settings=settings, rules=compiled_rules()), []

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-import pytest
+from support.needs import AS_ROOT, unavailable
 
 HOSTS = [f"10.99.0.{number + 1}" for number in range(4)]
 OWN_HOST = "10.99.0.9"
@@ -26,7 +26,7 @@ class Sites:
         self._prefix = f"quorate-{secrets.token_hex(3)}"
         for name in ("hub", *range(4)):
             if subprocess.run(["ip", "netns", "add", f"{self._prefix}-{name}"], check=False).returncode:
-                pytest.skip("network namespaces cannot be made here")
+                unavailable("network namespaces cannot be made here", AS_ROOT)
             stack.callback(subprocess.run, ["ip", "netns", "delete", f"{self._prefix}-{name}"], check=True)
             self.ip(name, "link set lo up")
         self.ip("hub", "link add switch up address 02:00:00:00:00:09 type bridge")
@@ -68,5 +68,5 @@ class Sites:
         """A disk that a test can fill."""
         path.mkdir()
         if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=200m,mode=700", "tmpfs", path], check=False).returncode:
-            pytest.skip("nothing can be mounted here")
+            unavailable("nothing can be mounted here", AS_ROOT)
         self._stack.callback(subprocess.run, ["umount", path], check=True)

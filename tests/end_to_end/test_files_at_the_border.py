@@ -12,6 +12,7 @@ import quorate
 from quorate.folders.folder import load_configuration
 from support.clusters import eventually, is_alive
 from support.members import TALLY, by_class, done
+from support.needs import AS_ROOT, unavailable
 from support.samples import long_except
 
 pytestmark = pytest.mark.processes
@@ -120,7 +121,7 @@ def test_a_change_is_refused_if_too_many_replicas_could_not_write_it_down(start_
     with ExitStack() as stack:
         for path in (directory / name / "cluster.toml" for name in ("replica-1", "replica-2")):
             if subprocess.run(["mount", "--bind", path, path], check=False, capture_output=True).returncode:
-                pytest.skip("this user may not mount")
+                unavailable("this user may not mount", AS_ROOT)
             stack.callback(subprocess.run, ["umount", "--lazy", path], check=True)
         assert "replica 1 cannot replace its cluster.toml" in done("status", directory)
         assert "the cluster would stop" in done("settings", directory, "clock_skew_ms=6000", code=2)

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 import redis
 
-from quorate import native
 from quorate.local.addresses import free_ports
+from support.needs import needs_native
 
 pytestmark = pytest.mark.processes
 
@@ -79,7 +79,7 @@ def test_status_for_people(shared_cluster: Any, helpers: Any) -> None:
     assert ["primary" in row for row in rows].count(True) == 1
 
 
-@pytest.mark.skipif(not native.is_used, reason="the native extension is not used")
+@needs_native
 def test_status_counts_the_turns_that_need_no_python(shared_cluster: Any, helpers: Any) -> None:
     before = shared_cluster.status()["replicas"]
 

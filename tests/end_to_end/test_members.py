@@ -33,7 +33,7 @@ from quorate.local.addresses import free_ports
 from quorate.net.handshake import NO_HALF
 from quorate.redis.tools import redis_operation
 from support.clusters import eventually, is_alive, run_quorate
-from support.files.rig import unmount, why_no_mount
+from support.files.rig import need_fuse, unmount
 from support.members import TALLY, by_class, done, names, outsider
 from support.samples import long_except
 
@@ -203,8 +203,7 @@ def test_a_blocked_command_that_exceeds_a_lowered_limit_is_woken(start_cluster, 
 def laboratory(request, start_cluster, helpers, tmp_path, monkeypatch):
     """A cluster whose replicas can lie, and how to connect to its counter."""
     service, folder = request.param, tmp_path / "mounted"
-    if service == "files" and (reason := why_no_mount(tmp_path / "probe")):
-        pytest.skip(reason)
+    need_fuse(tmp_path / "probe")
     (tmp_path / "tally.py").write_text(TALLY)
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)

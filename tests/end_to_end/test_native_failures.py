@@ -8,13 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from quorate import native
 from quorate.client.sync import connect_sync
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
+from support.needs import needs_native
 
-pytestmark = [pytest.mark.processes, pytest.mark.skipif(not native.is_used, reason=str(native.why_not))]
+pytestmark = [pytest.mark.processes, needs_native]
 
 SERVICE = """
 import gc

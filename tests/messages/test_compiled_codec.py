@@ -8,13 +8,13 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from fuzz.reading import decoders
-from quorate import native
 from quorate.auth.authenticator import _mac
 from quorate.messages.codec import Envelope, encode, encode_batch, encode_envelope
 from quorate.messages.protocol import Batch, Message, Request
 from support.messages import batches, messages, texts
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
+pytestmark = needs_native
 envelopes = st.builds(Envelope, texts, texts, st.lists(texts, max_size=4).map(tuple))
 keys = st.lists(st.just(b"") | st.binary(min_size=32, max_size=32), max_size=7)
 

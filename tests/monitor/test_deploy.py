@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
 import subprocess
@@ -16,6 +15,7 @@ import yaml
 
 from quorate.cli.main import cli
 from quorate.folders.folder import load_replica
+from support.needs import need_root
 
 ROOT = Path(__file__).parents[2]
 DEPLOY = ROOT / "deploy"
@@ -79,8 +79,8 @@ def test_every_command_line_in_the_files_is_understood() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.skipif(os.geteuid() != 0, reason="the script gives files to another user")
 def test_compose_gives_each_member_its_own_folder_once(tmp_path: Path) -> None:
+    need_root()
     init = yaml.safe_load((DEPLOY / "container/compose.yaml").read_text())["services"]["init"]
     for volume in init["volumes"]:
         (tmp_path / volume.partition(":/")[2]).mkdir(parents=True)

@@ -13,9 +13,10 @@ from quorate import native
 from quorate.net import switchboard
 from quorate.net.connection import StreamLink
 from quorate.net.links import Dialer, LinkLimits, Rate, listen
+from support.needs import NO_NATIVE
 
 if not native.is_used:
-    pytest.skip(f"compiled parts: {native.why_not}", allow_module_level=True)
+    pytest.skip(NO_NATIVE, allow_module_level=True)
 
 from quorate_native import Switchboard
 

@@ -15,15 +15,14 @@ from typing import Any
 
 import pytest
 
-from quorate import native
 from quorate.auth.certificates import CERTIFICATE_FILE
 from quorate.net import links, tls
 from quorate.net.handshake import NONCE_BYTES, Handshake, Role
 from quorate.net.links import CLOSED_HERE, CLOSED_THERE, LinkLimits, Listener
 from quorate.net.switchboard import Switchboard
+from support.needs import needs_native
 from support.net.parties import CLIENT, Party, dial, serve, stop
 
-needs_native = pytest.mark.skipif(not native.is_used, reason="the native extension is not used")
 KINDS = ["python", pytest.param("compiled", marks=needs_native)]
 each_kind = pytest.mark.parametrize("kind", KINDS)
 

@@ -11,14 +11,14 @@ import msgspec
 import pytest
 
 import quorate
-from quorate import native
 from quorate.core.ports import Context
 from quorate.objects.calls import WITH_TYPES, Call, encode_plain
 from quorate.objects.classes import DELETE, FIELDS, kind_of
 from quorate.objects.values import codec
 from quorate.services.objects import ObjectsService
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason=f"the compiled parts are not used: {native.why_not}")
+pytestmark = needs_native
 
 SEEDS = range(4)
 OPERATIONS = 400

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import socket
 import subprocess
 import time
@@ -12,15 +11,14 @@ from pathlib import Path
 import pytest
 
 from quorate.local.addresses import free_ports
+from support.needs import need_program
 from support.redis.subjects import Oracle, Subject
 
 
 @pytest.fixture(scope="session")
 def redis_port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
     """A redis-server for the session, on a port of its own."""
-    binary = shutil.which("redis-server")
-    if binary is None:
-        pytest.skip("redis-server is not installed (apt install redis-server): nothing to compare with")
+    binary = need_program("redis-server", "redis-server")
     port = free_ports(1)[0]
     folder: Path = tmp_path_factory.mktemp("redis")
     options = ["--port", str(port), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", str(folder)]

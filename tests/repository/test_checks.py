@@ -1,4 +1,4 @@
-"""The checks of `make test` fail when they cannot run."""
+"""What `make up` and the test targets do where something is missing."""
 
 import os
 import re
@@ -9,6 +9,10 @@ import tomllib
 from pathlib import Path
 
 import pytest
+
+from quorate.cli.native_notice import TOLD
+from support.needs import need_program
+from support.tiers import TIERS
 
 ROOT = Path(__file__).parents[2]
 
@@ -31,6 +35,7 @@ def build(tmp_path):
     for name in ("python", "cargo", "cc"):
         program(tools / name, "true")
     program(tools / "rustc", "echo rustc 1.85.1")
+    program(tools / "uname", "echo Linux")
 
     def build(maturin, *arguments):
         program(tools / "maturin", maturin)
@@ -39,11 +44,53 @@ def build(tmp_path):
     return build
 
 
-def test_a_build_that_fails_is_an_error_except_for_make_up(build):
-    failed = build("echo no such crate; false", "checked")
+def test_a_build_shows_its_output_and_fails_with_the_compiler(build):
+    failed = build("echo no such crate >&2; false", "checked")
     assert (failed.returncode, "no such crate" in failed.stderr) == (1, True)
-    for_up = build("false", "release", "60")
-    assert (for_up.returncode, "the native extension is not built" in for_up.stderr) == (0, True)
+    assert "QUORATE_NATIVE=0" in failed.stdout
+
+
+@pytest.fixture
+def make_without_rust(tmp_path):
+    """Runs make as a user without root and Rust, with a `quorate` and a `pytest` that print their environment."""
+    tools = tmp_path / "bin"
+    for name, text in {"python": "", "id": "echo 1000", "rustc": "false", "quorate": "env", "pytest": "env"}.items():
+        program(tools / name, text)
+    for name in (".installed", ".installed-for-development"):
+        (tmp_path / name).touch()
+    command = ("make", f"VENV={tmp_path}", "--assume-old=packages-for-test")
+    return lambda target, ci="": run(*command, target, PATH=f"{tools}:{os.environ['PATH']}", CI=ci, MAKEFLAGS="")
+
+
+def test_without_rust_make_up_starts_and_quorate_adds_no_second_remedy(make_without_rust):
+    started = make_without_rust("up")
+    assert "The native extension is not built" in started.stderr
+    assert f"{TOLD}=1" in started.stdout.splitlines()
+
+
+def test_without_rust_the_tests_run_in_python_except_in_ci(make_without_rust):
+    assert "QUORATE_NATIVE=0" in make_without_rust("test").stdout.splitlines()
+    assert make_without_rust("test", ci="true").returncode != 0
+
+
+@pytest.mark.parametrize(("ci", "outcome"), [("true", pytest.fail.Exception), ("", pytest.skip.Exception)])
+def test_a_missing_program_is_a_skip_and_in_ci_a_failure(monkeypatch, ci, outcome):
+    monkeypatch.setenv("CI", ci)
+    with pytest.raises(BaseException, match="apt-get install its-package") as raised:
+        need_program("no-such-program", "its-package")
+    assert raised.type is outcome
+
+
+def test_each_test_is_in_one_tier(tmp_path):
+    marks = {"cheap": "", "cluster": "processes", "chosen": "processes quick", "sample": "long quick"}
+    source = "import pytest\n"
+    for name, words in marks.items():
+        source += "".join(f"@pytest.mark.{word}\n" for word in words.split()) + f"def test_{name}(): pass\n"
+    (tmp_path / "test_it.py").write_text(source)
+    collect = (sys.executable, "-m", "pytest", "-p", "support.tiers", "--collect-only", "-q", tmp_path, "--tier")
+    variables = {"PYTHONPATH": "tests", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    found = {tier: re.findall(r"::test_(\w+)", run(*collect, tier, **variables).stdout) for tier in TIERS}
+    assert found == {"quick": ["cheap", "chosen"], "full": ["cluster"], "long": ["sample"]}
 
 
 def test_each_profile_gets_its_own_build(build, tmp_path):

@@ -9,9 +9,10 @@ import pytest
 from quorate import native
 from quorate.client.operation_queue import OperationQueue
 from quorate.state.table import Table
+from support.needs import NO_NATIVE
 
 if not native.is_used:
-    pytest.skip(f"compiled parts: {native.why_not}", allow_module_level=True)
+    pytest.skip(NO_NATIVE, allow_module_level=True)
 
 import quorate_native
 

@@ -20,9 +20,10 @@ from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.disk.compiled_writer import CompiledKeeper
 from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.storage.votes import FileJournal
+from support.needs import NO_NATIVE
 
 if not native.is_used:
-    pytest.skip("the compiled parts are not used", allow_module_level=True)
+    pytest.skip(NO_NATIVE, allow_module_level=True)
 
 A = b"a" * 32
 

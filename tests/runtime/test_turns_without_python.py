@@ -16,9 +16,10 @@ from quorate.messages.digests import answer_digest
 from quorate.messages.protocol import Inspect, Inspection, NewKey, PrePrepare, Status
 from quorate.messages.reads import Await, ReadReply
 from quorate.storage.votes import NEW_FILE
+from support.needs import NO_NATIVE
 
 if not native.is_used:
-    pytest.skip(f"compiled parts: {native.why_not}", allow_module_level=True)
+    pytest.skip(NO_NATIVE, allow_module_level=True)
 
 from quorate.runtime.driver import TURNS_AHEAD_MAX
 from runtime.seat import Seat, eventually

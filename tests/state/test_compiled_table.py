@@ -9,14 +9,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate import native
 from quorate.messages.tree import Path
 from quorate.redis.engine.sorted_set import SortedSet
 from quorate.redis.engine.values import Entry, EntryCodec, MemberSet
 from quorate.state import HASHED_A_CALL, ImmutableCodec, PlainCodec, Shape, Table
 from quorate.state.table import Table as PythonTable
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason=f"the compiled parts are not used: {native.why_not}")
+pytestmark = needs_native
 
 SEEDS = range(6)
 STEPS = 120

@@ -36,9 +36,10 @@ from quorate.storage.placed_records import decode_group
 from quorate.storage.sectors import SECTOR, read_sectors
 from quorate.storage.segments import decode_segments
 from quorate.storage.votes import VOTES_FILE, FileJournal
+from support.needs import NO_NATIVE
 
 if not native.is_used:
-    pytest.skip("the compiled parts are not used", allow_module_level=True)
+    pytest.skip(NO_NATIVE, allow_module_level=True)
 
 from quorate.storage.compiled_votes import CompiledJournal
 

@@ -1,4 +1,4 @@
-"""Shares the cases of a test between `make test` and `make test-long`."""
+"""Shares the cases of a test between CI and `make test-long`."""
 
 import pytest
 
@@ -10,5 +10,5 @@ def long_except(cases, kept):
 
 
 def short_and_long(short, long):
-    """Parameters for the size of a sample: *short* for `make test`, and *long* for `make test-long`."""
+    """Parameters for the size of a sample: *short* for CI, and *long* for `make test-long`."""
     return [pytest.param(short, id="short"), pytest.param(long, id="long", marks=pytest.mark.long)]

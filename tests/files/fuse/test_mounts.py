@@ -28,7 +28,8 @@ from quorate.files.client import Files
 from quorate.files.fuse import device
 from quorate.files.protocol.operations import FOUND, ROOT, GetRoot, Lookup, Read, SetQuota, SetVolume
 from support.clusters import Helpers, eventually
-from support.files.rig import SECONDS, Rig, kill, unmount, why_no_mount
+from support.files.rig import SECONDS, Rig, kill, need_fuse, unmount
+from support.needs import need_program
 
 pytestmark = pytest.mark.processes
 
@@ -101,8 +102,7 @@ except OSError as error:
 @pytest.fixture(scope="module")
 def rig(tmp_path_factory):
     home = tmp_path_factory.mktemp("fuse")
-    if reason := why_no_mount(home / "probe"):
-        pytest.skip(reason)
+    need_fuse(home / "probe")
     with closing(Rig(home)) as rig:
         yield rig
 
@@ -703,8 +703,8 @@ def test_a_mistake_is_named(rig, a, folder, options, words, monkeypatch):
     assert (done.exit_code, words in done.stderr) == (2, True), done.stderr
 
 
-@pytest.mark.skipif(shutil.which("fusermount3") is None, reason="fusermount3 is not installed")
 def test_fusermount3_hands_the_device_over(rig):
+    need_program("fusermount3", "fuse3")
     folder = device.prepare(rig.home / "by helper")
     opened = device.mount_through_helper(folder, device.Options("quorate:default"))
     try:

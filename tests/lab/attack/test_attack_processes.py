@@ -25,6 +25,7 @@ from quorate.lab.attack.paths import SHAPES
 from quorate.lab.page.live import LiveCluster
 from quorate.lab.page.live_recorder import LiveRecorder
 from quorate.runtime.lifetime import is_running
+from support.needs import AS_ROOT, unavailable
 from support.samples import long_except
 
 pytestmark = pytest.mark.processes
@@ -167,7 +168,7 @@ def test_a_part_of_the_matrix(names: list[str], quorate: Any) -> None:
 def test_links_are_cut_between_namespaces(shape: str, quorate: Any) -> None:
     reason = why_not()
     if reason is not None:
-        pytest.skip(f"no network namespaces here: {reason}")
+        unavailable(f"no network namespaces here: {reason}", AS_ROOT)
 
     [verdict] = judged(quorate("attack", "--all", shape + NAMESPACES_SUFFIX, "--seconds", "1.5", "--json"))
 
@@ -200,7 +201,7 @@ def test_where_there_can_be_no_namespaces_the_reason_is_shown(tmp_path: Path, qu
 )
 def test_nothing_is_left_when_it_is_stopped(name: str, number: signal.Signals, tmp_path: Path) -> None:
     if find_attack(name).in_namespaces and why_not() is not None:
-        pytest.skip(f"no network namespaces here: {why_not()}")
+        unavailable(f"no network namespaces here: {why_not()}", AS_ROOT)
     command = [sys.executable, "-m", "quorate", "attack", "--all", name, "--seconds", "60"]
     attack = subprocess.Popen(command, env=os.environ | {"TMPDIR": str(tmp_path)}, stderr=subprocess.DEVNULL)
     try:

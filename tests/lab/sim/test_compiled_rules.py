@@ -19,8 +19,9 @@ from quorate.lab.sim.plan import encode_plan
 from quorate.lab.sim.rules import RulesName
 from quorate.lab.sim.world import World
 from quorate.lab.twins.explore import run_scenario, sample
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
+pytestmark = needs_native
 WORLDS = [("everything", 0), ("everything", 2), ("crashes", 2), ("defects", 0)]
 """These worlds noticed the most defects that were put into the compiled rules, for the time that they take."""
 CALM = next(seed for seed in range(9) if Campaign("calm").plan(seed).settings.replica_authentication == "mac")

@@ -8,7 +8,6 @@ from math import log2
 import pytest
 from msgspec.structs import replace
 
-from quorate import native
 from quorate.config import Settings
 from quorate.core.effects import Effect
 from quorate.core.ports import Opened
@@ -18,6 +17,7 @@ from quorate.lab.adversary.view_changes import ViewChanger
 from quorate.lab.sim.plan import ClientPlan, Crash, Loss, NetworkPlan, Plan, TraitorPlan
 from quorate.lab.sim.world import World
 from quorate.messages.protocol import NewView, Status
+from support.needs import needs_native
 from support.samples import long_except
 
 TIMEOUT = 50_000
@@ -68,7 +68,7 @@ def test_vc_8_a_replica_that_left_alone_votes_again(case: tuple[int, int]) -> No
     check_return(leaving_alone(*case))
 
 
-@pytest.mark.skipif(not native.is_used, reason="needs the native extension")
+@needs_native
 def test_vc_8_the_native_core_hands_over_as_python_does() -> None:
     outcome = World(replace(leaving_alone(4, 3), rules="compared")).run()
     assert (outcome.verdicts, outcome.views) == ((), 1)

@@ -8,14 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from quorate import native, state
+from quorate import state
 from quorate.core.ports import Context
 from quorate.redis.engine.operation import Pipeline, encode_command, encode_operation
 from quorate.redis.engine.service import RedisService
 from quorate.state import table
+from support.needs import needs_native
 from support.redis.kinds import python_service
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason=str(native.why_not))
+pytestmark = needs_native
 
 NOW = 1_800_000_000_000_000
 LAST_MILLISECOND = (1 << 63) - 1 - NOW // 1000

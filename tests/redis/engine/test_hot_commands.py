@@ -7,16 +7,16 @@ from random import Random
 
 import pytest
 
-from quorate import native
 from quorate.core.ports import Context
 from quorate.redis.engine import Pipeline, RedisService, encode_operation
 from quorate.redis.engine.keyspace import Keyspace
 from quorate.redis.engine.limits import Limits
+from support.needs import needs_native
 from support.redis.kinds import python_service
 from support.redis.random_commands import random_command
 from support.redis.subjects import command
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason=f"the compiled parts are not used: {native.why_not}")
+pytestmark = needs_native
 
 SEEDS = range(12)
 OPERATIONS = 250

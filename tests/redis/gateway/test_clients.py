@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 import subprocess
 from collections.abc import Iterator
 from typing import Any
@@ -11,6 +10,8 @@ from typing import Any
 import pytest
 import redis
 import redis.asyncio
+
+from support.needs import need_program
 
 PATIENCE = 60.0
 
@@ -76,9 +77,7 @@ def test_redis_py_asyncio(gateway: Any) -> None:
 
 def benchmark(port: int, *options: str) -> list[str]:
     """The lines of a run of redis-benchmark, which must end well."""
-    binary = shutil.which("redis-benchmark")
-    if binary is None:
-        pytest.skip("redis-benchmark is not installed (apt install redis-tools)")
+    binary = need_program("redis-benchmark", "redis-tools")
     command = [binary, "-p", str(port), "--csv", *options]
     run = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
     assert run.returncode == 0, run.stdout + run.stderr

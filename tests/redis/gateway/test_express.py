@@ -15,12 +15,12 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from fuzz.resp import plain_run
-from quorate import native
 from quorate.errors import PermissionDenied, RequestTimeout
 from quorate.redis.engine.operation import encode_command
 from quorate.redis.gateway import client, express
+from support.needs import needs_native
 
-pytestmark = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
+pytestmark = needs_native
 
 
 @pytest.fixture

@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from quorate import native
 from quorate.core.effects import Broadcast, Persist
 from quorate.messages.protocol import Prepare
 from quorate.messages.records import DecidedRecord, StableRecord
@@ -24,6 +23,7 @@ from quorate.storage.compiled_votes import CompiledJournal
 from quorate.storage.log_file import Owner
 from quorate.storage.state import StateLog
 from quorate.storage.votes import NEW_FILE, FileJournal
+from support.needs import needs_native
 
 A = b"a" * 32
 OWNER = Owner(b"c" * 16, b"i" * 16, b"p" * 32)
@@ -47,8 +47,7 @@ class Gate:
         monkeypatch.setattr(owner, name, through)
 
 
-COMPILED = pytest.mark.skipif(not native.is_used, reason="the compiled parts are not used")
-KINDS = ["python", pytest.param("compiled", marks=COMPILED), pytest.param("at once", marks=COMPILED)]
+KINDS = ["python", pytest.param("compiled", marks=needs_native), pytest.param("at once", marks=needs_native)]
 
 
 @pytest.fixture(params=KINDS)

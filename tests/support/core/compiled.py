@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from quorate import native
 from quorate.core.ports import Opened
 from quorate.core.replica import Replica
+from support.needs import needs_native
 
 
 def compiled_rules() -> type[Replica]:
@@ -34,9 +34,7 @@ BOTH_RULES = pytest.mark.parametrize(
     "rules",
     [
         pytest.param(Replica, id="python"),
-        pytest.param(
-            compiled_rules(), id="compiled", marks=pytest.mark.skipif(not native.is_used, reason=str(native.why_not))
-        ),
+        pytest.param(compiled_rules(), id="compiled", marks=needs_native),
     ],
 )
 """Runs a test with each core."""

@@ -16,6 +16,7 @@ from quorate.lab.attack.control import Lie, ask, tell
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.parent import environment_of_child
 from support.clusters import eventually
+from support.needs import unavailable
 
 SECONDS = 30
 
@@ -29,6 +30,11 @@ def why_no_mount(folder: Path) -> str | None:
         return str(error)
     device.unmount_if_dead(folder)
     return None
+
+
+def need_fuse(folder: Path) -> None:
+    if reason := why_no_mount(folder):
+        unavailable("FUSE does not work here", reason)
 
 
 def unmount(folder: Path, *, is_lazy: bool = False) -> None:

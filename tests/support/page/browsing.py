@@ -1,4 +1,4 @@
-"""The lab page in Debian's Chromium, for tests. A module that imports this is skipped where there is none."""
+"""The lab page in Debian's Chromium, for tests."""
 
 from __future__ import annotations
 
@@ -7,15 +7,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from threading import Thread
 
-import pytest
+from playwright.sync_api import Page, expect, sync_playwright
 
 from quorate.lab.page.server import PageServer, Route
-
-CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser")
-if CHROMIUM is None:
-    pytest.skip("Chromium is not installed: apt-get install chromium", allow_module_level=True)
-
-from playwright.sync_api import Page, expect, sync_playwright  # noqa: E402 - only where there is a browser
+from support.needs import need_program
 
 FLAGS = ["--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"]
 WIDE, NARROW = {"width": 1280, "height": 720}, {"width": 390, "height": 844}
@@ -37,8 +32,9 @@ def serving(routes: dict[str, Route]) -> Iterator[str]:
 @contextmanager
 def browsing() -> Iterator[tuple[Page, list[str]]]:
     """A tab, and what its console says. Nothing moves in it, so that no test waits."""
+    chromium = shutil.which("chromium-browser") or need_program("chromium", "chromium")
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
+        browser = playwright.chromium.launch(executable_path=chromium, args=FLAGS)
         page = browser.new_context(reduced_motion="reduce", viewport=WIDE).new_page()
         page.set_default_timeout(120_000)
         complaints: list[str] = []
