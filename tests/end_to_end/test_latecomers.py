@@ -9,9 +9,9 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 from quorate.admin.founding import refuse_unless_assembled, with_its_ids
+from quorate.admin.renewal import remedy_for
 from quorate.auth.keys import KeyPair
 from quorate.cli.main import cli
-from quorate.cli.renewal import remedy_for
 from quorate.client.changes import LIVE_RANGES
 from quorate.config import ClientEntry
 from quorate.errors import ConfigurationError

@@ -26,7 +26,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "folder_sync": set(),
     "own_command": set(),
     "service_import": set(),
-    "objects": {"core", "errors", "nesting"},
+    "objects": {"core", "errors", "folder_sync", "nesting", "service_import"},
     # Adapters: they know messages and the Protocols that they satisfy (`core.ports`), not the core's state.
     "auth": {"config", "core", "errors", "folder_sync", "messages", "native"},
     "folders": {"auth", "config", "errors", "folder_sync", "messages"},
@@ -52,7 +52,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     "runtime": {
         "own_command",
         *("auth", "compiled_replica", "config", "core", "errors", "folders", "messages", "native", "net", "services"),
-        *("folder_sync", "storage", "store"),
+        *("folder_sync", "objects", "storage", "store"),
     },
     "compiled_replica": {"config", "core", "messages", "native"},
     "local": {"errors", "own_command"},

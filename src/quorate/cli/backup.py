@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from rich.console import Console
 from rich.progress import Progress, TextColumn
 
+from quorate.admin import refounding
 from quorate.admin.monitors import load_requester
 from quorate.admin.newcomers import retiring_former
 from quorate.admin.standing import describe_group
@@ -28,12 +29,12 @@ from quorate.backup.restore import Choices, Restored, Restorer, Wanted, other_re
 from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
-from quorate.cli import refounding
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import iso_time, print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.cli.common.reading_bar import reading_bar
 from quorate.cli.common.signals import signals_as_ctrl_c
+from quorate.cli.common.terminal import Terminal
 from quorate.cli.init import addresses_of
 from quorate.client.aio import connect
 from quorate.core.quorum import quorums_of
@@ -294,7 +295,8 @@ def _restore_own(
 ) -> None:
     if any(others):
         raise ConfigurationError(f"{cluster} says how it is restored: leave out the other options")
-    replica, summary = refounding.restore(file, folder, cluster, wanted, not as_json)
+    with signals_as_ctrl_c():
+        replica, summary = refounding.restore(file, folder, cluster, wanted, Terminal(as_json))
     begun = fingerprint(replica.configuration)
     if as_json:
         print_json({"directory": str(folder), "fingerprint": begun, "backup": _summary_as_object(file, summary)})

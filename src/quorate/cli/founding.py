@@ -11,7 +11,7 @@ from typing import Any
 import click
 from msgspec.structs import asdict, replace
 
-from quorate.admin import founding
+from quorate.admin import founding, refounding
 from quorate.admin.certificates import certifier
 from quorate.admin.standing import describe_group
 from quorate.auth.chain import follow
@@ -19,11 +19,12 @@ from quorate.auth.files import write_new
 from quorate.auth.keys import KeyPair
 from quorate.backup.certificate import fingerprint
 from quorate.backup.verification import configuration_at, open_backup
-from quorate.cli import refounding
 from quorate.cli.client import KEY_DIGITS
 from quorate.cli.common.options import json_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.cli.common.signals import signals_as_ctrl_c
+from quorate.cli.common.terminal import Terminal
 from quorate.cli.settings import parse_setting
 from quorate.client.changes import named_replicas, refuse_extremes
 from quorate.config import Beginning, ClientEntry, ClusterConfiguration, Member, Settings
@@ -111,7 +112,8 @@ def found(
     service = service or (DEFAULT_SERVICE if old is None else old.service)
     configuration = founding.assemble(members, clients, service, settings, approvals)
     if old is not None:
-        configuration = refounding.begin_with_backup(configuration, origin, out, not as_json)
+        with signals_as_ctrl_c():
+            configuration = refounding.begin_with_backup(configuration, origin, out, Terminal(as_json))
     with writing(out):
         write_new(out, render_configuration(configuration), 0o644)
     show(configuration, as_json)
@@ -147,7 +149,7 @@ def _member(named: str, old: ClusterConfiguration | None) -> Member:
         raise ConfigurationError(f"{named}: a replica needs a name; `quorate member prepare` makes such a file")
     if old is not None:
         founding.refuse_former_replicas(old, [member])
-        refounding.warn_of_other_address(old, member, named)
+        refounding.warn_of_other_address(old, member, named, Terminal())
     return member
 
 
@@ -339,9 +341,9 @@ def endorse(folder: Path, file: Path, wanted: str | None, as_json: bool, **own: 
     or the replica runs.
     """
     successor = refounding.read_cluster_file(file, wanted)
-    with writing(file):
+    with writing(file), signals_as_ctrl_c():
         successor, signers, needed = refounding.endorse(
-            folder, successor, file, refounding.OwnBackup(**own), not as_json
+            folder, successor, file, refounding.OwnBackup(**own), Terminal(as_json)
         )
     show(successor, as_json)
     if not as_json:

@@ -12,11 +12,12 @@ import click
 from click.core import ParameterSource
 
 from quorate.address import PORT_MAX, Address
+from quorate.admin.renewal import renew as renew_cluster
+from quorate.admin.renewal import renew_certificates as renew_cluster_certificates
 from quorate.admin.standing import describe_group
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import choose_passphrase, passphrase_option
-from quorate.cli.renewal import renew as renew_cluster
-from quorate.cli.renewal import renew_certificates as renew_cluster_certificates
+from quorate.cli.common.terminal import Terminal
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder, create_cluster
@@ -123,11 +124,11 @@ def init(
     """
     if renew:
         _refuse_options(context, "--renew", "the incarnation")
-        renew_cluster(directory)
+        renew_cluster(directory, Terminal())
         return
     if renew_certificates:
         _refuse_options(context, "--renew-certificates", "the certificates", "clients")
-        renew_cluster_certificates(directory, clients)
+        renew_cluster_certificates(directory, clients, Terminal())
         return
     if clients:
         raise ConfigurationError("--client is for --renew-certificates; `quorate client add` lets a client in")

@@ -4,35 +4,29 @@ from __future__ import annotations
 
 import asyncio
 import re
-from functools import partial
 from pathlib import Path
-from typing import Final
 
 import click
 import msgspec
 
 from quorate.address import Address
-from quorate.admin import newcomers
 from quorate.admin.certificates import certifier
+from quorate.admin.members import RESERVED_NAMES, change_members, move_member
 from quorate.admin.monitors import copy_monitors
-from quorate.admin.refusals import another_change
-from quorate.admin.standing import Standing, describe_group, in_time, look, standing_of
+from quorate.admin.standing import describe_group, in_time, look, standing_of
+from quorate.admin.watching import Options
 from quorate.backup.verification import configuration_at
-from quorate.cli.changing import Change
 from quorate.cli.client import KEY_DIGITS
+from quorate.cli.common.changes import change_options, run_change
 from quorate.cli.common.options import directory_argument, json_option, timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.cli.init import address_of
-from quorate.cli.watching import Options, change_options
 from quorate.client.aio import connect
-from quorate.client.changes import Wish, exchange, has_left, named_replicas, replica_named
+from quorate.client.changes import named_replicas
 from quorate.config import Member
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
-    APPLICATION_FOLDER,
-    AUTHORITY_FOLDER,
-    CLIENT_FOLDER,
     MEMBER_FILE,
     load_configuration_file,
     load_member,
@@ -41,11 +35,9 @@ from quorate.folders.member_folders import NO_KEY, create_member
 from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.own_command import own_name
-from quorate.runtime.lifetime import is_running
 from quorate.wording import printable
 
 _files = click.argument("files", nargs=-1, type=click.Path(path_type=Path))
-_RESERVED: Final = (CLIENT_FOLDER, APPLICATION_FOLDER, AUTHORITY_FOLDER)
 
 
 @click.group()
@@ -111,7 +103,7 @@ def list_members(directory: Path, timeout: float, as_json: bool) -> None:
 @click.option(
     "--count", type=click.IntRange(1, REPLICAS_MAX), help="So many replicas are made in DIRECTORY.  [default: 1]"
 )
-def add(options: Options, files: tuple[Path, ...], count: int | None) -> None:
+def add(options: Options, as_json: bool, files: tuple[Path, ...], count: int | None) -> None:
     """Add replicas. They catch up before they vote.
 
     FILES are the member.toml of running replicas that `quorate member prepare` has made. Without them the new replicas
@@ -125,15 +117,14 @@ def add(options: Options, files: tuple[Path, ...], count: int | None) -> None:
     Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
     5 it is proposed.
     """
-    if files and count is not None:
-        raise ConfigurationError("--count is for replicas that are made here: leave it out, or the files")
-    _change_replicas(options, ["add", str(count or 1)], (), files, count or 1)
+    joining = [load_member(file) for file in files]
+    run_change(change_members(options, joining=joining, count=count or (0 if files else 1)), as_json)
 
 
 @member.command()
 @change_options
 @click.argument("replicas", nargs=-1, required=True)
-def remove(options: Options, replicas: tuple[str, ...]) -> None:
+def remove(options: Options, as_json: bool, replicas: tuple[str, ...]) -> None:
     """Remove replicas. Each destroys its key and exits. Those behind them get lower ids, and keep their names.
 
     \b
@@ -142,14 +133,14 @@ def remove(options: Options, replicas: tuple[str, ...]) -> None:
     Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
     5 it is proposed.
     """
-    _change_replicas(options, ["remove"], replicas, (), 0)
+    run_change(change_members(options, leaving=replicas), as_json)
 
 
 @member.command()
 @change_options
 @click.argument("replica")
 @click.argument("file", required=False, type=click.Path(path_type=Path))
-def replace(options: Options, replica: str, file: Path | None) -> None:
+def replace(options: Options, as_json: bool, replica: str, file: Path | None) -> None:
     """Replace a replica by one with a new key, which gets its id. That heals a stolen key and a lost machine.
 
     FILE is the member.toml of a running replica that `quorate member prepare` has made. Without it the new replica gets
@@ -161,56 +152,15 @@ def replace(options: Options, replica: str, file: Path | None) -> None:
     Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
     5 it is proposed.
     """
-    _change_replicas(options, ["replace"], (replica,), () if file is None else (file,), 1)
-
-
-def _change_replicas(
-    options: Options, verb: list[str], leaving: tuple[str, ...], files: tuple[Path, ...], count: int
-) -> None:
-    joining = tuple(map(_named_member, files))
-    change = Change(options, [*verb, *leaving, *(msgspec.json.encode(one).decode() for one in joining)])
-    change.leavers = leaving
-    change.starts_newcomers = not files
-    change.when_left = partial(newcomers.retire, options.directory)
-
-    def make_wish(standing: Standing) -> Wish:
-        present = {one.public_key for one in standing.configuration.replicas}
-        adds_some = sum(one.public_key in present for one in joining) < count  # then it would grow, and not replace
-        gone = [] if adds_some else [name for name in leaving if has_left(standing.configuration, name)]
-        for name in gone:
-            click.echo(printable(f"{name} has left already"), err=options.as_json)
-        keys = tuple(find_replica(standing, name).public_key for name in leaving if name not in gone)
-        if joining or not count:
-            return exchange(standing.configuration, keys, joining)
-        if standing.change is not None:
-            raise another_change()
-        made = newcomers.make_newcomers(options.directory, standing.configuration, count, ask_passphrase)
-        for one in () if is_running(options.directory) else made:
-            click.echo(f"start it: {own_name()} replica {options.directory / one.name}", err=options.as_json)
-        return Wish(keys, made)
-
-    change.run(make_wish)
-
-
-def _named_member(path: Path) -> Member:
-    found = load_member(path)
-    if not found.name or found.name in _RESERVED:
-        raise ConfigurationError(f"{path}: a replica needs a name, and not {' or '.join(_RESERVED)}")
-    return found
-
-
-def find_replica(standing: Standing, name: str) -> Member:
-    """The replica with this id or name."""
-    if (found := replica_named(standing.configuration, name)) is None:
-        raise ConfigurationError(f"there is no replica {name}: `{own_name()} member list` shows them")
-    return found
+    joining = [load_member(file)] if file else []
+    run_change(change_members(options, [replica], joining, count=0 if file else 1), as_json)
 
 
 @member.command()
 @change_options
 @click.argument("replica")
 @click.argument("address", metavar="HOST:PORT")
-def move(options: Options, replica: str, address: str) -> None:
+def move(options: Options, as_json: bool, replica: str, address: str) -> None:
     """Give a replica another address. It keeps its key and its data.
 
     If it can listen there it does so at once. Otherwise it exits: take its folder to the new machine, and start it. The
@@ -222,17 +172,7 @@ def move(options: Options, replica: str, address: str) -> None:
     Exit codes: 0 done; 1 it was refused, or is not done in time; 2 an argument is wrong, or the cluster would stop;
     5 it is proposed.
     """
-    host, port = address_of(address, "HOST:PORT")
-
-    def make_wish(standing: Standing) -> Wish:
-        present = find_replica(standing, replica)
-        newcomers.need_usable_address(options.directory, present, host, port)
-        if present.public_key not in standing.working:
-            remedy = f"if it cannot listen at its old address, run `{own_name()} join FOLDER cluster.toml` afterwards"
-            click.echo(printable(f"{present.name} does not work: {remedy}"), err=options.as_json)
-        return Wish(moving=(msgspec.structs.replace(present, host=host, port=port),))
-
-    Change(options, ["move", replica, address]).run(make_wish)
+    run_change(move_member(options, replica, *address_of(address, "HOST:PORT")), as_json)
 
 
 @member.command()
@@ -300,7 +240,7 @@ def prepare(
     Exit codes: 0 made; 2 an option is wrong, or FOLDER exists.
     """
     (host, port), name = address_of(address, "--address"), name or folder.absolute().name
-    if not re.match(MEMBER_NAME, name) or name in _RESERVED or name.isdecimal():
+    if not re.match(MEMBER_NAME, name) or name in RESERVED_NAMES or name.isdecimal():
         raise ConfigurationError(f"{name!r} is no replica's name: give --name, of letters, digits, and _ . - inside")
     configuration = certify = None
     if cluster is not None:

@@ -15,12 +15,13 @@ from quorate.admin.newcomers import is_made_beside
 from quorate.admin.refusals import refuse_harm
 from quorate.admin.standing import Standing, describe, describe_group, in_time, standing_of
 from quorate.admin.versions import carry_out, pending_version, refuse_unless_staged
+from quorate.admin.watching import Options, Watcher
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
+from quorate.cli.common.changes import change_options
 from quorate.cli.common.options import directory_argument, json_option, timeout_option
 from quorate.cli.common.output import iso_time, print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.cli.watching import Options, Watcher, change_options
 from quorate.client.administration import Administration
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import check_proposed
@@ -147,7 +148,7 @@ def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
 @proposal.command()
 @change_options
 @_number
-def approve(options: Options, number: int) -> None:
+def approve(options: Options, as_json: bool, number: int) -> None:
     """Show a proposal, and approve it. With the last approval it is carried out, and the command waits for that.
 
     \b
@@ -163,7 +164,7 @@ def approve(options: Options, number: int) -> None:
     except AwaitsApproval as waiting:
         outcome = str(waiting)
         fields = {"number": number, "is_done": False, "approvals": waiting.approvals, "needed": waiting.needed}
-    if options.as_json:
+    if as_json:
         print_json(fields)
     else:
         say(outcome)
@@ -203,7 +204,7 @@ async def _approve(options: Options, number: int) -> None:
         clients = await in_time(client.access.rows(), options.timeout)
         standing = await standing_of(client, options.timeout)
         for line in _Describer(standing.configuration, standing.settings, clients).lines(operation):
-            click.echo(printable(line), err=options.as_json)
+            options.ui.tell(line)
         if isinstance(operation, ChangeMembers):
             count = len(decode_members(operation.membership, Membership).replicas)
             watcher.tell(f"afterwards: {describe_group(count)}")

@@ -10,12 +10,12 @@ from typing import Any, Final
 
 import click
 
+from quorate.admin.renewal import remedy_for
 from quorate.admin.standing import Standing
 from quorate.auth.keys import KeyPair
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.cli.renewal import remedy_for
 from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
 from quorate.folders.folder import client_folder_of, load_client

@@ -12,6 +12,7 @@ import click
 import uvloop
 
 from quorate.address import PORT_MAX, Address
+from quorate.admin.renewal import start_new_history
 from quorate.admin.standing import describe_group
 from quorate.auth.files import is_empty
 from quorate.backup.restore import UNFINISHED_FILE
@@ -21,7 +22,6 @@ from quorate.cli.common.options import log_level_option
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.listening import replicas_that_cannot_listen
-from quorate.cli.renewal import start_new_history
 from quorate.cli.supervisor import Listener, Supervisor
 from quorate.client.following import write_down
 from quorate.config import ClusterConfiguration, Settings

@@ -83,7 +83,8 @@ class Administration:
 
     async def change_members(self, membership: Membership) -> int:
         """Have the cluster go on with other replicas or settings, as soon as the newcomers are ready. Returns the
-        sequence number at which that was accepted. `client.changes` makes a membership, and checks it.
+        sequence number at which that was accepted. It is submitted even if it would stop the cluster:
+        `quorate.admin.members` checks a change first.
 
         Raises PermissionDenied with the reason why not."""
         return _accepted(await self._execute(ChangeMembers(encode_members(membership))))

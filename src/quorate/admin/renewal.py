@@ -10,11 +10,10 @@ from typing import Final
 from quorate.admin import added_clients
 from quorate.admin.founding import certify_self
 from quorate.admin.newcomers import retiring_former
+from quorate.admin.ui import UI
 from quorate.auth.certificates import AUTHORITY_FILE, CERTIFICATE_FILE, Authority, open_authority, renew_certificate
 from quorate.auth.files import replace_file
 from quorate.auth.keyfile import read_seed
-from quorate.cli.common.output import say
-from quorate.cli.common.passphrase import ask_passphrase
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
@@ -63,61 +62,61 @@ def start_new_history(cluster: ClusterFolder) -> ClusterFolder:
     return renewed
 
 
-def renew(directory: Path) -> None:
+def renew(directory: Path, ui: UI) -> None:
     """Renew the cluster in *directory*, and say what to copy where. Refuses if a process uses one of its folders."""
     if (directory / CLUSTER_FILE).exists() and not load_configuration(directory).has_dealer:
         raise ConfigurationError(f"no single member can start this cluster anew: to begin empty, {_FOUND_ANEW}")
-    cluster = load_cluster(directory, ask_passphrase)
+    cluster = load_cluster(directory, ui.passphrase)
     with ExitStack() as stack:
         for folder in (directory, *cluster.replicas()):
             stack.enter_context(hold_folder(folder))
         start_new_history(cluster)
-    say(f"{directory} has a new incarnation, which starts empty; keys, addresses and settings are as they were")
-    _explain(cluster)
+    ui.tell(f"{directory} has a new incarnation, which starts empty; keys, addresses and settings are as they were")
+    _explain(cluster, ui)
 
 
-def _explain(cluster: ClusterFolder) -> None:
-    say(f"Stop every replica and client, then copy the new {CLUSTER_FILE} over the old one on each machine:")
+def _explain(cluster: ClusterFolder, ui: UI) -> None:
+    ui.tell(f"Stop every replica and client, then copy the new {CLUSTER_FILE} over the old one on each machine:")
     for replica_id, (folder, member) in enumerate(zip(cluster.replicas(), cluster.configuration.replicas, strict=True)):
-        say(f"  {folder / CLUSTER_FILE}  to {member.host}, into the folder of replica {replica_id}")
-    say(f"  {cluster.client() / CLUSTER_FILE}  to wherever a client or a gateway runs, into the client's folder")
-    say("and start them. Who still has the old file is refused by the others.")
+        ui.tell(f"  {folder / CLUSTER_FILE}  to {member.host}, into the folder of replica {replica_id}")
+    ui.tell(f"  {cluster.client() / CLUSTER_FILE}  to wherever a client or a gateway runs, into the client's folder")
+    ui.tell("and start them. Who still has the old file is refused by the others.")
 
 
-def renew_certificates(directory: Path, clients: Sequence[Path] = ()) -> None:
+def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None:
     """Let the authority of the cluster in *directory* sign new certificates, also for the folders *clients*, and say
     what to copy where. Without a dealer *directory* is one member's folder, which signs for itself."""
     if (directory / CLUSTER_FILE).exists() and not (directory / CLIENT_FOLDER).is_dir():
-        _renew_own_certificate(directory, load_configuration(directory))
+        _renew_own_certificate(directory, load_configuration(directory), ui)
         return
-    cluster = load_cluster(directory, ask_passphrase, needs_all=False)
+    cluster = load_cluster(directory, ui.passphrase, needs_all=False)
     if cluster.configuration.settings.transport != "tls":
         raise ConfigurationError(f"{directory} holds a cluster without TLS, which needs no certificates")
-    authority = open_authority(cluster.authority(), read_seed(cluster.authority() / KEY_FILE, ask_passphrase))
+    authority = open_authority(cluster.authority(), read_seed(cluster.authority() / KEY_FILE, ui.passphrase))
     here = [member for member in cluster.members() if is_here(member[0])]
     for folder, _, _ in here:
         authority.refuse_unless_believed(folder / AUTHORITY_FILE)
-    named = [added_clients.open_client(folder, authority, ask_passphrase) for folder in clients]
+    named = [added_clients.open_client(folder, authority, ui.passphrase) for folder in clients]
     try:
         for folder, name, host in here:
-            renew_certificate(folder, authority, name, host, load_key(folder / KEY_FILE, ask_passphrase))
+            renew_certificate(folder, authority, name, host, load_key(folder / KEY_FILE, ui.passphrase))
         others = _issue_for_replicas_elsewhere(cluster, authority)
         others += [
-            (path, f"client {name}") for path, name in added_clients.renew(cluster, authority, named, ask_passphrase)
+            (path, f"client {name}") for path, name in added_clients.renew(cluster, authority, named, ui.passphrase)
         ]
     except OSError as error:
         raise ConfigurationError(
             f"{directory}: a certificate cannot be written: {error.strerror}; doing it again mends what is half done"
         ) from error
-    say(f"{directory} has new certificates, signed by {cluster.authority()}")
-    say(f"Copy {CERTIFICATE_FILE} of each folder over the old one, one member after the other:")
+    ui.tell(f"{directory} has new certificates, signed by {cluster.authority()}")
+    ui.tell(f"Copy {CERTIFICATE_FILE} of each folder over the old one, one member after the other:")
     for folder, name, host in here:
-        say(f"  {folder}  {name}" + ("" if host is None else f" at {host}"))
+        ui.tell(f"  {folder}  {name}" + ("" if host is None else f" at {host}"))
     for path, name in others:
-        say(f"  {path}  {name}" + ("" if path.name == CERTIFICATE_FILE else f"; name it {CERTIFICATE_FILE} there"))
-    say(f"If `quorate member list {directory}` shows other replicas, give this command again after it.")
-    say("If `quorate client list` shows other clients, give their folders with --client.")
-    say("A member that runs takes it for its next connections; it need not be stopped.")
+        ui.tell(f"  {path}  {name}" + ("" if path.name == CERTIFICATE_FILE else f"; name it {CERTIFICATE_FILE} there"))
+    ui.tell(f"If `quorate member list {directory}` shows other replicas, give this command again after it.")
+    ui.tell("If `quorate client list` shows other clients, give their folders with --client.")
+    ui.tell("A member that runs takes it for its next connections; it need not be stopped.")
 
 
 def _issue_for_replicas_elsewhere(cluster: ClusterFolder, authority: Authority) -> list[tuple[Path, str]]:
@@ -132,13 +131,13 @@ def _issue_for_replicas_elsewhere(cluster: ClusterFolder, authority: Authority) 
     return issued
 
 
-def _renew_own_certificate(folder: Path, configuration: ClusterConfiguration) -> None:
+def _renew_own_certificate(folder: Path, configuration: ClusterConfiguration, ui: UI) -> None:
     if configuration.settings.transport != "tls":
         raise ConfigurationError(f"{folder} is of a cluster without TLS, which needs no certificates")
     if configuration.has_dealer:
         raise ConfigurationError(f"an authority signs for {folder}: name the folder that `quorate init` made")
     try:
-        certify_self(folder, load_key(folder / KEY_FILE, ask_passphrase), configuration, "member")
+        certify_self(folder, load_key(folder / KEY_FILE, ui.passphrase), configuration, "member")
     except OSError as error:
         raise ConfigurationError(f"{folder}: a certificate cannot be written: {error.strerror}") from error
-    say(f"{folder} has a new certificate. If it runs, it takes that for its next connections.")
+    ui.tell(f"{folder} has a new certificate. If it runs, it takes that for its next connections.")

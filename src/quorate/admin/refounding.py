@@ -6,19 +6,15 @@ import time
 from pathlib import Path
 from typing import Final, NamedTuple
 
-import click
 from msgspec.structs import replace
 
 from quorate.admin import founding
+from quorate.admin.ui import UI
 from quorate.auth.chain import follow
 from quorate.auth.files import replace_file
 from quorate.backup.certificate import fingerprint
 from quorate.backup.refounding import first_checkpoint, refuse_loss, refuse_other_state, restore_own
 from quorate.backup.verification import Summary, anchor_of, open_backup, vouches_for
-from quorate.cli.common.output import say
-from quorate.cli.common.passphrase import ask_passphrase
-from quorate.cli.common.reading_bar import reading_bar
-from quorate.cli.common.signals import signals_as_ctrl_c
 from quorate.client.changes import named_replicas
 from quorate.config import Beginning, ClusterConfiguration, Member
 from quorate.errors import ConfigurationError
@@ -34,7 +30,6 @@ from quorate.folders.folder import (
     render_configuration,
 )
 from quorate.runtime.lifetime import hold_folder
-from quorate.wording import printable
 
 _DAY: Final = 24 * 3600 * 1_000_000
 _DAYS_MAX: Final = 30
@@ -72,29 +67,28 @@ def read_cluster_file(path: Path, wanted: str | None) -> ClusterConfiguration:
     return configuration
 
 
-def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, shows: bool) -> ClusterConfiguration:
+def begin_with_backup(new: ClusterConfiguration, origin: Origin, near: Path, ui: UI) -> ClusterConfiguration:
     """The configuration that follows the backup's cluster, and begins with its state."""
     assert origin.backup is not None
     if new.settings.durability == "memory":
         raise ConfigurationError("a restored cluster keeps its state on disk: add --set durability=sync")
-    with signals_as_ctrl_c(), open_backup(origin.backup) as reader, reading_bar("reading", reader.size, shows) as tell:
+    with open_backup(origin.backup) as reader, ui.progress("reading", reader.size) as tell:
         anchor, now = anchor_of(reader, origin.keys, None), time.time_ns() // 1000
         source = fingerprint(reader.configuration)
         beginning = Beginning(0, source, now, source, origin.certified, origin.skip, origin.adopt)
         new = replace(new, cluster_id=anchor.configuration.cluster_id, restored=True, beginning=beginning)
         with first_checkpoint(reader, anchor, new, near, tell) as first:
             beginning = replace(beginning, sequence_number=first.state.sequence_number, digest=first.digest.hex())
-    if shows and first.summary.may_be_missing is not None:
-        say(f"WARNING: {first.summary.may_be_missing}")
+    if first.summary.may_be_missing is not None:
+        ui.tell(f"WARNING: {first.summary.may_be_missing}")
     return founding.with_its_ids(replace(new, beginning=beginning))
 
 
-def warn_of_other_address(old: ClusterConfiguration, member: Member, source: str) -> None:
+def warn_of_other_address(old: ClusterConfiguration, member: Member, source: str, ui: UI) -> None:
     """Warn if *source* has a replica that stays at another address. It may be from before a move."""
     for one in named_replicas(old):
         if one.public_key == member.public_key and (one.host, one.port) != (member.host, member.port):
-            warning = f"WARNING: {one.name} was last at {one.address}, unlike in {source}"
-            click.echo(printable(warning), err=True)
+            ui.warn(f"{one.name} was last at {one.address}, unlike in {source}")
 
 
 def _beginning_of(configuration: ClusterConfiguration, file: Path) -> Beginning:
@@ -105,23 +99,23 @@ def _beginning_of(configuration: ClusterConfiguration, file: Path) -> Beginning:
 
 
 def endorse(
-    folder: Path, successor: ClusterConfiguration, file: Path, own: OwnBackup, shows: bool
+    folder: Path, successor: ClusterConfiguration, file: Path, own: OwnBackup, ui: UI
 ) -> tuple[ClusterConfiguration, list[str], int]:
     """Check the backup, and sign. Returns what the file says now, who has signed, and how many have to."""
-    beginning, stopped = _beginning_of(successor, file), load_replica(folder, ask_passphrase)
+    beginning, stopped = _beginning_of(successor, file), load_replica(folder, ui.passphrase)
     if abs(time.time_ns() // 1000 - beginning.time) > _DAYS_MAX * _DAY:
         raise ConfigurationError(f"{file} was not written within {_DAYS_MAX} days of now: have it assembled anew")
-    with signals_as_ctrl_c(), open_backup(own.backup) as reader:
+    with open_backup(own.backup) as reader:
         old = follow(stopped.configuration, reader.configuration.chain)  # this replica may have missed the last changes
         replica = stopped._replace(configuration=old)
         if not replica.is_member or old.domain() == successor.domain():
             raise ConfigurationError(f"{folder} is no replica of the old cluster, and only those endorse")
         founding.refuse_former_replicas(old, successor.replicas, reader.configuration.replicas)
         for member in successor.replicas:
-            warn_of_other_address(old, member, str(file))
+            warn_of_other_address(old, member, str(file), ui)
         with (
             hold_folder(folder),
-            reading_bar("reading", reader.size, shows) as tell,
+            ui.progress("reading", reader.size) as tell,
             first_checkpoint(reader, anchor_of(reader, own.keys or folder, None), successor, folder, tell) as first,
         ):
             refuse_other_state(first, beginning, reader.name)
@@ -132,25 +126,25 @@ def endorse(
     return successor, founding.endorsers(old, successor), founding.endorsements_needed(old)
 
 
-def restore(backup: Path, folder: Path, file: Path, wanted: str | None, shows: bool) -> tuple[ReplicaFolder, Summary]:
+def restore(backup: Path, folder: Path, file: Path, wanted: str | None, ui: UI) -> tuple[ReplicaFolder, Summary]:
     """Restore one replica. Its `cluster.toml` is replaced last, so until then it is as it was."""
     present = read_cluster_file(file, wanted)
     new = founding.first_of(present, file)
-    beginning, key_pair = _beginning_of(new, file), load_key(folder / KEY_FILE, ask_passphrase)
+    beginning, key_pair = _beginning_of(new, file), load_key(folder / KEY_FILE, ui.passphrase)
     replica = ReplicaFolder(folder, load_replica_settings(folder), key_pair, new)
     if not replica.is_member:
         raise ConfigurationError(f"{file} does not name the key of {folder} as a replica's")
     old = load_configuration(folder) if (folder / CLUSTER_FILE).exists() else None
     if old is not None and old.domain() == new.domain():
         raise ConfigurationError(f"{folder} is restored already: start it. A second time it would forget its votes")
-    with hold_folder(folder), signals_as_ctrl_c(), open_backup(backup) as reader:
+    with hold_folder(folder), open_backup(backup) as reader:
         # If this folder does not know the backup's members, the endorsers vouch for them.
         knows_them = old is not None and vouches_for(old, reader.configuration)
         anchor = anchor_of(reader, folder if knows_them else None, beginning.source)
         founding.refuse_unless_successor(follow(old or anchor.configuration, reader.configuration.chain), new, file)
         try:
             with (
-                reading_bar("restoring", reader.size, shows) as tell,
+                ui.progress("restoring", reader.size) as tell,
                 first_checkpoint(reader, anchor, new, folder, tell) as first,
             ):
                 refuse_other_state(first, beginning, reader.name)

@@ -7,10 +7,11 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from quorate.admin import newcomers, refusals
+from quorate.admin import changing, newcomers, refusals, watching
 from quorate.admin.founding import endorsements_needed, refuse_former_replicas
 from quorate.admin.newcomers import retire
-from quorate.cli import changing, founding, watching
+from quorate.cli import founding
+from quorate.cli.common.terminal import Terminal
 from quorate.client.changes import Wish, exchange, named_replicas, next_step, preview
 from quorate.config import Member
 from quorate.core.quorum import quorums_of
@@ -29,7 +30,7 @@ def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkey
     keys = [member.public_key for member in configuration.replicas]
     monkeypatch.setattr(watching, "standing_of", standing_of)
     monkeypatch.setattr(watching, "load_requester", lambda *_: (None, configuration))
-    watcher = watching.Watcher(watching.Options(tmp_path, timeout=0, wait=0, is_confirmed=True, as_json=False))
+    watcher = watching.Watcher(watching.Options(tmp_path, timeout=0, wait=0, ui=Terminal()))
     asyncio.run(watcher.until_all_vote(None, keys[3:], keys[:3]))
     assert "replica-0 is joining" in capsys.readouterr().out
     with pytest.raises(RequestTimeout, match="waiting for replica-0"):
@@ -37,7 +38,7 @@ def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkey
     faults_left = -1
     with pytest.raises(RequestTimeout, match="too few replicas work and reach each other"):
         asyncio.run(watcher.until_all_vote(None, keys[3:]))
-    patient = watching.Watcher(watching.Options(tmp_path, timeout=600, wait=0, is_confirmed=True, as_json=False))
+    patient = watching.Watcher(watching.Options(tmp_path, timeout=600, wait=0, ui=Terminal()))
     with pytest.raises(RequestTimeout, match="waiting for the replicas to connect"):
         asyncio.run(patient.until_all_vote(None, keys[3:]))
 

@@ -9,12 +9,14 @@ import click
 import pytest
 from msgspec.structs import replace
 
+from quorate.admin import changing, members, watching
+from quorate.admin.members import wish_for
 from quorate.admin.standing import Standing
-from quorate.cli import changing, member, watching
-from quorate.cli.settings import wish_for
+from quorate.cli.common.terminal import Terminal
 from quorate.client.changes import Wish, next_step, preview
 from quorate.config import Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
+from quorate.folders.folder import load_member
 from quorate.folders.member_folders import create_member
 from quorate.messages.access import ChangeMembers, encode_access
 from quorate.messages.members import encode_members
@@ -40,7 +42,7 @@ def cluster(tmp_path, monkeypatch):
         cluster.configuration = preview(cluster.configuration, step)
 
     def run(make_wish, words="words"):
-        changing.Change(watching.Options(tmp_path, 0, 0, is_confirmed=False, as_json=False), [words]).run(make_wish)
+        asyncio.run(changing.Change(watching.Options(tmp_path, 0, 0, Terminal()), [words]).run(make_wish))
 
     cluster = SimpleNamespace(configuration=configuration_of(7), fault=lambda answers: None, run=run, rows=[])
     cluster.begin = cluster.on_submit = begin
@@ -156,7 +158,7 @@ def test_a_command_that_still_waits_undoes_no_later_change(cluster):
 
 
 def test_a_cancelled_change_is_not_done_after_any_number_of_others(cluster, tmp_path):
-    cancelled, watcher = set_skew(cluster, 9000), watching.Watcher(watching.Options(tmp_path, 0, 0, True, False))
+    cancelled, watcher = set_skew(cluster, 9000), watching.Watcher(watching.Options(tmp_path, 0, 0))
     for value in (6000, 7000):
         cluster.configuration = preview(cluster.configuration, set_skew(cluster, value))
         with pytest.raises(RequestFailed, match="cancelled"):
@@ -227,7 +229,7 @@ def test_a_command_goes_on_only_with_its_own_change(cluster, name, answer, fate)
 
 
 def remove(tmp_path, *names):
-    member._change_replicas(watching.Options(tmp_path, 0, 0, True, False), ["remove"], names, (), 0)
+    asyncio.run(members.change_members(watching.Options(tmp_path, 0, 0), names))
 
 
 def restore(cluster):
@@ -283,8 +285,8 @@ def test_names_can_be_repeated_without_a_record(cluster, tmp_path):
 
 def test_a_replica_that_has_left_is_not_replaced_again(cluster, tmp_path):
     def replace_by(name):
-        options = watching.Options(tmp_path, 0, 0, True, False)
-        member._change_replicas(options, ["replace"], ("replica-1",), (tmp_path / name,), 1)
+        options = watching.Options(tmp_path, 0, 0)
+        asyncio.run(members.change_members(options, ["replica-1"], [load_member(tmp_path / name)]))
 
     for port, name in enumerate(("oslo", "riga"), 9):
         create_member(tmp_path / name, replace(NEW, name=name, port=port), None)

@@ -1,4 +1,4 @@
-"""Carries out a change of members or settings, for `quorate member` and `quorate settings`."""
+"""Carries out a change of members or settings, step by step."""
 
 from __future__ import annotations
 
@@ -6,17 +6,14 @@ import asyncio
 import time
 from collections.abc import Callable
 
-import msgspec
-
 from quorate.admin.kept_wishes import Kept, WishFile
 from quorate.admin.newcomers import is_folder_of
 from quorate.admin.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
 from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, describe, describe_group, in_time, standing_of
 from quorate.admin.versions import pin_version
-from quorate.cli.common.output import print_json, say
-from quorate.cli.watching import LOOK_SECONDS, Options, Watcher
+from quorate.admin.watching import LOOK_SECONDS, Options, Watcher
 from quorate.client.aio import AsyncClient, connect
-from quorate.client.changes import Wish, all_steps, is_same_step, named_replicas, replica_named
+from quorate.client.changes import Wish, all_steps, is_same_step, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed
 from quorate.folders.folder import KEY_FILE
@@ -38,17 +35,8 @@ class Change:
         """Whether the newcomers are started once their change is accepted. Otherwise they have to run before."""
         self.when_left: Callable[[Member], object] = lambda member: None
 
-    def run(self, make_wish: Callable[[Standing], Wish]) -> None:
-        """Fulfil the wish that was kept for this command, or else a new one."""
-        configuration = asyncio.run(self._run(make_wish))
-        self._file.remove()
-        if self._options.as_json:
-            replicas = [{"id": at, **msgspec.to_builtins(one)} for at, one in enumerate(named_replicas(configuration))]
-            print_json({"configuration": configuration.number, "replicas": replicas})
-        else:
-            say(f"done: configuration {configuration.number} has {describe_group(configuration.replica_count)}")
-
-    async def _run(self, make_wish: Callable[[Standing], Wish]) -> ClusterConfiguration:
+    async def run(self, make_wish: Callable[[Standing], Wish]) -> ClusterConfiguration:
+        """Fulfil the wish that was kept for this command, or else a new one. Returns the new configuration."""
         async with connect(self._options.directory) as client:
             standing = await standing_of(client, self._options.timeout)
             refuse_old_format(standing)
@@ -59,7 +47,8 @@ class Change:
             for member in kept.leaving.values():  # one that lagged, and that nobody connects to, would not hear of it
                 await self._watcher.greet(client.configuration, member)
                 self.when_left(member)
-            return client.configuration
+        self._file.remove()
+        return client.configuration
 
     def _begun(self, configuration: ClusterConfiguration, wish: Wish) -> Kept:
         named = ((word, replica_named(configuration, word)) for word in self.leavers)

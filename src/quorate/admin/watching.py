@@ -1,22 +1,16 @@
-"""Waits for a change of members or settings. It has the options of all commands that do so."""
+"""Waits for a change of members or settings."""
 
 from __future__ import annotations
 
 import asyncio
-import signal
-import sys
 import time
-from collections.abc import Callable, Sequence
-from functools import wraps
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Final, NamedTuple
-
-import click
+from typing import Final, NamedTuple
 
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, standing_of
-from quorate.cli.common.options import Seconds, directory_argument, json_option, timeout_option
-from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
+from quorate.admin.ui import UI
 from quorate.client.aio import AsyncClient
 from quorate.client.changes import is_same_step, named_replicas
 from quorate.config import ClusterConfiguration, Member
@@ -28,35 +22,23 @@ from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
 from quorate.own_command import own_name
-from quorate.wording import printable
 
+WAIT_SECONDS: Final = 3600.0
 LOOK_SECONDS: Final = 0.2
 REPEAT_SECONDS: Final = 5.0
 """So often a line of progress is repeated."""
 
 
 class Options(NamedTuple):
-    """What all these commands take."""
+    """How to make a change."""
 
     directory: Path
-    timeout: float
-    wait: float
-    is_confirmed: bool
-    as_json: bool
-
-
-def change_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command DIRECTORY and the options of a change. It gets them as `Options`, before its own arguments."""
-
-    @wraps(command)
-    def run(directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, **own: Any) -> None:
-        command(Options(directory, timeout, wait, yes, as_json), **own)
-
-    wait = click.option(
-        "--wait", default=3600.0, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
-    )
-    yes = click.option("--yes", is_flag=True, help="Do not ask. Without a terminal nobody is asked.")
-    return directory_argument(yes(wait(timeout_option(json_option(passphrase_option(run))))))
+    """The cluster's folder, or an administrator's."""
+    timeout: float = 10.0
+    """Seconds to wait for one answer."""
+    wait: float = WAIT_SECONDS
+    """Seconds to wait for the whole change."""
+    ui: UI = UI()
 
 
 class Watcher:
@@ -65,7 +47,7 @@ class Watcher:
     def __init__(self, options: Options, after_timeout: str = "the same command again goes on waiting") -> None:
         self._options = options
         self._after_timeout = after_timeout
-        self._key_pair, _ = load_requester(options.directory, ask_passphrase)
+        self._key_pair, _ = load_requester(options.directory, options.ui.passphrase)
         self._said = ("", 0.0)
         self._progress = "the change is under way"
         self._until = time.monotonic() + options.wait
@@ -137,22 +119,16 @@ class Watcher:
         await asyncio.sleep(LOOK_SECONDS)
 
     def confirm(self, question: str) -> bool:
-        """Ask, if there is a terminal and no `--yes`. Returns whether it has. Raises click.Abort for a no."""
-        if self._options.is_confirmed or not sys.stdin.isatty():
-            return False
-        handler = signal.signal(signal.SIGINT, signal.default_int_handler)  # that of asyncio waits for the answer
-        try:
-            click.confirm(question, err=True, abort=True)
-        finally:
-            signal.signal(signal.SIGINT, handler)
-        self._until = time.monotonic() + self._options.wait
-        return True
+        """Ask the user. Returns whether anybody was asked. The time for the change starts after the answer."""
+        if was_asked := self._options.ui.confirm(question):
+            self._until = time.monotonic() + self._options.wait
+        return was_asked
 
     def tell(self, line: str) -> None:
-        """Print a line, unless it was printed a moment ago."""
+        """Report a line, unless it was reported a moment ago."""
         if line != self._said[0] or time.monotonic() >= self._said[1] + REPEAT_SECONDS:
             self._said = (line, time.monotonic())
-            click.echo(printable(line), err=self._options.as_json)
+            self._options.ui.tell(line)
 
 
 def _progress(change: UnderWay | None) -> str | None:

@@ -1,0 +1,113 @@
+"""Change the members or settings of a running cluster. `quorate member` and `quorate settings` call these functions.
+
+Each returns the new configuration once it works, and can be repeated after an interruption. It raises
+ConfigurationError for a change that would stop the cluster, RequestFailed for one that cannot be made now, and
+AwaitsApproval if other administrators have to agree.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from difflib import get_close_matches
+from functools import partial
+from typing import Final
+
+import msgspec
+
+from quorate.admin import newcomers
+from quorate.admin.changing import Change
+from quorate.admin.refusals import another_change
+from quorate.admin.standing import Standing
+from quorate.admin.watching import Options
+from quorate.client.changes import Wish, exchange, has_left, replica_named
+from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
+from quorate.errors import ConfigurationError
+from quorate.folders.folder import APPLICATION_FOLDER, AUTHORITY_FOLDER, CLIENT_FOLDER
+from quorate.own_command import own_name
+from quorate.runtime.lifetime import is_running
+
+RESERVED_NAMES: Final = (CLIENT_FOLDER, APPLICATION_FOLDER, AUTHORITY_FOLDER)
+"""The other folders in a cluster's folder."""
+
+
+async def change_members(
+    options: Options, leaving: Sequence[str] = (), joining: Sequence[Member] = (), count: int = 0
+) -> ClusterConfiguration:
+    """Add, remove or replace replicas. *leaving* are ids or names. The newcomers are either *joining*, which run
+    already, or *count* replicas whose folders are made in the cluster's folder."""
+    if joining and count:
+        raise ConfigurationError("--count is for replicas that are made here: leave it out, or the files")
+    for one in joining:
+        if not one.name or one.name in RESERVED_NAMES:
+            raise ConfigurationError(f"{one.address}: a replica needs a name, and not {' or '.join(RESERVED_NAMES)}")
+    verb = ["add", str(count or 1)] if not leaving else ["replace" if joining or count else "remove"]
+    change = Change(options, [*verb, *leaving, *(msgspec.json.encode(one).decode() for one in joining)])
+    change.leavers = tuple(leaving)
+    change.starts_newcomers = not joining
+    change.when_left = partial(newcomers.retire, options.directory)
+
+    def make_wish(standing: Standing) -> Wish:
+        present = {one.public_key for one in standing.configuration.replicas}
+        adds_some = count or any(one.public_key not in present for one in joining)  # it would grow, and not replace
+        gone = [] if adds_some else [name for name in leaving if has_left(standing.configuration, name)]
+        for name in gone:
+            options.ui.tell(f"{name} has left already")
+        keys = tuple(find_replica(standing, name).public_key for name in leaving if name not in gone)
+        if not count:
+            return exchange(standing.configuration, keys, tuple(joining))
+        if standing.change is not None:
+            raise another_change()
+        made = newcomers.make_newcomers(options.directory, standing.configuration, count, options.ui.passphrase)
+        for one in () if is_running(options.directory) else made:
+            options.ui.tell(f"start it: {own_name()} replica {options.directory / one.name}")
+        return Wish(keys, made)
+
+    return await change.run(make_wish)
+
+
+async def move_member(options: Options, replica: str, host: str, port: int) -> ClusterConfiguration:
+    """Give the replica with this id or name another address."""
+
+    def make_wish(standing: Standing) -> Wish:
+        present = find_replica(standing, replica)
+        newcomers.need_usable_address(options.directory, present, host, port)
+        if present.public_key not in standing.working:
+            remedy = f"if it cannot listen at its old address, run `{own_name()} join FOLDER cluster.toml` afterwards"
+            options.ui.tell(f"{present.name} does not work: {remedy}")
+        return Wish(moving=(msgspec.structs.replace(present, host=host, port=port),))
+
+    return await Change(options, ["move"]).run(make_wish)
+
+
+async def change_settings(options: Options, settings: Mapping[str, bool | int | str]) -> ClusterConfiguration:
+    """Give settings new values at all members."""
+    wanted = {name: checked_setting(name, value) for name, value in settings.items()}
+    for name in wanted.keys() & NEVER_LIVE:
+        raise ConfigurationError(f"{name} does not change while the cluster runs: docs/reference/settings.md says how")
+    return await Change(options, ["settings"]).run(partial(wish_for, wanted))
+
+
+def checked_setting(name: str, value: bool | int | str) -> bool | int | str:
+    """The value, converted to the type of the setting. Raises ConfigurationError."""
+    if name not in Settings.__struct_fields__:
+        alike = get_close_matches(name, Settings.__struct_fields__, n=1)
+        hint = f"is {alike[0]} meant?" if alike else "`quorate settings DIRECTORY` lists them"
+        raise ConfigurationError(f"there is no setting {name}: {hint}")
+    try:
+        value = getattr(msgspec.convert({name: value}, Settings, strict=False), name)
+    except msgspec.ValidationError as error:
+        raise ConfigurationError(f"{name}={value}: {str(error).partition(' - at')[0]}") from None
+    return value
+
+
+def wish_for(wanted: dict[str, bool | int | str], standing: Standing) -> Wish:
+    """The wish for these values. It takes a change also if only a few replicas have others, which were edited there."""
+    differs = any(told.get(name, value) != value for told in standing.told_settings for name, value in wanted.items())
+    return Wish(settings=wanted, number_min=standing.configuration.number + differs)
+
+
+def find_replica(standing: Standing, name: str) -> Member:
+    """The replica with this id or name."""
+    if (found := replica_named(standing.configuration, name)) is None:
+        raise ConfigurationError(f"there is no replica {name}: `{own_name()} member list` shows them")
+    return found

@@ -1,0 +1,45 @@
+"""The options and the result of the commands that change members or settings."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from functools import wraps
+from pathlib import Path
+from typing import Any
+
+import click
+import msgspec
+
+from quorate.admin.standing import describe_group
+from quorate.admin.watching import WAIT_SECONDS, Options
+from quorate.cli.common.options import Seconds, directory_argument, json_option, timeout_option
+from quorate.cli.common.output import print_json, say
+from quorate.cli.common.passphrase import passphrase_option
+from quorate.cli.common.terminal import Terminal
+from quorate.client.changes import named_replicas
+from quorate.config import ClusterConfiguration
+
+
+def change_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command DIRECTORY and the options of a change. It gets `Options` and `as_json` first."""
+
+    @wraps(command)
+    def run(directory: Path, timeout: float, wait: float, yes: bool, as_json: bool, **own: Any) -> None:
+        command(Options(directory, timeout, wait, Terminal(as_json, yes)), as_json, **own)
+
+    wait = click.option(
+        "--wait", default=WAIT_SECONDS, show_default=True, type=Seconds(), help="Seconds to wait for the whole change."
+    )
+    yes = click.option("--yes", is_flag=True, help="Do not ask. Without a terminal nobody is asked.")
+    return directory_argument(yes(wait(timeout_option(json_option(passphrase_option(run))))))
+
+
+def run_change(change: Coroutine[None, None, ClusterConfiguration], as_json: bool) -> None:
+    """Make a change, and print the new configuration."""
+    configuration = asyncio.run(change)
+    if as_json:
+        replicas = [{"id": at, **msgspec.to_builtins(one)} for at, one in enumerate(named_replicas(configuration))]
+        print_json({"configuration": configuration.number, "replicas": replicas})
+    else:
+        say(f"done: configuration {configuration.number} has {describe_group(configuration.replica_count)}")
