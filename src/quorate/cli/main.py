@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import gc
 import importlib
 import os
 import sys
@@ -192,6 +193,8 @@ def main() -> None:
         from quorate.runtime.lifetime import use_common_hash_seed
 
         use_common_hash_seed(None)
+    if len(sys.argv) > 1:
+        _preload(sys.argv[1])
     try:
         cli(prog_name="quorate")
     except OSError as error:
@@ -201,6 +204,15 @@ def main() -> None:
         with suppress(OSError):
             click.echo(f"Error: the output cannot be written: {error.strerror}", err=True)
         sys.exit(Failure.exit_code)
+
+
+def _preload(command: str) -> None:
+    """Import a command with the garbage collector off. Modules live as long as the process, so scanning them during
+    the import and again at exit only wastes CPU time."""
+    gc.disable()
+    cli.get_command(click.Context(cli), command)
+    gc.freeze()
+    gc.enable()
 
 
 def _give_up_output() -> None:

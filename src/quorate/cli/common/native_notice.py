@@ -24,7 +24,8 @@ def tell_if_native_is_missing() -> None:
     if _is_due():
         click.echo(
             f"warning: Quorate runs without its native extension, several times slower: {native.why_not}.\n"
-            f"  Install it (QUORATE_NATIVE=0 silences this): {install_command(_origin())}",
+            f"  Install it (QUORATE_NATIVE=0 silences this): {install_command(_origin())}\n"
+            "  Building it needs Linux, Rust 1.85 or later and a C compiler; `make wheels` builds its wheel.",
             err=True,
         )
 
