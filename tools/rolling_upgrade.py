@@ -2,8 +2,8 @@
 
 The earlier version comes from git, and is installed with its native extension in build/rolling-upgrade. Clients of both
 versions write all the time. Each checks every answer, and at the end, after all replicas were killed and started again,
-everything that it was told. The client of this version goes on while a replica is replaced and a setting changes. The
-exit code is 1 if anything is lost, doubled or refused.
+everything that it was told. They go on while a replica is replaced and a setting changes, unless they are older than
+0.3. The exit code is 1 if anything is lost, doubled or refused.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ import tempfile
 import threading
 import time
 import venv
+from bisect import bisect_right
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
@@ -28,7 +29,7 @@ import quorate
 from quorate.local.addresses import LOOPBACK, free_ports, why_not_free
 
 ROOT: Final = Path(__file__).resolve().parents[1]
-EARLIER: Final = "af37676"
+EARLIER: Final = "49bf786"
 REPLICAS: Final = 4
 WRITES_A_STEP: Final = 200
 """Each client writes so many times between two steps, which is more than a checkpoint interval."""
@@ -66,7 +67,7 @@ def write(service: str, name: str) -> None:
     told = threading.Event()
     threading.Thread(target=lambda: (sys.stdin.readline(), told.set()), daemon=True).start()
     with quorate.connect_sync("shop") as cluster:
-        append, holds = _redis(cluster, name) if service == "redis" else _journal(cluster, name)
+        append, holds = SERVICES[service](cluster, name)
         count = 0
         while not told.is_set():
             count += 1
@@ -96,6 +97,34 @@ def _journal(cluster: quorate.Client, name: str) -> Ways:
     return journal.append, lambda entries: journal.everything() == entries
 
 
+def _files(cluster: quorate.Client, name: str) -> Ways:
+    from quorate.files.client import Files  # versions before 0.3 lack it
+    from quorate.files.protocol.operations import ROOT, Create, Read, Write
+
+    files = Files(cluster, timeout=PATIENCE)
+    inode, line_starts = files.run(Create(ROOT, name.encode())).file.inode, [0]
+
+    def append(text: str) -> int:
+        line_starts.append(line_starts[-1] + len(text) + 1)
+        return bisect_right(line_starts, files.run(Write(inode, None, f"{text}\n".encode())).offset)
+
+    def holds(entries: list[str]) -> bool:
+        content = b""
+        while data := files.run(Read(inode, len(content))).data:
+            content += data
+        return content.decode().splitlines() == entries
+
+    return append, holds
+
+
+SERVICES: Final = {"redis": _redis, "journal": _journal, "files": _files}
+
+
+def is_before_0_3(python: str) -> bool:
+    """Such a version has no file service, and its clients cannot follow a reconfiguration."""
+    return subprocess.run([python, "-c", "import quorate.files"], capture_output=True, check=False).returncode != 0
+
+
 class Upgrade:
     """One cluster, its processes and its clients."""
 
@@ -122,12 +151,14 @@ class Upgrade:
             self._go_on(f"replica {number} has this version")
         self._go_on(self._command(sys.executable, "upgrade", "shop", "--timeout", str(PATIENCE)).strip())
         self._kill_and_restart()
-        self._command(sys.executable, "settings", "shop", "checkpoint_interval=64", codes=(1,))
-        self._finish("old-client")  # it cannot follow a change, which is why that one was refused
+        if is_before_0_3(self._old):
+            self._command(sys.executable, "settings", "shop", "checkpoint_interval=64", codes=(1,))
+            self._finish("old-client")  # it cannot follow a change, which is why that one was refused
         self._replace_replica(0)
         self._go_on(self._command(sys.executable, "settings", "shop", "checkpoint_interval=64").splitlines()[0])
         self._kill_and_restart()
-        self._finish("new-client")
+        for name in list(self._clients):
+            self._finish(name)
 
     def _kill_and_restart(self) -> None:
         for process in self._replicas.values():
@@ -249,7 +280,10 @@ def main() -> int:
         write(*options.write)
         return 0
     old = str(Path(options.python).absolute()) if options.python else install(options.commit)
-    for service in ("redis", "journal"):
+    for service in SERVICES:
+        if service == "files" and is_before_0_3(old):
+            print("service files is skipped: the earlier version lacks it")
+            continue
         print(f"service {service}", flush=True)
         try:
             with ExitStack() as stack:

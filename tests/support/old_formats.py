@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from pathlib import Path
 from typing import Any
 
-from quorate.folders.folder import load_cluster
 from quorate.local.addresses import free_ports
 
 
@@ -19,8 +19,7 @@ def quorate(helpers: Any, *words: str | Path) -> str:
 
 def move_to_free_ports(cluster: Path) -> None:
     """The ports in the archive may be taken on this machine: give each replica another one, in every member's file."""
-    replicas = load_cluster(cluster).configuration.replicas
-    new_ports = {str(member.port): str(port) for member, port in zip(replicas, free_ports(4), strict=True)}
-    for file in cluster.glob("*/cluster.toml"):
+    new_ports: dict[str, str] = defaultdict(lambda: str(free_ports(1)[0]))
+    for file in cluster.glob("*/*.toml"):
         text = re.sub(r"(?<=^port = )\d+$", lambda found: new_ports[found[0]], file.read_text(), flags=re.MULTILINE)
         file.write_text(text)

@@ -1,4 +1,4 @@
-"""The folders and backups of an earlier version open whole (`format_2` says what they hold)."""
+"""The folders and backups of earlier versions open whole (`format_2` and `format_3` say what they hold)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from typing import Any
 
 import pytest
 
-from end_to_end import format_1, format_2
+from end_to_end import format_1, format_2, format_3
+from quorate import connect_sync
+from quorate.files.client import Files
+from quorate.files.protocol.operations import ROOT, Lookup, Write
 from quorate.local.addresses import free_ports
 from support.old_formats import move_to_free_ports, quorate
 
@@ -24,9 +27,9 @@ with quorate.connect_sync(sys.argv[1]) as cluster:
 """
 
 
-@pytest.fixture(autouse=True)
-def unpacked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    format_2.unpack(tmp_path)
+@pytest.fixture(autouse=True, params=[2, 3])
+def unpacked(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    {2: format_2, 3: format_3}[request.param].unpack(tmp_path)
     monkeypatch.chdir(tmp_path)
 
 
@@ -66,6 +69,8 @@ def test_redis(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
             assert [client.incr("written since") for _ in range(40)][-1] == 40  # two more checkpoints
         rows = json.loads(quorate(helpers, "client", "list", folder, "--json"))
         assert {("reader", False), ("gone", True)} < {(row["name"], bool(row["revoked_at"])) for row in rows}
+        if folder.name == "redis":
+            assert quorate(helpers, "invoke", folder / "reader", "--", "GET", "last") == "word\n"
         status = cluster.status()
         assert (status["problems"], {replica["votes_lost"] for replica in status["replicas"]}) == ([], {None})
         assert cluster.end() == 0
@@ -88,6 +93,7 @@ def test_classes_whose_version_changed_after_the_last_checkpoint(
     assert deposit_and_lock(start_cluster, restored)[0] == balance
 
 
+@pytest.mark.parametrize("unpacked", [2], indirect=True)
 def test_a_backup_without_the_source_of_its_classes(start_cluster: Any, helpers: Any) -> None:
     """It is refused until its version is found, or the present file is adopted."""
     keys = ("--fingerprint", fingerprint_of("bank"))
@@ -100,3 +106,40 @@ def test_a_backup_without_the_source_of_its_classes(start_cluster: Any, helpers:
     balance, token = deposit_and_lock(start_cluster, restore(helpers, "bank.backup", *keys, "--adopt"))
     assert balance == format_2.BALANCE_IN_THE_BACKUP + 99
     assert token > format_2.LAST_TOKEN, "also above the one that was given out after the backup"
+
+
+@pytest.mark.parametrize("unpacked", [3], indirect=True)
+def test_a_backup_with_the_source_of_its_classes(start_cluster: Any, helpers: Any) -> None:
+    Path("bank.py").unlink()
+    shutil.rmtree("bank.versions")
+    restored = restore(helpers, "bank.backup", "--fingerprint", fingerprint_of("bank"))
+    balance, token = deposit_and_lock(start_cluster, restored)
+    assert balance == format_2.BALANCE_IN_THE_BACKUP + 100, "the first version keeps no fee"
+    assert token > format_2.LAST_TOKEN
+
+
+@pytest.mark.parametrize("unpacked", [3], indirect=True)
+def test_files(start_cluster: Any, helpers: Any, tmp_path: Path) -> None:
+    """Its backup, a backup of two of its folders, and the cluster itself."""
+    quorate(helpers, "backup", "files/replica-0", "files/replica-3", "folders.backup")
+    move_to_free_ports(tmp_path / "files")
+    for folder, held in (
+        (restore(helpers, "files.backup", "--fingerprint", fingerprint_of("files")), format_3.FILES_IN_THE_BACKUP),
+        (restore(helpers, "folders.backup", "--keys", "files"), format_3.FILES_IN_THE_CLUSTER),
+        (tmp_path / "files", format_3.FILES_IN_THE_CLUSTER),
+    ):
+        cluster = start_cluster(directory=folder, with_redis=False).wait_until_up()
+        with connect_sync(folder) as client:
+            files = Files(client, timeout=60)
+            todo = files.run(Lookup(ROOT, b"todo")).file.inode
+            for _ in range(40):  # two more checkpoints
+                files.run(Write(todo, None, b"."))
+        copy = tmp_path / f"copy-of-{folder.name}"
+        quorate(helpers, "files", "get", folder / "client", "/", copy)
+        assert (copy / "link").readlink() == Path("todo")
+        (copy / "link").unlink()
+        found = {str(path.relative_to(copy)): path.read_bytes() for path in copy.rglob("*") if path.is_file()}
+        assert found == {**held, "todo": held["todo"] + b"." * 40}
+        status = cluster.status()
+        assert (status["problems"], {replica["votes_lost"] for replica in status["replicas"]}) == ([], {None})
+        assert cluster.end() == 0
