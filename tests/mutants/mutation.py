@@ -1,11 +1,12 @@
-"""Weakened rules: a function of the core with some of its text replaced, put in place of the real one for a while.
+"""Weakened rules: a function of the core with some of its code replaced, put in place of the real one for a while.
 
-The code object of the function is exchanged, so every module that imported it runs the mutant. A text that is not there
+The code object of the function is exchanged, so every module that imported it runs the mutant. Code that is not there
 any more is an error: the mutant has to follow the rule it weakens.
 """
 
 from __future__ import annotations
 
+import ast
 import importlib
 import inspect
 import re
@@ -16,6 +17,7 @@ from functools import cache
 from types import CodeType, FunctionType
 from typing import Any, NamedTuple
 
+from mutants.matching import replace
 from quorate.lab.sim.changing_world import world_of
 from quorate.lab.sim.checkers import Verdict
 from quorate.lab.sim.profiles import draw_plan
@@ -27,7 +29,7 @@ SEEN_MAX = 100
 
 
 class Edit(NamedTuple):
-    """Replace a text in one function."""
+    """Replace an expression or consecutive statements in one function (see `matching.replace`)."""
 
     function: str
     """As `package.module:function` or `package.module:Class.method`, below `quorate`."""
@@ -87,13 +89,18 @@ def find(path: str) -> FunctionType:
     return found
 
 
-def weakened(function: FunctionType, edits: list[Edit]) -> CodeType:
-    """The code of the function with its text replaced."""
-    source = textwrap.dedent(inspect.getsource(function))
+def edited_tree(function: FunctionType, edits: list[Edit]) -> ast.Module:
+    """The syntax tree of the function after the edits. Each has to match exactly once."""
+    tree = ast.parse(textwrap.dedent(inspect.getsource(function)))
     for edit in edits:
-        count = source.count(edit.old)
+        count = replace(tree, edit.old, edit.new)
         assert count == 1, f"{edit.function} has {edit.old!r} {count} times: the mutant has to follow the rule"
-        source = source.replace(edit.old, edit.new)
+    return tree
+
+
+def weakened(function: FunctionType, edits: list[Edit]) -> CodeType:
+    """The code of the function after the edits."""
+    source = ast.unparse(edited_tree(function, edits))
     namespace: dict[str, object] = {}
     code = compile(f"from __future__ import annotations\n{source}", function.__code__.co_filename, "exec")
     exec(code, dict(function.__globals__), namespace)  # noqa: S102 - it is our own source

@@ -28,7 +28,7 @@ OF_TENTATIVE_EXECUTION = [
     mutant(
         "what a checkpoint follows is executed tentatively",
         NORMAL + "may_be_undone",
-        "not is_before_checkpoint and",
+        "not is_before_checkpoint",
         "",
         "churn",
         "forge-prepared",
@@ -48,7 +48,7 @@ OF_TENTATIVE_EXECUTION = [
     mutant(
         "a second batch is executed tentatively on top of the first",
         EXECUTE + "execute_tentatively",
-        "core.tentative is not None or",
+        "core.tentative is not None",
         "",
         "calm",
         rule="TENT-2",
@@ -126,8 +126,8 @@ OF_TENTATIVE_EXECUTION = [
     mutant(
         "a tentative reply does not say so",
         REPLY + "_say",
-        "core.replica_id, tentative is not None",
-        "core.replica_id, False",
+        "tentative is not None",
+        "False",
         "churn",
         "wrong-replies",
         rule="TENT-1",
@@ -136,7 +136,7 @@ OF_TENTATIVE_EXECUTION = [
     mutant(
         "tentative replies of different views go together",
         VOTES + "agreed",
-        " and other.view == vote.view",
+        "other.view == vote.view",
         "",
         "churn",
         played="test_tentative_replies_of_two_views_would_be_believed_of_what_a_third_forgets",
@@ -153,8 +153,8 @@ OF_TENTATIVE_EXECUTION = [
     mutant(
         "who stands by it in a new view does not say so",
         EXECUTE + "execute_batch",
-        "if tentative.view != core.view:",
-        "if False:",
+        "tentative.view != core.view",
+        "False",
         "churn",
         rule="TENT-3",
         played="test_who_stands_by_it_need_not_say_so",
@@ -163,8 +163,8 @@ OF_TENTATIVE_EXECUTION = [
     mutant(
         "COMMITs that are held never leave by themselves",
         NORMAL + "release_commits",
-        "if core.now >= core.commits_due:",
-        "if False:",
+        "core.now >= core.commits_due",
+        "False",
         "calm",
     ),
 ]
@@ -183,8 +183,8 @@ OF_DIGEST_REPLIES = [
     mutant(
         "a digest vouches for whatever results come",
         VOTES + "certified",
-        "if vote.said == said and vote.ballot",
-        "if vote.ballot",
+        "vote.said == said and vote.ballot",
+        "vote.ballot",
         "traitors",
         "wrong-replies",
         budget=200,
@@ -225,8 +225,8 @@ OF_DIGEST_REPLIES = [
     mutant(
         "nobody asks for results that did not come",
         "client.session:Session._ask_for_results",
-        "if not outstanding.lacks_results(now):",
-        "if True:",
+        "not outstanding.lacks_results(now)",
+        "True",
         "traitors",
         "withhold-replies",
         budget=60,
@@ -248,8 +248,8 @@ OF_SEPARATE_TRANSMISSION = [
     mutant(
         "of a session only the large request that waits is held",
         "core.waiting:LargeRequests.keep",
-        "if len(waiting.frame) <= SEPARATE_BYTES or waiting.digest in self._by_digest:",
-        "if True:",
+        "len(waiting.frame) <= SEPARATE_BYTES or waiting.digest in self._by_digest",
+        "True",
         "calm",
         budget=20,
         rule="SEP-2",
@@ -261,7 +261,7 @@ OF_SEPARATE_TRANSMISSION = [
         SEPARATE + "complete",
         "await_body(core, slot, parked)",
         "from quorate.messages.protocol import Prepare\n"
-        "        core.broadcast(Prepare(core.view, slot.sequence_number, parked.digest, core.replica_id))",
+        "core.broadcast(Prepare(core.view, slot.sequence_number, parked.digest, core.replica_id))",
         "lossy",
     ),
     mutant(
@@ -269,9 +269,9 @@ OF_SEPARATE_TRANSMISSION = [
         SEPARATE + "take_body",
         "slot.parked = slot.parked._replace(batch=batch, reconsider_at=None, authentic=0)",
         "from quorate.core import normal_case\n"
-        "        frame, slot.parked = slot.parked.frame, None\n"
-        "        core.parked.discard(slot.sequence_number)\n"
-        "        normal_case.accept(core, slot, batch, frame)",
+        "frame, slot.parked = (slot.parked.frame, None)\n"
+        "core.parked.discard(slot.sequence_number)\n"
+        "normal_case.accept(core, slot, batch, frame)",
         "traitors",
         "forge-requests",
         budget=20,
@@ -293,8 +293,8 @@ OF_SEPARATE_TRANSMISSION = [
         (
             Edit(
                 SEPARATE + "take_body",
-                "if admission.first_unauthentic_request(core, batch) is None:\n        core",
-                "if True:\n        core",
+                "admission.first_unauthentic_request(core, batch) is None",
+                "True",
             ),
             Edit(NORMAL + "reconsider", "core.missing.setdefault(parked.digest, 0)", "pass"),
         ),
@@ -333,7 +333,7 @@ OF_READS = [
     Mutant(
         "whoever is shut out goes on reading",
         (
-            Edit(READS + "accept_read", "if not core.tables.may_use(message.client):", "if False:"),
+            Edit(READS + "accept_read", "not core.tables.may_use(message.client)", "False"),
             Edit(READS + "answer", "if grant is None:\n        return 0", "if grant is None:\n        prefixes = None"),
             Edit(READS + "answer", "grant.prefixes", "None if grant is None else grant.prefixes"),
         ),
@@ -356,9 +356,8 @@ OF_READS = [
     mutant(
         "any number of reads may wait",
         "core.waiting:WaitingReads.add",
-        "if len(self) >= self._limit or count >= self._limit_per_client or "
-        "size + waiting.size > self._bytes_per_client:",
-        "if False:",
+        "len(self) >= self._limit or count >= self._limit_per_client or size + waiting.size > self._bytes_per_client",
+        "False",
         "liars",
         "false-reads",
         reads=True,
@@ -400,7 +399,7 @@ OF_READS = [
     mutant(
         "equal answers of states with another between them go together",
         CERTIFICATES + "best",
-        " and since <= number <= until",
+        "since <= number <= until",
         "",
         "churn",
         "stale-answers",
@@ -442,7 +441,7 @@ OF_READS = [
     mutant(
         "a COMMIT waits for company though a read waits for it",
         NORMAL + "can_wait",
-        "len(core.reads) or",
+        "len(core.reads)",
         "",
         "calm",
         reads=True,
@@ -478,8 +477,8 @@ OF_READS = [
     mutant(
         "what no quorum agrees on is never ordered",
         "client.reads:Reads._conclude",
-        "if now >= reading.deadline or all(map(certificates.is_hopeless, missing)):",
-        "if not missing:",
+        "now >= reading.deadline or all(map(certificates.is_hopeless, missing))",
+        "not missing",
         "lossy",
         reads=True,
         rule="RO-7",
@@ -512,8 +511,8 @@ OF_PACE = [
     mutant(
         "one client says that a primary is slow",
         PACE + "judge",
-        "if 2 * len(too_long) <= len(gaps):",
-        "if not too_long:",
+        "2 * len(too_long) <= len(gaps)",
+        "not too_long",
         "liars",
         "backups-only",
         budget=20,
@@ -523,8 +522,8 @@ OF_PACE = [
     mutant(
         "who sees that others have left is as patient as before",
         PACE + "allowed",
-        "if pace.hurried",
-        "if False",
+        "pace.hurried",
+        "False",
         "traitors",
         "slow-primary",
         budget=20,
@@ -555,7 +554,7 @@ OF_PACE = [
     mutant(
         "what others showed once protects a slow primary for ever",
         PACE + "judge",
-        " and core.now < pace.began + core.timers.limit",
+        "core.now < pace.began + core.timers.limit",
         "",
         "traitors",
         "slow-primary",
@@ -602,8 +601,8 @@ OF_REACH = [
     mutant(
         "one liar proves that the primary told others something else",
         REACH + "voted",
-        "< core.quorums.weak",
-        "< core.quorums.faults",
+        "core.quorums.weak",
+        "core.quorums.faults",
         "traitors",
         "double-vote",
         budget=20,
@@ -613,8 +612,8 @@ OF_REACH = [
     mutant(
         "who was told something else stays",
         REACH + "voted",
-        "if told(slot) - {digest}:",
-        "if False:",
+        "told(slot) - {digest}",
+        "False",
         "traitors",
         "collude",
         budget=20,
@@ -624,8 +623,8 @@ OF_REACH = [
     mutant(
         "nobody counts how long it waits for what others have",
         REACH + "end_wait",
-        "// SHARE) + waited)",
-        "// SHARE))",
+        "max(0, reach.waited - passed // SHARE) + waited",
+        "max(0, reach.waited - passed // SHARE)",
         "traitors",
         "partial-macs",
         budget=20,
@@ -635,8 +634,8 @@ OF_REACH = [
     mutant(
         "who has left is not taken for one that accepted",
         REACH + "others_for",
-        " | leavers(core)",
-        "",
+        "voters | leavers(core)",
+        "voters",
         "traitors",
         "partial-macs",
         budget=20,
@@ -657,8 +656,8 @@ OF_REACH = [
     mutant(
         "one long trouble counts whole",
         REACH + "end_wait",
-        "if not leavers(core):",
-        "if False:",
+        "not leavers(core)",
+        "False",
         "lossy",
         budget=20,
         rule="TIMER-7",

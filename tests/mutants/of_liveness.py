@@ -19,9 +19,10 @@ OF_LIVENESS = [
     mutant(
         "one NEW-VIEW is looked at for each view",
         "core.admission:accept_new_view",
-        "reason = None if refuted(",
+        "reason = None if refuted(core.log.prepared_claims.values(), message) else LEFT",
         "entered = core.views.new_view_frame and core.auth.open(core.views.new_view_frame).message.view\n"
-        "        reason = None if message.view > (entered or 0) and refuted(",
+        "reason = None if message.view > (entered or 0) "
+        "and refuted(core.log.prepared_claims.values(), message) else LEFT",
         "missed-views",
         budget=2000,
         rule="NV-8",
@@ -31,10 +32,14 @@ OF_LIVENESS = [
         (
             Edit(
                 "core.suspicion.timers:watch_clock",
-                "if is_behind or is_ahead:",
-                "if is_behind and batch.time or is_ahead:",
+                "is_behind or is_ahead",
+                "is_behind and batch.time or is_ahead",
             ),
-            Edit("core.agreed_time:is_doubtful", "return agreed", "return proposed > 0 and agreed"),
+            Edit(
+                "core.agreed_time:is_doubtful",
+                "agreed - proposed > AHEAD_MAX and wall - proposed > skew",
+                "proposed > 0 and agreed - proposed > AHEAD_MAX and (wall - proposed > skew)",
+            ),
         ),
         "slow-clients",
         budget=2000,
@@ -52,8 +57,8 @@ OF_LIVENESS = [
     liveness(
         "any number of the largest batches is held",
         "core.admission:accept_ahead",
-        "return FAR_AHEAD if",
-        "return None if",
+        "FAR_AHEAD",
+        "None",
         "PP-6",
     ),
     liveness(
@@ -73,22 +78,22 @@ OF_LIVENESS = [
     liveness(
         "only the primary is asked for what it kept from this replica",
         "core.retransmission:claimants",
-        "if unproposed else",
-        "if False else",
+        "sorted(holders, key=lambda replica: (replica == core.primary, replica)) if unproposed else []",
+        "sorted(holders, key=lambda replica: (replica == core.primary, replica)) if False else []",
         "FETCH-3",
     ),
     liveness(
         "a NEW-VIEW that waits is examined again and again",
         "core.view_change:on_new_view",
-        "if pending is not None and pending[0].view == message.view:",
-        "if False:",
+        "pending is not None and pending[0].view == message.view",
+        "False",
         "NV-4",
     ),
     liveness(
         "nulls that a liar claims are kept",
         "core.new_view:compute_new_view",
-        "if keeps_claimed_nulls else _allows_null",
-        "",
+        "_is_unclaimed if keeps_claimed_nulls else _allows_null",
+        "_is_unclaimed",
         "NV-B",
     ),
     liveness(
@@ -115,8 +120,8 @@ OF_LIVENESS = [
     liveness(
         "a newer request starts the timer anew",
         "core.places:Places.take",
-        "if client not in self._turns:",
-        "if True:",
+        "client not in self._turns",
+        "True",
         "TIMER-1",
     ),
     Mutant(
@@ -137,8 +142,8 @@ OF_LIVENESS = [
     liveness(
         "who lags gives the primary no more time",
         "core.suspicion.timers:catches_up",
-        "since = core.now if",
-        "return False if",
+        "since = core.now if timers.lagged_since is None else timers.lagged_since",
+        "return False if timers.lagged_since is None else timers.lagged_since",
         "TIMER-8",
     ),
     liveness(
@@ -158,22 +163,22 @@ OF_LIVENESS = [
     liveness(
         "a primary is followed whose view has not begun",
         "core.view_change:follow_primary",
-        "core.mode is Mode.NORMAL and ",
+        "core.mode is Mode.NORMAL",
         "",
         "VC-7",
     ),
     liveness(
         "a replica that left alone stays out",
         "core.hand_over:heard_status",
-        "if core.now >= max(since + wait, hand_overs.paused_until):",
-        "if False:",
+        "core.now >= max(since + wait, hand_overs.paused_until)",
+        "False",
         "VC-8",
     ),
     liveness(
         "a STATUS without a VIEW-CHANGE gets a hand-over",
         "core.hand_over:heard_status",
-        "if message.replica not in leavers(core):",
-        "if False:",
+        "message.replica not in leavers(core)",
+        "False",
         "VC-8",
     ),
     liveness(
@@ -186,21 +191,21 @@ OF_LIVENESS = [
     liveness(
         "a backup that is asked to stop leaves the view",
         "core.hand_over:step_down",
-        "if core.is_primary:",
-        "if True:",
+        "core.is_primary",
+        "True",
         "VC-9",
     ),
     liveness(
         "hand-overs of an idle group double the timeout",
         "core.suspicion.timers:on_view_left",
-        "not is_handed_over_idle(core) and ",
+        "not is_handed_over_idle(core)",
         "",
         "TIMER-3",
     ),
     liveness(
         "dead primaries double the timeout",
         "core.suspicion.timers:on_view_left",
-        " and not excuses_silence(core)",
+        "not excuses_silence(core)",
         "",
         "TIMER-13",
     ),
@@ -235,16 +240,16 @@ OF_LIVENESS = [
     mutant(
         "large nodes are sent whole",
         "core.pieces:find",
-        "if node is None and (size <= largest_piece(core) or not may_have_parts(path)):",
-        "if node is None:",
+        "node is None and (size <= largest_piece(core) or not may_have_parts(path))",
+        "node is None",
         "piles",
         rule="ST-6",
     ),
     mutant(
         "the low watermark moves to what a NEW-VIEW names",
         "core.state_transfer:adopt_checkpoint",
-        "if sequence_number > core.log.low_watermark and len(vouching) >= core.quorums.quorum:",
-        "if sequence_number > core.log.low_watermark:",
+        "sequence_number > core.log.low_watermark and len(vouching) >= core.quorums.quorum",
+        "sequence_number > core.log.low_watermark",
         "last-words",
         replicas=7,
         rule="CP-3",
@@ -259,15 +264,15 @@ OF_LIVENESS = [
     liveness(
         "a deadly batch is executed again",
         "core.guard:may_execute",
-        "if objection is None:",
-        "if True:",
+        "objection is None",
+        "True",
         "GUARD-4",
     ),
     mutant(
         "a service that raises ends its replica",
         "core.execution:execute_operation",
-        "except Exception as error:",
-        "except ZeroDivisionError as error:",
+        "Exception",
+        "ZeroDivisionError",
         "defects",
         rule="GUARD-1",
     ),
@@ -290,8 +295,8 @@ OF_LIVENESS = [
     mutant(
         "a service that fails when a fetch begins ends its replica",
         "core.state_transfer:begin",
-        "except Exception as error:",
-        "except ZeroDivisionError as error:",
+        "Exception",
+        "ZeroDivisionError",
         "defects",
         rule="GUARD-7",
     ),

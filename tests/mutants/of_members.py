@@ -10,8 +10,8 @@ OF_MEMBERS = [
     mutant(
         "the border is the next checkpoint",
         "core.members:border_after",
-        "+ 2 * interval",
-        "+ interval",
+        "2 * interval",
+        "interval",
         "members",
         budget=12,
         played=PLAYED,
@@ -38,7 +38,7 @@ OF_MEMBERS = [
     mutant(
         "reads are answered at the border",
         "core.reads:settle",
-        " or core.is_at_border",
+        "core.is_at_border",
         "",
         "members",
         budget=12,

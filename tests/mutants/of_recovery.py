@@ -15,8 +15,8 @@ OF_RECOVERY = [
     mutant(
         "session keys never change",
         "auth.authenticator:_Keys._agree_anew",
-        "if other == own:",
-        "if True:",
+        "other == own",
+        "True",
         "takeovers",
         "collude",
         "steal-sessions",
@@ -25,8 +25,8 @@ OF_RECOVERY = [
     mutant(
         "a NEW-KEY with any counter is taken",
         KEYS + "accept",
-        "if known is not None and message.counter <= known[0].counter:",
-        "if known is not None and message == known[0]:",
+        "known is not None and message.counter <= known[0].counter",
+        "known is not None and message == known[0]",
         "takeovers",
         "replay-signed",
         "collude",
@@ -35,8 +35,8 @@ OF_RECOVERY = [
     mutant(
         "NEW-KEY is said once",
         KEYS + "repeat",
-        "if core.keys.said is not None:",
-        "if False:",
+        "core.keys.said is not None",
+        "False",
         "takeovers",
     ),
     # Recovery epochs (decisions, old signatures)
@@ -54,8 +54,8 @@ OF_RECOVERY = [
     mutant(
         "what is kept of older epochs stays",
         EPOCHS + "rise",
-        "if replica == core.replica_id:",
-        "if True:",
+        "replica == core.replica_id",
+        "True",
         "takeovers",
         rule="EPOCH-2",
         played="test_what_a_replica_said_before_it_recovered_would_count_afterwards",
@@ -63,8 +63,8 @@ OF_RECOVERY = [
     mutant(
         "a view that keeps a recovered replica out is not left",
         EPOCHS + "who_is_kept_out",
-        "if core.mode is not Mode.NORMAL:",
-        "if True:",
+        "core.mode is not Mode.NORMAL",
+        "True",
         "takeovers",
         played="test_who_has_recovered_would_stay_out_of_the_view",
     ),
@@ -72,16 +72,16 @@ OF_RECOVERY = [
     mutant(
         "a replica that lost its votes takes part at once",
         "core.restart:restore",
-        "if lost_votes or RecoveryRecord(False) in kept.get(RecoveryRecord, ()):",
-        "if False:",
+        "lost_votes or RecoveryRecord(False) in kept.get(RecoveryRecord, ())",
+        "False",
         "takeovers",
         rule="REC-2",
     ),
     mutant(
         "the recovery point has no window above the request",
         "core.recoveries:recovery_point",
-        "* interval + settings.window",
-        "* interval",
+        "-(-epoch // interval) * interval + settings.window",
+        "-(-epoch // interval) * interval",
         "takeovers",
         rule="REC-3",
         played="test_what_a_replica_forgot_would_lie_above_its_recovery_point",
@@ -89,8 +89,8 @@ OF_RECOVERY = [
     mutant(
         "a recovering replica says CHECKPOINT",
         "core.checkpoints:say",
-        "if core.mode not in (Mode.NORMAL, Mode.VIEW_CHANGE):",
-        "if False:",
+        "core.mode not in (Mode.NORMAL, Mode.VIEW_CHANGE)",
+        "False",
         "crashes",
         rule="REC-2",
     ),
@@ -105,8 +105,8 @@ OF_RECOVERY = [
     mutant(
         "nobody orders null requests for a recovery",
         TABLE + "awaited",
-        "return max(",
-        "return 0 and max(",
+        "max((recovery_point(row.epoch, settings) for row in self.rows.values()), default=0)",
+        "0 and max((recovery_point(row.epoch, settings) for row in self.rows.values()), default=0)",
         "takeovers",
     ),
     mutant(
