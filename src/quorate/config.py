@@ -8,6 +8,7 @@ from typing import Annotated, Final, Literal
 
 from msgspec import DecodeError, Meta, Struct, ValidationError, convert, json, structs
 
+from quorate import features
 from quorate.errors import ConfigurationError, MalformedMessage
 from quorate.messages.access import (
     ACCESS_BYTES_MAX,
@@ -313,7 +314,7 @@ class ClusterConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
         check_settings(self.settings)
         if self.chain:
             self._check_chain()
-        if self.approvals > 1 and self.state_format < 3:
+        if self.approvals > 1 and self.state_format < features.APPROVALS:
             raise ConfigurationError("approvals need state format 3")
 
     def _check_chain(self) -> None:

@@ -113,7 +113,7 @@ OF_LIVENESS = [
     liveness(
         "large results stand in every checkpoint",
         "core.tables:ReplicatedTables.record",
-        "self.state_format > 1",
+        "self.state_format >= features.LARGE_RESULTS_BY_DIGEST",
         "False",
         "REQ-5",
     ),

@@ -16,6 +16,7 @@ MAY_IMPORT: dict[str, set[str]] = {
     # The pure centre. Arrows point inward only.
     "errors": set(),
     "address": {"errors"},
+    "features": set(),
     "messages": {"errors"},
     "config": {"errors", "messages"},
     "nesting": set(),
@@ -162,7 +163,7 @@ MAY_IMPORT: dict[str, set[str]] = {
         "store",
     },
 }
-"""Which part of the package may import which; all may import `address`. A new part has to be given its place here."""
+"""Which part of the package may import which; all may import `address` and `features`. A new part needs a line."""
 
 COMMANDS_OF_THE_LABORATORY = ("cli/laboratory/", "cli/up.py", "cli/status.py")
 """`up --lab` starts a laboratory, and `status` says who is a traitor there."""
@@ -275,7 +276,7 @@ def test_arrows_point_inward() -> None:
     for path in FILES:
         part = part_of(path)
         for module in of_package(path):
-            is_allowed = part_named(module) in MAY_IMPORT[part] | {part, "address"}
+            is_allowed = part_named(module) in MAY_IMPORT[part] | {part, "address", "features"}
             assert is_allowed, f"{name_of(path)} imports quorate.{'.'.join(module)}"
 
 

@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from quorate import features
 from quorate.auth.authenticator import ReplicaAuthenticator
 from quorate.auth.chain import follow
 from quorate.auth.files import is_free, new_folder, replace_file
@@ -355,7 +356,7 @@ def _let_in(tables: TablesSnapshot, client: bytes, number: int) -> tuple[TablesS
             "the backup's access table is full, so the folder's client cannot be let in: restore into the folder "
             "of the cluster itself, whose client is in it"
         )
-    if tables.state_format >= 3:
+    if tables.state_format >= features.APPROVALS:
         log = approvals.for_new_incarnation(tables.approvals, 1, number, tables.time, f"administrator {name}")
         tables = replace(tables, approvals=log)
     return replace(tables, access=encoded), name

@@ -15,6 +15,7 @@ import click
 import uvloop
 
 import quorate
+from quorate import features
 from quorate.address import Address
 from quorate.admin.monitors import load_requester
 from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of
@@ -230,7 +231,8 @@ def _limits(configuration: ClusterConfiguration, timeout: float) -> GatewayLimit
     settings = configuration.settings
     longest_argument = limits_for(settings.request_bytes_max, settings.reply_bytes_max).longest_argument
     scan = ScanLimits(max(settings.request_bytes_max, SHORT_COMMAND_BYTES), longest_argument)
-    if configuration.state_format >= 2:  # clients may come before the cluster has told its setting
+    # clients may come before the cluster has told its setting
+    if configuration.state_format >= features.CONFIGURABLE_STRING_LIMIT:
         scan.allow(LONGEST_STRING_BY_DEFAULT)
     return GatewayLimits(answer_seconds=timeout, scan=scan, message_bytes=largest_operation(configuration))
 

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple, Protocol
 
 from msgspec.structs import replace
 
+from quorate import features
 from quorate.core.access import AccessTable
 from quorate.core.approvals import ORDINARY, Approvals, Policy
 from quorate.core.members import Members
@@ -74,7 +75,7 @@ def administer(tables: Tables, client: bytes, operation: bytes, sequence_number:
         decoded = decode_operation(operation)
     except MalformedMessage as error:
         return Refused(str(error))
-    if tables.state_format < 3:
+    if tables.state_format < features.APPROVALS:
         is_format = isinstance(decoded, RaiseStateFormat)
         return (
             _apply(tables, decoded, sequence_number) if is_format else tables.access.execute(operation, sequence_number)

@@ -20,6 +20,8 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from quorate import features
+
 SECOND: Final = 1_000_000
 AHEAD_MAX: Final = 60 * SECOND
 """If the agreed time is ahead of a proposal by more than this, the clocks were set back. A smaller difference ends
@@ -51,11 +53,11 @@ class AgreedTime(NamedTuple):
 
     def after(self, proposed: int, state_format: int) -> AgreedTime:
         """The agreed time after a batch for which this time is proposed. The null request has time 0."""
-        if proposed >= self.now or state_format < 2:
+        if proposed >= self.now or state_format < features.TIME_AFTER_CLOCK_ERRORS:
             return AgreedTime(proposed if proposed > self.now else self.now + 1)
         if not self.proposed:
             return AgreedTime(self.now + 1, proposed if self.is_halted(proposed) else 0)
-        if state_format >= 3 and proposed and self.has_jumped(proposed):
+        if state_format >= features.CLOCK_JUMPS and proposed and self.has_jumped(proposed):
             return AgreedTime(self.now + 1, proposed)
         passed = max(0, proposed - self.proposed)
         return AgreedTime(self.now + max(1, passed * 7 // 8), max(self.proposed, proposed))

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate import features
 from quorate.core import checkpoints, epochs, guard, reconfiguration
 from quorate.core.context import Core
 from quorate.core.effects import CloseLinks
@@ -301,7 +302,8 @@ def run(core: Core, request: Request, sequence_number: int) -> tuple[int, Result
             results.append(None)
             continue
         result = execute_operation(core, operation, context)
-        if result is not None and len(result) > (limit if tables.state_format >= 3 else limit - size):
+        room = limit if tables.state_format >= features.LIMIT_PER_RESULT else limit - size
+        if result is not None and len(result) > room:
             result = None
         size += 0 if result is None else len(result)
         results.append(result)

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec import Struct
 
+from quorate import features
 from quorate.core.access import AccessTable, access_digest
 from quorate.core.administration import administer
 from quorate.core.agreed_time import AgreedTime
@@ -77,7 +78,7 @@ class TablesSnapshot(Struct, frozen=True, array_like=True):
         hashed = sha256(b"quorate tables" + self.time.to_bytes(8, "big") + self.seed + access_digest(self.access))
         if self.recoveries:
             hashed = sha256(b"quorate recoveries" + hashed.digest() + sha256(self.recoveries).digest())
-        if self.state_format > 1:
+        if self.state_format >= features.FORMAT_IN_CHECKPOINTS:
             agreed = self.state_format.to_bytes(8, "big") + self.proposed_time.to_bytes(8, "big")
             hashed = sha256(b"quorate state format" + hashed.digest() + agreed)
         if self.members:
@@ -140,10 +141,10 @@ class ReplicatedTables:
         """In how many microseconds a tick is needed: to reach the service's deadline (TIME-2), or because the agreed
         time would not go on without one (TIME-3). None: never."""
         time, state_format = self._time, self.state_format
-        wait = time.until_tick(wall) if time.proposed and state_format >= 3 else None
+        wait = time.until_tick(wall) if time.proposed and state_format >= features.CLOCK_JUMPS else None
         if deadline is None:
             return wait
-        is_halted = state_format > 1 and time.is_halted(wall)
+        is_halted = state_format >= features.TIME_AFTER_CLOCK_ERRORS and time.is_halted(wall)
         left = 0 if is_halted else max(0, deadline - time.after(wall, state_format).now)
         return left if wait is None else min(left, wait)
 
@@ -197,7 +198,7 @@ class ReplicatedTables:
         row = sessions.pop(request.session)
         row.timestamp = request.timestamp
         row.outcome = outcome
-        is_large = self.state_format > 1 and results_bytes(results) > KEPT_BYTES_MAX
+        is_large = self.state_format >= features.LARGE_RESULTS_BY_DIGEST and results_bytes(results) > KEPT_BYTES_MAX
         digest = reply_digest(outcome, results) if is_large else None
         row.results = results if digest is None else digest
         sessions[request.session] = row

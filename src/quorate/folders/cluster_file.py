@@ -7,6 +7,7 @@ import base64
 import msgspec
 import tomli_w
 
+from quorate import features
 from quorate.config import SETTING_COMMENTS, ClusterConfiguration, stated_settings
 
 
@@ -27,7 +28,7 @@ def render_configuration(configuration: ClusterConfiguration) -> str:
         "\n# One value for the whole cluster. docs/reference/settings.md says how each can be changed.",
         "[settings]\n",
     ]
-    is_new = configuration.state_format >= 3  # no older version opens such a cluster
+    is_new = configuration.state_format >= features.ALL_SETTINGS_IN_FILE  # no older version opens such a cluster
     for name, value in (msgspec.structs.asdict if is_new else stated_settings)(configuration.settings).items():
         comment = f"  # {SETTING_COMMENTS[name]}" if name in SETTING_COMMENTS else ""
         lines.append(tomli_w.dumps({name: value}).rstrip() + comment)

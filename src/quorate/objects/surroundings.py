@@ -11,6 +11,7 @@ from typing import Any, Final, ParamSpec, Protocol, TypeVar, cast, get_origin
 
 import msgspec
 
+from quorate import features
 from quorate.core.ports import Context
 
 _Class = TypeVar("_Class")
@@ -118,7 +119,7 @@ def reply_bytes_max() -> int | None:
 
 def is_of_older_format() -> bool:
     """Whether a method runs in a cluster of state format 1 or 2."""
-    return _present is not None and _present.context.state_format < 3
+    return _present is not None and _present.context.state_format < features.TYPED_CLASSES
 
 
 def needs_surroundings(make: Callable[[], object]) -> bool:

@@ -13,7 +13,7 @@ from zlib import crc32
 
 import msgspec
 
-from quorate import native
+from quorate import features, native
 from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.errors import ConfigurationError, NotReady
@@ -258,10 +258,12 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """Use the classes that are in force, and let the state say so unless a query is asked. None: the state has
         format 1 or 2."""
         if self._format_in_force == context.state_format:
-            return self._served[1] if self._served is not None and context.state_format >= 3 else None
+            return (
+                self._served[1] if self._served is not None and context.state_format >= features.TYPED_CLASSES else None
+            )
         self._follow()
         rows = ChangedRows(self.table)
-        served = self._serve(rows) if context.state_format >= 3 else None
+        served = self._serve(rows) if context.state_format >= features.TYPED_CLASSES else None
         if self._version is not None and VERSION_KEY not in self.table:
             rows.put(VERSION_KEY, self._version)
         if not (rows.changed and self.table.is_asked):
@@ -301,7 +303,9 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
         """Only the classes that are in force may be called directly."""
         self._format_in_force = state_format
         if self._direct is not None:
-            self._direct.learn(plans_of(self._served[1]) if state_format >= 3 and self._served is not None else {})
+            self._direct.learn(
+                plans_of(self._served[1]) if state_format >= features.TYPED_CLASSES and self._served is not None else {}
+            )
 
     def query(self, operation: bytes, context: Context) -> bytes | None:
         """Answer an operation that only reads at once. None: it has to be ordered."""
@@ -317,10 +321,10 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             self._follow()
         try:
             calls = decode_calls(operation)
-            if state_format < 3:
+            if state_format < features.TYPED_CLASSES:
                 find: Any = partial(format_2.method_of, self._kinds)
             else:
-                known = self._served if self._format_in_force >= 3 else None
+                known = self._served if self._format_in_force >= features.TYPED_CLASSES else None
                 find = partial(method_of, self._serve(ChangedRows(self.table)) if known is None else known[1])
                 calls = calls[calls[:1] == [WITH_TYPES] :]
             return all((OF_SERVICE.get(call.method) or find(call)[1]).only_reads for call in calls)
@@ -349,7 +353,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
             raise LookupError("these classes come with Quorate, and have its version")
         kinds = self._versions.kinds(*arguments)  # a replica that lacks it stops here, and says so
         self._note_force(0)
-        if context.state_format >= 3:
+        if context.state_format >= features.TYPED_CLASSES:
             try:
                 catalogue, objections = updated(read_catalogue(rows.get(CATALOGUE)), kinds, *arguments)
                 assert self._served is not None
@@ -408,7 +412,7 @@ class ObjectsService(TableService, format_2.NoLaterFeatures):
 
 def _no_calls(error: Exception, context: Context) -> bytes:
     """The answer to bytes that are no operation. From format 3 on it has no words of a library, which may differ."""
-    if context.state_format >= 3 or isinstance(error, RecursionError):
+    if context.state_format >= features.PORTABLE_DECODE_ERRORS or isinstance(error, RecursionError):
         return encode(Raised(0, "ValueError", ["the operation is no list of calls"]))
     if isinstance(error, UnicodeDecodeError):
         raise error

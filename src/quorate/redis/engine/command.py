@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from enum import Flag, auto
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from quorate import features
 from quorate.redis.engine.choice import Choices
 from quorate.redis.engine.errors import (
     STRING_TOO_LONG,
@@ -71,13 +72,14 @@ class Call:
         """The agreed time. It is 0 in a query, which never runs a command that needs the time."""
         self.prefixes = prefixes
         """The keys that the client may use begin with one of these. Empty: it may use all keys."""
-        self.longest_string = LONGEST_STRING if keyspace.clock.state_format < 2 else keyspace.longest_string
+        is_fixed = keyspace.clock.state_format < features.CONFIGURABLE_STRING_LIMIT
+        self.longest_string = LONGEST_STRING if is_fixed else keyspace.longest_string
         """The most bytes of a string."""
         self.room = limits.largest_reply
         """So many bytes may still be added to the replies of the operation."""
         self.script_steps = SCRIPT_STEPS_AN_OPERATION
         """So many steps are left for the scripts of the operation, while the state has format 2."""
-        self.is_counted = keyspace.clock.state_format >= 3
+        self.is_counted = keyspace.clock.state_format >= features.WORK_BUDGET
         """Whether the operation has a budget of work."""
         self.work = keyspace.work
         self.work.begin(limits.work if self.is_counted else UNLIMITED)
@@ -115,13 +117,13 @@ class Call:
     def check_length(self, size: int) -> None:
         """Raise CommandError if a string may not have so many bytes."""
         if size > self.longest_string:
-            is_old = self.keyspace.clock.state_format < 2
+            is_old = self.keyspace.clock.state_format < features.CONFIGURABLE_STRING_LIMIT
             raise CommandError(STRING_TOO_LONG) if is_old else string_too_long(self.longest_string)
 
     def check_room(self, reply: bytes) -> None:
         """Raise CommandError if there is no room for a reply. A command that changes something, and whose reply is more
         than a number or an id, calls this before it changes anything."""
-        if len(reply) > self.room and self.keyspace.clock.state_format >= 2:
+        if len(reply) > self.room and self.keyspace.clock.state_format >= features.PIECES:
             self.room = 0  # what follows was meant for a client that has this reply
             raise ReplyTooLarge
 

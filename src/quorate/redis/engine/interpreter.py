@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
+from quorate import features
 from quorate.redis.engine.catalogue import command_for, command_named
 from quorate.redis.engine.command import Call, Command
 from quorate.redis.engine.costs import BY_DEFAULT, COSTS
@@ -85,21 +86,21 @@ def _replies(call: Call, commands: list[list[bytes]], may_be_large: bool) -> Ite
 
     *may_be_large* says whether an argument may be too large, and has to be checked.
     """
-    always = 0 if call.keyspace.clock.state_format < 2 else LONGEST_NUMBER
+    always = 0 if call.keyspace.clock.state_format < features.PIECES else LONGEST_NUMBER
     for arguments in commands:
         try:
             if call.room <= 0:
                 raise ReplyTooLarge
             if may_be_large and max(map(len, arguments)) > call.longest_string:
-                is_old = call.keyspace.clock.state_format < 2
+                is_old = call.keyspace.clock.state_format < features.CONFIGURABLE_STRING_LIMIT
                 raise CommandError(ARGUMENT_TOO_LARGE) if is_old else string_too_long(call.longest_string)
             reply = _run_one(call, command_for(arguments), arguments)
             call.room -= len(reply)
             if call.room < 0 and len(reply) > always:
-                is_harmless = call.keyspace.clock.state_format >= 2 and is_query(arguments)
+                is_harmless = call.keyspace.clock.state_format >= features.PIECES and is_query(arguments)
                 raise ReplyTooLarge if is_harmless else CommandError(REPLY_HAS_NO_ROOM)
         except CommandError as error:
-            if isinstance(error, ReplyTooLarge) and call.keyspace.clock.state_format >= 2:
+            if isinstance(error, ReplyTooLarge) and call.keyspace.clock.state_format >= features.PIECES:
                 call.room = 0  # so a gateway can send this command and all after it once more (`pieces.Generous`)
             reply = error.reply
         yield reply

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sized
 from heapq import heapify, heappop, heappush
 from typing import Any, Final, TypeVar, cast
 
+from quorate import features
 from quorate.messages.tree import Path
 from quorate.redis.engine.changes import Changes
 from quorate.redis.engine.clock import Clock
@@ -94,7 +95,7 @@ class Database:
         """The version that WATCH compares. It is another one after every change of the key, also if the key came and
         went."""
         entry = self.find(key)
-        if self._clock.state_format < 2:
+        if self._clock.state_format < features.WATCH_SEES_REMOVALS:
             return 0 if entry is None else entry.version
         version = self._removals.version(self.number, key) if entry is None else entry.version
         return max(version, self._removals.exchange(self.number))
@@ -128,7 +129,7 @@ class Database:
         length = max(len(present), *(offset + len(part) for offset, part in parts))
         if isinstance(present, LargeString):
             self._own(key)
-        elif length > MOST_WHOLE[bytes] and self._clock.state_format >= 3:
+        elif length > MOST_WHOLE[bytes] and self._clock.state_format >= features.PAGED_VALUES:
             present = cast(LargeString, self.large.split(present))
             self.replace(key, present)
         else:
@@ -218,7 +219,7 @@ class Database:
     def _end(self, key: bytes, event: bytes) -> None:
         if self._clock.watcher is not None:
             self._clock.watcher.note_end(self, key, event)
-        if self._remove(key) and self._clock.state_format >= 3:
+        if self._remove(key) and self._clock.state_format >= features.REMOVAL_STATISTICS:
             self._removals.count(event)
 
     def _remove(self, key: bytes) -> bool:
@@ -228,7 +229,7 @@ class Database:
             self.deadlines.pop(key, None)
         self.large.assign(key, None)
         is_removed = self.table.delete(key)
-        if is_removed and self._clock.state_format >= 2:
+        if is_removed and self._clock.state_format >= features.WATCH_SEES_REMOVALS:
             self.note_removal(key)
         return is_removed
 
@@ -252,7 +253,7 @@ class Database:
             self._schedule.rebuild()
         if len(self.table) and self._clock.watcher is not None:
             self._clock.watcher.note_all(self)
-        if len(self.table) and self._clock.state_format >= 2:
+        if len(self.table) and self._clock.state_format >= features.WATCH_SEES_REMOVALS:
             self._removals.note_all(self.number, self._clock.version)
         for key in list(self.large.values):
             self.large.release(key)
@@ -267,7 +268,7 @@ class Database:
         if self.deadlines:
             if self._clock.querying:
                 raise NeedsOrder
-            if self._clock.state_format < 2:
+            if self._clock.state_format < features.INCREMENTAL_EXPIRY:
                 self._schedule.settle()
             else:
                 self._schedule.purge(EXPIRED_KEYS_A_LOOK)
@@ -291,7 +292,11 @@ class Database:
     def _own(self, key: bytes) -> Entry:
         """The entry of an existing key, to be changed in place. It gets its new version here, and a container that
         has grown large is split."""
-        if self._clock.state_format >= 3 and (present := self._get(key)) is not None and has_outgrown(present.value):
+        if (
+            self._clock.state_format >= features.PAGED_VALUES
+            and (present := self._get(key)) is not None
+            and has_outgrown(present.value)
+        ):
             self._work.owe_for_split(A_SPLIT_ELEMENT * elements_in(present.value))
             self.replace(key, self.large.split(present.value))
         if self._clock.watcher is not None:
@@ -466,7 +471,7 @@ class Keyspace:
         self.clock.milliseconds = microseconds // 1000
         self.clock.version += 1
         self.clock.state_format = state_format
-        if state_format < 2:
+        if state_format < features.INCREMENTAL_EXPIRY:
             self.purge(EXPIRED_KEYS_A_STEP)
         elif self.clock.is_watching or self.changes.are_tracked(self.clock.milliseconds):
             self.memory.follow_format()

@@ -16,6 +16,7 @@ from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final
 
+from quorate import features
 from quorate.redis.engine.choice import Choices
 from quorate.redis.engine.clock import Clock
 from quorate.redis.engine.errors import CommandError
@@ -165,11 +166,11 @@ class Memory:
 
     def follow_format(self) -> None:
         """Count anew if the state has changed to format 3 since the sums were made."""
-        if self.limit and not self.counts_all and self._clock.state_format >= 3:
+        if self.limit and not self.counts_all and self._clock.state_format >= features.STRICT_MAXMEMORY:
             self._count_anew()
 
     def _count_anew(self) -> None:
-        self.counts_all = self._clock.state_format >= 3
+        self.counts_all = self._clock.state_format >= features.STRICT_MAXMEMORY
         self._sizes = [sum(self._sizes_in(database)) for database in self._tables]
 
     def _sizes_in(self, database: Database) -> Iterator[int]:

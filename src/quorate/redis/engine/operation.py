@@ -7,6 +7,7 @@ from typing import Annotated, ClassVar, Literal, TypeVar
 
 import msgspec
 
+from quorate import features
 from quorate.errors import MalformedMessage
 
 DATABASES = 16
@@ -228,7 +229,7 @@ def decode_operation(data: bytes, state_format: int = 2) -> Operation:
 def decode_sourced(data: bytes, state_format: int = 2) -> tuple[bytes, Operation]:
     """The operation in these bytes and its source, which is usually empty. Raises MalformedMessage."""
     try:
-        operation = _decode(data) if state_format >= 2 else _decode_first_format(data)
+        operation = _decode(data) if state_format >= features.EXTENDED_OPERATIONS else _decode_first_format(data)
         if not isinstance(operation, Sourced):
             return b"", operation
         return operation.source, _decode_commands(operation.operation)
@@ -238,7 +239,7 @@ def decode_sourced(data: bytes, state_format: int = 2) -> tuple[bytes, Operation
 
 def unwrap_restricted(data: bytes, state_format: int) -> tuple[frozenset[str], bytes]:
     """The commands that scripts may not call, usually none, and the operation itself. Raises MalformedMessage."""
-    if state_format < 3 or not data.startswith(_RESTRICTED):
+    if state_format < features.SCRIPT_PERMISSIONS or not data.startswith(_RESTRICTED):
         return frozenset(), data
     try:
         restricted = _decode_restricted(data)
@@ -250,7 +251,7 @@ def unwrap_restricted(data: bytes, state_format: int) -> tuple[frozenset[str], b
 def no_operation(error: Exception, state_format: int) -> MalformedMessage:
     """The decoder has refused an operation. The text becomes a result, so it must not depend on the decoder's version.
     Before format 3 it is the decoder's own, but for the one that its versions word differently."""
-    if state_format >= 3:
+    if state_format >= features.PORTABLE_DECODE_ERRORS:
         return MalformedMessage("not a Redis operation")
     reason = "Invalid UTF-8 encoded string" if isinstance(error, UnicodeDecodeError) else error
     return MalformedMessage(f"not a Redis operation: {reason}")

@@ -8,6 +8,7 @@ from typing import Any
 
 import hiredis
 
+from quorate import features
 from quorate.redis.engine.errors import PROTOCOL_ERROR, CommandError
 
 _NOTHING = object()
@@ -50,7 +51,8 @@ class CommandParser:
         except (hiredis.HiredisError, TypeError, ValueError):
             self._reader = hiredis.Reader(notEnoughData=_NOTHING)
             raise CommandError(PROTOCOL_ERROR) from None
-        if (state_format >= 3 or b">" in data) and _join([_pack(tuple(each)) for each in commands]) != data:
+        is_checked = state_format >= features.STRICT_PARSING or b">" in data
+        if is_checked and _join([_pack(tuple(each)) for each in commands]) != data:
             raise CommandError(PROTOCOL_ERROR)
         return commands
 

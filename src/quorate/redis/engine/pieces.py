@@ -19,6 +19,7 @@ from typing import Annotated, Any, Final, NamedTuple
 
 import msgspec
 
+from quorate import features
 from quorate.redis.engine.errors import REPLY_HAS_NO_ROOM, CommandError
 from quorate.redis.engine.operation import no_operation
 from quorate.state import Table
@@ -178,9 +179,11 @@ class Pieces:
         """Make room for a reply that is not pinned, or raise CommandError. In format 2 it may be that of a write, so
         the text is not `NO_ROOM`, after which a gateway would send again what was executed."""
         try:
-            self._make_room(self._transfers(), client, size, AT_ONCE * largest, spares_own=state_format >= 3)
+            self._make_room(
+                self._transfers(), client, size, AT_ONCE * largest, spares_own=state_format >= features.PINNED_REPLIES
+            )
         except CommandError:
-            raise CommandError(NO_ROOM if state_format >= 3 else REPLY_HAS_NO_ROOM) from None
+            raise CommandError(NO_ROOM if state_format >= features.PINNED_REPLIES else REPLY_HAS_NO_ROOM) from None
 
     def keep(self, client: bytes, name: bytes, reply: bytes, now: int, size: int, *, is_pinned: bool) -> bytes:
         """Keep a reply in pieces of a size. Returns the result that tells where they are."""

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
+from quorate import features
 from quorate.redis.engine.clock import Clock
 from quorate.redis.engine.message_log import MessageLog, size_of
 from quorate.redis.engine.newest_rows import NewestRows
@@ -46,14 +47,14 @@ class Publications:
 
     def add(self, is_sharded: bool, channel: bytes, text: bytes) -> None:
         """Keep a message, and forget old ones that have no room any more."""
-        if self._clock.state_format >= 3:
+        if self._clock.state_format >= features.MESSAGE_LOG:
             self._add_to_log([(is_sharded, channel, text)])
         else:
             self._rows.add(_encode(Message(self._rows.last + 1, is_sharded, channel, text)))
 
     def add_all(self, messages: list[tuple[bytes, bytes]]) -> None:
         """Keep several messages: their channels and texts. Of very many only the newest ones have room."""
-        if self._clock.state_format >= 3:
+        if self._clock.state_format >= features.MESSAGE_LOG:
             self._add_to_log([(False, channel, text) for channel, text in messages])
             return
         first = self._rows.last + 1

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Self
 
+from quorate import features
 from quorate.config import Settings
 from quorate.core.ports import Context
 from quorate.errors import MalformedMessage
@@ -110,7 +111,7 @@ class RedisService:
 
     def go_on(self, operation: bytes, context: Context, begun: Begun | None) -> bytes:
         """Execute an operation, of which the compiled part may have executed the first commands."""
-        if is_part(operation) and context.state_format >= 2:
+        if is_part(operation) and context.state_format >= features.PIECES:
             return self._execute_part(operation, context)
         return self._execute(operation, context, self._limits, begun)
 
@@ -127,7 +128,7 @@ class RedisService:
                     pieces.put(client, piece, now, largest)
                     return b""
                 case Fetch() as fetch:
-                    if context.state_format >= 3:
+                    if context.state_format >= features.PINNED_REPLIES:
                         pieces.renew(client, fetch.name, now)
                     return pieces.piece(client, fetch)
                 case Forget(name):
@@ -155,13 +156,13 @@ class RedisService:
             return reply
         if not (is_pinned := self._needs_pin(operation, state_format)):
             pieces.make_room_for_reply(client, len(reply), largest, state_format)
-        size = min(PIECE_BYTES, self._limits.largest_reply) if state_format >= 3 else PIECE_BYTES
+        size = min(PIECE_BYTES, self._limits.largest_reply) if state_format >= features.SMALL_PIECES else PIECE_BYTES
         name, now = b"%x" % self._keyspace.clock.version, context.time // _MICROSECONDS
         return pieces.keep(client, name, reply, now, size, is_pinned=is_pinned)
 
     def _needs_pin(self, operation: bytes, state_format: int) -> bool:
         """Whether the operation may write, so that it could not be repeated if its reply were dropped."""
-        is_write = state_format >= 3 and not self.only_reads_in(operation, state_format)
+        is_write = state_format >= features.PINNED_REPLIES and not self.only_reads_in(operation, state_format)
         self._looked_at = None  # no query follows, and it may be large
         return is_write
 
@@ -174,7 +175,7 @@ class RedisService:
             return replies
         source = b""
         try:
-            if is_script_access(operation) and context.state_format >= 3:
+            if is_script_access(operation) and context.state_format >= features.SCRIPT_PERMISSIONS:
                 return self._keyspace.denied_scripts.execute(operation, context)
             denied, operation = unwrap_restricted(operation, context.state_format)
             source, decoded = decode_sourced(operation, context.state_format)
@@ -188,7 +189,7 @@ class RedisService:
             waiting = decoded if isinstance(decoded, Waiting) else None
             decoded = decoded.pipeline if isinstance(decoded, Waiting) else decoded
             commands = self._parser.parse(decoded.commands, context.state_format)
-            if context.state_format >= 2 and begun is None:
+            if context.state_format >= features.INCREMENTAL_EXPIRY and begun is None:
                 self._keyspace.purge(EXPIRED_KEYS_A_COMMAND * len(commands))
             call = self._call(decoded, context, context.time, context.seed, limits)
             call.room -= len(replies)
@@ -210,7 +211,7 @@ class RedisService:
     def tick(self, context: Context) -> None:
         """Remove keys that expired."""
         self._keyspace.begin(context.time, context.state_format)
-        if context.state_format >= 2:
+        if context.state_format >= features.INCREMENTAL_EXPIRY:
             self._keyspace.purge(EXPIRED_KEYS_A_STEP)
             self._keyspace.pieces.purge(self._keyspace.clock.milliseconds)
         self._keyspace.end(b"", context.seed)
@@ -224,13 +225,16 @@ class RedisService:
             and (answer := self.compiled.query(operation)) is not None
         ):
             return answer
-        if is_part(operation) and context.state_format >= 2:
+        if is_part(operation) and context.state_format >= features.PIECES:
             return self._answer_part(operation, context.client)
         clock = self._keyspace.clock
         clock.querying, clock.state_format = True, context.state_format
         try:
             decoded, commands = self._take_apart(operation)
-            if isinstance(decoded, Messages | Tails | Changes | Turn) and context.state_format < 2:
+            if (
+                isinstance(decoded, Messages | Tails | Changes | Turn)
+                and context.state_format < features.EXTENDED_OPERATIONS
+            ):
                 return None
             if isinstance(decoded, Question):
                 return self._answer(decoded, context.prefixes)
@@ -266,7 +270,7 @@ class RedisService:
             decoded, commands = self._take_apart(operation)
         except (MalformedMessage, CommandError):
             return True  # the error is the answer, and it changes nothing
-        if isinstance(decoded, Waiting | Leave) and state_format >= 3:
+        if isinstance(decoded, Waiting | Leave) and state_format >= features.WAITING_IS_A_WRITE:
             return False  # they change who is served first
         self._looked_at = operation, decoded, commands
         return all(map(is_query, commands)) or not any(map(_may_write, commands))
@@ -274,9 +278,9 @@ class RedisService:
     def only_reads_in(self, operation: bytes, state_format: int) -> bool:
         """`only_reads`, as all replicas decide it while the state has this format. Older replicas do not know the newer
         commands. There the answer is an error, which changes nothing."""
-        if state_format >= 3 and is_script_access(operation):
+        if state_format >= features.SCRIPT_PERMISSIONS and is_script_access(operation):
             return False
-        if state_format >= 2:
+        if state_format >= features.EXTENDED_COMMANDS:
             return self.only_reads(operation, state_format)
         try:
             decoded = decode_operation(operation, state_format)
@@ -386,6 +390,6 @@ def _may_write(arguments: list[bytes]) -> bool:
 
 def _may_write_in_first_format(arguments: list[bytes]) -> bool:
     command = command_named(arguments[0])
-    if command is None or command.state_format > 1 or not command.accepts(len(arguments)):
+    if command is None or command.state_format >= features.EXTENDED_COMMANDS or not command.accepts(len(arguments)):
         return False
     return Kind.WRITE in command.kind

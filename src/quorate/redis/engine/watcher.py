@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from quorate import features
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.events import CLASS_OF, Change, Event, events_of
 from quorate.redis.engine.memory import GROWING, OUT_OF_MEMORY, TRANSACTION_WITHOUT_MEMORY
@@ -86,7 +87,7 @@ class Watcher:
         self.is_full = self._keyspace.memory.is_full
         if self.is_full and not GROWING.isdisjoint(names):
             raise CommandError(TRANSACTION_WITHOUT_MEMORY)
-        if self._keyspace.clock.state_format < 3:
+        if self._keyspace.clock.state_format < features.STRICT_MAXMEMORY:
             self.is_full = False  # so its scripts ignored the limit
 
     def _tell(self, command: Command, arguments: list[bytes]) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from quorate import features
 from quorate.redis.engine.arguments import integer_argument, substring_of
 from quorate.redis.engine.command import ONE_KEY, Call, Command, Keys, Kind
 from quorate.redis.engine.errors import SYNTAX, CommandError
@@ -29,7 +30,7 @@ def setbit(call: Call, arguments: list[bytes]) -> bytes:
     at, mask = offset // 8, 0x80 >> offset % 8
     before = int.from_bytes(present[at : at + 1])
     after = before | mask if bit == b"1" else before & ~mask
-    if after != before or at >= len(present) or call.keyspace.clock.state_format < 2:
+    if after != before or at >= len(present) or call.keyspace.clock.state_format < features.BITMAP_EDGE_CASES:
         call.database.overwrite(key, present, [(at, after.to_bytes())])
     return ONE if before & mask else ZERO
 
@@ -52,7 +53,7 @@ def bitcount(call: Call, arguments: list[bytes]) -> bytes:
     if len(arguments) not in (4, 5):
         raise CommandError(SYNTAX)
     start, end = integer_argument(arguments[2]), integer_argument(arguments[3])
-    if end < start < 0 and call.keyspace.clock.state_format >= 2:
+    if end < start < 0 and call.keyspace.clock.state_format >= features.BITMAP_EDGE_CASES:
         return ZERO  # Redis answers this before it looks at the unit
     unit = arguments[4].upper() if len(arguments) == 5 else b"BYTE"
     if unit not in (b"BYTE", b"BIT"):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Any, Final
 
+from quorate import features
 from quorate.redis import rdb
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import Call, Command, Kind
@@ -163,6 +164,6 @@ def _options(arguments: list[bytes]) -> set[bytes]:
 
 
 COMMANDS: list[Command] = [
-    Command("dump", dump, 2, Kind.READ, state_format=2),
-    Command("restore", restore, -4, Kind.WRITE, state_format=2),
+    Command("dump", dump, 2, Kind.READ, state_format=features.EXTENDED_COMMANDS),
+    Command("restore", restore, -4, Kind.WRITE, state_format=features.EXTENDED_COMMANDS),
 ]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from fractions import Fraction
 from typing import Final
 
+from quorate import features
 from quorate.redis.engine.arguments import float_argument, integer_argument
 from quorate.redis.engine.command import ONE_KEY, TWO_KEYS, Call, Command, Handler, Kind
 from quorate.redis.engine.commands.places import (
@@ -50,7 +51,7 @@ def _unit_argument(text: bytes) -> float:
 
 
 def _trigonometry(call: Call) -> Trigonometry:
-    return PORTABLE if call.keyspace.clock.state_format >= 3 else OF_THE_C_LIBRARY
+    return PORTABLE if call.keyspace.clock.state_format >= features.PORTABLE_TRIGONOMETRY else OF_THE_C_LIBRARY
 
 
 def _coordinates(call: Call, place: Place) -> bytes:

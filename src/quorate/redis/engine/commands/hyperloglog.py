@@ -12,6 +12,7 @@ import re
 from math import inf, sqrt
 from typing import Final
 
+from quorate import features
 from quorate.redis.engine.command import ALL_KEYS, ONE_KEY, Call, Command, Kind
 from quorate.redis.engine.errors import CommandError
 from quorate.redis.engine.reply import OK, ONE, ZERO, integer
@@ -59,7 +60,7 @@ def _read(call: Call, key: bytes) -> bytes | None:
     value = call.database.read(key, bytes)
     if value is None or _is_dense(value):
         return value
-    if not is_sparse(value) or call.keyspace.clock.state_format < 3:
+    if not is_sparse(value) or call.keyspace.clock.state_format < features.COMPATIBLE_HYPERLOGLOGS:
         raise CommandError("WRONGTYPE Key is not a valid HyperLogLog string value.")
     call.work.spend(_A_CONVERSION + _A_RUN * min(len(value), 2 * _REGISTERS))
     dense = dense_form(value)
@@ -204,7 +205,8 @@ def pfadd(call: Call, arguments: list[bytes]) -> bytes:
             is_changed = True
     if not is_changed:
         return ZERO
-    call.database.replace(key, _outdated(bytes(value)) if call.keyspace.clock.state_format >= 3 else bytes(value))
+    is_marked = call.keyspace.clock.state_format >= features.COMPATIBLE_HYPERLOGLOGS
+    call.database.replace(key, _outdated(bytes(value)) if is_marked else bytes(value))
     return ONE
 
 
@@ -217,7 +219,7 @@ def _union(call: Call, keys: list[bytes]) -> bytes:
 def pfcount(call: Call, arguments: list[bytes]) -> bytes:
     """PFCOUNT key [key ...]"""
     registers = _union(call, arguments[1:])
-    if call.keyspace.clock.state_format >= 3 and not _is_countable(registers):
+    if call.keyspace.clock.state_format >= features.COMPATIBLE_HYPERLOGLOGS and not _is_countable(registers):
         raise CommandError(_CORRUPTED)
     return integer(_estimate(registers))
 

@@ -6,6 +6,7 @@ from collections import deque
 from itertools import islice
 from operator import countOf
 
+from quorate import features
 from quorate.redis.engine.arguments import integer_argument, positive_argument, slice_of
 from quorate.redis.engine.command import TWO_KEYS, Call, Command, Handler, Kind
 from quorate.redis.engine.errors import INDEX_OUT_OF_RANGE, NO_SUCH_KEY, SYNTAX, CommandError, wrong_arity
@@ -190,7 +191,7 @@ def lpos(call: Call, arguments: list[bytes]) -> bytes:
     """LPOS key element [RANK rank] [COUNT matches] [MAXLEN length]"""
     _, key, element, *rest = arguments
     rank, count, longest = _lpos_options(rest)
-    if rank == INTEGER_MIN and call.keyspace.clock.state_format >= 3:
+    if rank == INTEGER_MIN and call.keyspace.clock.state_format >= features.INTEGER_WRAPAROUND:
         rank, count = -1, count and 0  # redis-server 7.0 cannot negate it, and then skips no match and counts none
     values = _read(call, key)
     from_tail = rank < 0

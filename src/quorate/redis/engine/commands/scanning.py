@@ -12,6 +12,7 @@ import re
 from typing import NamedTuple
 from zlib import crc32
 
+from quorate import features
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.errors import SYNTAX, CommandError
@@ -118,7 +119,8 @@ def _wanted(call: Call, size: int, options: _Options, steps: int) -> int:
     """How many elements one step returns of a collection in which each step has to look for its place. It is large
     enough that *steps* of them go through everything. Steps of ten through a million elements would keep every replica
     busy for hours."""
-    return max(options.wanted, size // steps) if call.keyspace.clock.state_format >= 2 else options.wanted
+    is_scaled = call.keyspace.clock.state_format >= features.SCALED_SCANS
+    return max(options.wanted, size // steps) if is_scaled else options.wanted
 
 
 def _backward(size: int, wanted: int, options: _Options) -> tuple[int, int]:
@@ -160,7 +162,7 @@ def zscan(call: Call, arguments: list[bytes]) -> bytes:
         return _step(0, [])
     options = _options(call, cursor, arguments[3:])
     cursor, members = 0, value.ordered
-    if call.keyspace.clock.state_format >= 2 and len(members) > _GIVEN_WHOLE:
+    if call.keyspace.clock.state_format >= features.SCALED_SCANS and len(members) > _GIVEN_WHOLE:
         cursor, members = _by_checksum(members, _wanted(call, len(members), options, _STEPS_OF_A_SORTED_SET), options)
     elif options.matches is None:
         check_room(2 * len(members))

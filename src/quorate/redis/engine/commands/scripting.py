@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from hashlib import sha1
 
+from quorate import features
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.errors import (
     NOT_AN_INTEGER,
@@ -67,13 +68,16 @@ def script(call: Call, arguments: list[bytes]) -> bytes:
         case b"flush":
             if len(rest) > 1 or (rest and rest[0].lower() not in (b"async", b"sync")):
                 raise CommandError("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
-            if call.prefixes and call.keyspace.clock.state_format >= 3:  # the scripts are those of all clients
+            # the scripts are those of all clients
+            if call.prefixes and call.keyspace.clock.state_format >= features.SCRIPT_PERMISSIONS:
                 raise no_permission_for("script|flush")
             call.keyspace.scripts.clear()
             return OK
         case b"load" if len(rest) == 1:
             problem = check_script(call, Script(split_head(rest[0])[0], _digest_of(call, rest[0])))
-            return problem or bulk(_keep(call, rest[0], is_loaded=call.keyspace.clock.state_format >= 3))
+            return problem or bulk(
+                _keep(call, rest[0], is_loaded=call.keyspace.clock.state_format >= features.PINNED_SCRIPTS)
+            )
         case b"kill" if not rest:
             raise CommandError("NOTBUSY No scripts in execution right now.")
         case b"debug":

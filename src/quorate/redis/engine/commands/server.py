@@ -3,6 +3,7 @@ process."""
 
 from __future__ import annotations
 
+from quorate import features
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind
 from quorate.redis.engine.commands.keys import database_argument
 from quorate.redis.engine.errors import SYNTAX, CommandError, unknown_subcommand, wrong_arity
@@ -83,7 +84,7 @@ def config(call: Call, arguments: list[bytes]) -> bytes:
     """CONFIG GET parameter [parameter ...]: a few settings that clients ask for; none can be changed."""
     subcommand = arguments[1].lower()
     if subcommand == b"help":
-        newer = [] if call.keyspace.clock.state_format < 2 else [b"CONFIG SET <directive> <value>"]
+        newer = [] if call.keyspace.clock.state_format < features.CONFIG_SET else [b"CONFIG SET <directive> <value>"]
         return bulks([b"CONFIG GET <pattern>", *newer])
     if subcommand != b"get":
         raise unknown_subcommand("config", arguments[1])
@@ -91,7 +92,7 @@ def config(call: Call, arguments: list[bytes]) -> bytes:
         raise wrong_arity("config|get")
     patterns = [paid_matcher(pattern.lower(), call.work) for pattern in arguments[2:]]
     settings = _SETTINGS | {_LONGEST_ARGUMENT: b"%d" % call.limits.longest_argument}
-    if call.keyspace.clock.state_format >= 2:
+    if call.keyspace.clock.state_format >= features.CONFIG_SET:
         settings |= call.keyspace.settings.texts()
     names = [name for name in settings if any(matches(name) for matches in patterns)]
     return call.dialect.map([part for name in names for part in (name, settings[name])])
@@ -99,7 +100,7 @@ def config(call: Call, arguments: list[bytes]) -> bytes:
 
 def config_set(call: Call, arguments: list[bytes]) -> bytes:
     """CONFIG SET parameter value [parameter value ...]: a setting that all replicas share."""
-    if call.keyspace.clock.state_format < 2:
+    if call.keyspace.clock.state_format < features.CONFIG_SET:
         raise unknown_subcommand("config", arguments[1])
     if len(arguments) < 4:
         raise wrong_arity("config|set")
@@ -117,9 +118,9 @@ def info(call: Call, arguments: list[bytes]) -> bytes:
     asked = {argument.lower() for argument in arguments[1:]} or {b"default"}
     everything = asked & {b"default", b"all", b"everything"}
     sections = {b"server": _server, b"persistence": _persistence, b"replication": _replication, b"keyspace": _keyspace}
-    if call.keyspace.clock.state_format >= 2:
+    if call.keyspace.clock.state_format >= features.EXTENDED_COMMANDS:
         sections |= {b"cluster": _cluster, b"memory": _memory}
-    if call.keyspace.clock.state_format >= 3:
+    if call.keyspace.clock.state_format >= features.REMOVAL_STATISTICS:
         sections[b"stats"] = _stats
     chosen = [describe(call) for name, describe in sections.items() if everything or name in asked]
     return call.dialect.text("\r\n".join(chosen).encode())
@@ -135,7 +136,7 @@ def _section(title: str, **facts: object) -> str:
 
 
 def _server(call: Call) -> str:
-    newer = {} if call.keyspace.clock.state_format < 2 else {"arch_bits": 64}
+    newer = {} if call.keyspace.clock.state_format < features.EXTENDED_COMMANDS else {"arch_bits": 64}
     return _section("Server", redis_version=REDIS_VERSION, redis_mode="standalone", server_name="quorate", **newer)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from math import isnan
 
+from quorate import features
 from quorate.redis.engine.arguments import float_argument, positive_argument, random_count_argument
 from quorate.redis.engine.command import Call, Command, Handler, Kind
 from quorate.redis.engine.errors import SYNTAX, CommandError, wrong_arity
@@ -129,7 +130,8 @@ def zrevrank(call: Call, arguments: list[bytes]) -> bytes:
 
 def _rank(call: Call, arguments: list[bytes], is_reversed: bool) -> bytes:
     """The place of a member. With the option WITHSCORE, which redis-server has from version 7.2 on, its score too."""
-    with_score = len(arguments) == 4 and arguments[3].upper() == b"WITHSCORE" and call.keyspace.clock.state_format >= 2
+    has_option = call.keyspace.clock.state_format >= features.EXTENDED_COMMANDS
+    with_score = has_option and len(arguments) == 4 and arguments[3].upper() == b"WITHSCORE"
     if len(arguments) > 3 and not with_score:
         raise wrong_arity(arguments[0].lower().decode())
     members = read(call, arguments[1])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from quorate import features
 from quorate.redis.engine.arguments import integer_argument
 from quorate.redis.engine.command import NO_KEYS, Call, Command, Kind, subcommand_of
 from quorate.redis.engine.commands.streams import (
@@ -53,7 +54,7 @@ def now_of(call: Call) -> int:
 
 def counter(call: Call, number: int) -> bytes:
     """A counter that a client can set, and then raise beyond 63 bits. Redis shows it as a signed number of 64."""
-    is_wrapped = call.keyspace.clock.state_format >= 3
+    is_wrapped = call.keyspace.clock.state_format >= features.INTEGER_WRAPAROUND
     return integer((number - INTEGER_MIN) % (1 << 64) + INTEGER_MIN if is_wrapped else number)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from fractions import Fraction
 
+from quorate import features
 from quorate.redis.engine.arguments import integer_argument, substring_of
 from quorate.redis.engine.command import ALL_KEYS, Call, Command, Handler, Keys, Kind
 from quorate.redis.engine.commands.expiration import (
@@ -42,7 +43,7 @@ def get(call: Call, arguments: list[bytes]) -> bytes:
     value = entry.value
     if type(value) is not bytes and type(value) is not LargeString:
         raise CommandError(WRONG_TYPE)
-    if len(value) > call.room and call.keyspace.clock.state_format >= 2:
+    if len(value) > call.room and call.keyspace.clock.state_format >= features.PIECES:
         raise ReplyTooLarge  # as it would be in the end, but without a copy of a large value
     return bulk(value[:])
 

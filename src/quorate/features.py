@@ -1,0 +1,48 @@
+"""The first state format that has each feature: test with `state_format >= features.NAME`.
+
+Old and new replicas must give equal results, so a released format never changes (docs/reference/formats.md). The
+values are plain integers, because they are compared for every command.
+"""
+
+from typing import Final
+
+# Format 2
+TIME_AFTER_CLOCK_ERRORS: Final = 2  # the agreed time advances after the clocks were ahead
+FORMAT_IN_CHECKPOINTS: Final = 2
+LARGE_RESULTS_BY_DIGEST: Final = 2  # a checkpoint holds only the digest of a large result
+
+# Format 2: Redis
+EXTENDED_COMMANDS: Final = 2  # options, sections of INFO, and the commands whose rows name format 2
+EXTENDED_OPERATIONS: Final = 2  # operations for subscriptions, tracking and blocking commands
+PIECES: Final = 2  # large commands and replies travel in pieces
+CONFIG_SET: Final = 2
+CONFIGURABLE_STRING_LIMIT: Final = 2
+WATCH_SEES_REMOVALS: Final = 2
+INCREMENTAL_EXPIRY: Final = 2
+SCALED_SCANS: Final = 2  # the step of a scan grows with the value
+BITMAP_EDGE_CASES: Final = 2
+
+# Format 3
+RECONFIGURATION: Final = 3
+APPROVALS: Final = 3  # and the audit log
+CLOCK_JUMPS: Final = 3  # the agreed time ignores jumps of the clocks while it is ahead of them
+LIMIT_PER_RESULT: Final = 3  # no result is dropped because earlier ones have filled the reply
+ALL_SETTINGS_IN_FILE: Final = 3
+PORTABLE_DECODE_ERRORS: Final = 3  # results do not quote a library's error
+TYPED_CLASSES: Final = 3  # values keep their types; migrations and timers
+
+# Format 3: Redis
+WORK_BUDGET: Final = 3
+PAGED_VALUES: Final = 3
+PINNED_REPLIES: Final = 3  # a reply in pieces is kept until it is fetched
+SMALL_PIECES: Final = 3  # the pieces of a reply fit into a small `reply_bytes_max`
+MESSAGE_LOG: Final = 3  # published messages have their own table
+SCRIPT_PERMISSIONS: Final = 3
+PINNED_SCRIPTS: Final = 3  # scripts from SCRIPT LOAD are kept apart from those of EVAL
+WAITING_IS_A_WRITE: Final = 3
+STRICT_PARSING: Final = 3
+STRICT_MAXMEMORY: Final = 3
+REMOVAL_STATISTICS: Final = 3
+PORTABLE_TRIGONOMETRY: Final = 3
+COMPATIBLE_HYPERLOGLOGS: Final = 3
+INTEGER_WRAPAROUND: Final = 3
