@@ -185,7 +185,7 @@ def status_of(folder: Path, place: Place | None = None) -> dict[str, Any]:
     prefix = place.outside() if place else None
     if prefix is None:
         _, configuration = load_client(folder)
-        return assess(configuration, asyncio.run(_ask(folder)))
+        return assess(configuration, asyncio.run(_ask(folder))).as_json()
     status: dict[str, Any] = json.loads(_command([*prefix, *python_module("quorate", "status", str(folder), "--json")]))
     return status
 

@@ -17,14 +17,17 @@ from quorate.config import Member
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError, RequestTimeout
 from quorate.folders.member_folders import create_member
+from quorate.messages.report import read_report
 from support.answers import answers_of
 from support.core.group import configuration_of, key_pair
 
 
 def test_a_command_waits_for_newcomers_and_a_quorum_but_for_no_old_member(monkeypatch, tmp_path, capsys):
     async def standing_of(client, seconds):
-        rows = [{"status": status} for status in ("joining", "normal", "normal", "normal")]
-        return SimpleNamespace(configuration=configuration, report={"replicas": rows, "faults_left": faults_left})
+        rows = [SimpleNamespace(status=status) for status in ("joining", "normal", "normal", "normal")]
+        return SimpleNamespace(
+            configuration=configuration, report=SimpleNamespace(replicas=rows, faults_left=faults_left)
+        )
 
     configuration, faults_left = configuration_of(4), 0
     keys = [member.public_key for member in configuration.replicas]
@@ -66,7 +69,7 @@ WISHES = {
 @pytest.mark.parametrize("name", WISHES)
 def test_a_link_that_is_down_forbids_only_the_changes_that_need_it(name):
     wish, is_refused = WISHES[name]
-    standing = SimpleNamespace(configuration=FIRST, working=KEYS, report={"dead_links": [{"between": [1, 2]}]})
+    standing = SimpleNamespace(configuration=FIRST, working=KEYS, report=SimpleNamespace(dead_links=[(1, 2)]))
     with pytest.raises(ConfigurationError, match="would stop") if is_refused else nullcontext():
         refusals.refuse_dead_links(standing, next_step(FIRST, FIRST.settings, wish, KEYS))
 
@@ -88,7 +91,7 @@ def test_only_the_key_that_has_left_is_destroyed(tmp_path):
 
 @pytest.mark.parametrize("leaving", range(4))
 def test_no_group_that_cannot_recover_begins_with_a_replica_that_is_down(leaving):
-    fields = {"settings": FIRST.settings, "outdated_clients": [], "report": {"dead_links": []}}
+    fields = {"settings": FIRST.settings, "outdated_clients": [], "report": SimpleNamespace(dead_links=[])}
     standing = SimpleNamespace(configuration=FIRST, working=KEYS[:3], **fields)
     with nullcontext() if leaving == 3 else pytest.raises(ConfigurationError, match="first mend or remove replica-3"):
         asyncio.run(refusals.refuse_harm(standing, next_step(FIRST, FIRST.settings, Wish((KEYS[leaving],)), KEYS[:3])))
@@ -116,9 +119,11 @@ def test_busy_replicas_get_the_whole_timeout():
     async def inspect(replica_id, timeout):
         if timeout < 5:
             raise RequestTimeout("it executes a long operation")
-        return answers_of(4)[replica_id]
+        return read_report(answers_of(4)[replica_id])
 
-    client = SimpleNamespace(configuration=FIRST, inspect=inspect, next_configuration=asyncio.Event().wait)
+    client = SimpleNamespace(
+        configuration=FIRST, inspections=SimpleNamespace(ask=inspect), next_configuration=asyncio.Event().wait
+    )
     assert asyncio.run(changing.standing_of(client, 60)).working == KEYS
 
 

@@ -20,7 +20,7 @@ from quorate.folders.folder import load_member
 from quorate.folders.member_folders import create_member
 from quorate.messages.access import ChangeMembers, encode_access
 from quorate.messages.members import encode_members
-from support.answers import SILENT, answers_of, cut
+from support.answers import SILENT, answers_of, cut, parsed
 from support.core.group import configuration_of, key_pair
 
 
@@ -31,7 +31,7 @@ def cluster(tmp_path, monkeypatch):
     async def standing_of(client, seconds):
         answers = [one | {"state_format": 3} for one in answers_of(cluster.configuration.replica_count)]
         cluster.fault(answers)
-        return Standing(cluster.configuration, answers)
+        return Standing(cluster.configuration, parsed(answers))
 
     async def change_members(step):
         await asyncio.sleep(0)

@@ -10,7 +10,7 @@ import pytest
 from quorate.cli import supervisor
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
-from quorate.monitor.health import NoAnswer
+from quorate.monitor.answers import NoAnswer
 
 
 def test_a_failure_to_watch_is_told_once_and_ends_nothing(tmp_path, monkeypatch, capsys):
@@ -37,7 +37,9 @@ def test_the_start_does_not_wait_for_ever_for_one_replica(monkeypatch, capsys, h
     clock = iter(range(0, 1000, 5))
 
     async def look(client):
-        return SimpleNamespace(answers=[NoAnswer("unreachable")], report={"faults_left": 0 if has_quorum else -1})
+        return SimpleNamespace(
+            answers=[NoAnswer("unreachable")], report=SimpleNamespace(faults_left=0 if has_quorum else -1)
+        )
 
     async def start():
         configuration = SimpleNamespace(number=0, service="redis", replica_count=4)

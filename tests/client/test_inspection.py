@@ -12,7 +12,15 @@ from quorate.errors import RequestFailed
 
 @pytest.mark.parametrize(
     "report",
-    [b'{"incidents": [1]}', b'{"transfer": "x"}', b'{"refused": 5}', b'{"incidents": {"a": "b"}}', b'{"view": -1}'],
+    [
+        b'{"incidents": [1]}',
+        b'{"transfer": "x"}',
+        b'{"refused": 5}',
+        b'{"incidents": {"a": "b"}}',
+        b'{"view": -1}',
+        b'{"certificate_refused": {"a": 1}}',
+        b'{"codes": null}',
+    ],
 )
 def test_a_report_with_a_field_of_another_type_is_an_error(fake_cluster: Any, run: Any, report: bytes) -> None:
     async def scenario() -> None:

@@ -7,7 +7,9 @@ import pytest
 
 from quorate.config import Settings
 from quorate.errors import RequestTimeout
+from quorate.messages.report import read_report
 from quorate.monitor import answering
+from support.answers import disk
 
 
 def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch, caplog):
@@ -20,7 +22,7 @@ def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch,
         progress[0] += 1
         if replica_id in frozen | {0}:
             raise RequestTimeout("no answer")
-        return {"status": "view-change" if replica_id in alone else "normal"}
+        return read_report({"status": "view-change" if replica_id in alone else "normal"})
 
     async def next_count(count):
         before = count()
@@ -31,7 +33,11 @@ def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch,
         return count()
 
     async def scenario():
-        client = SimpleNamespace(connected=[0, 1, 2], inspect=inspect, configuration=SimpleNamespace(replica_count=4))
+        client = SimpleNamespace(
+            connected=[0, 1, 2],
+            inspections=SimpleNamespace(ask=inspect),
+            configuration=SimpleNamespace(replica_count=4),
+        )
         client.link_progress, client.next_configuration = progress, asyncio.Event().wait
         with answering.answering(client) as known:
             frozen.add(1)
@@ -53,6 +59,16 @@ def test_a_replica_that_is_connected_and_silent_does_not_count(run, monkeypatch,
     [([0, 0, 99], None, True), ([0, 99, 99], None, False), ([0], None, False), ([0, 0, 0], "it is full", False)],
 )
 def test_a_replica_that_cannot_write_or_hears_no_quorum_does_not_vote(silences, trouble, expected):
-    peers = {str(peer): {"silent_seconds": seconds, "brings_bytes": False} for peer, seconds in enumerate(silences)}
+    peers = {
+        str(peer): {"silent_seconds": seconds, "view": 0, "last_executed": 0} for peer, seconds in enumerate(silences)
+    }
     answer = {"status": "normal", "storage_trouble": trouble, "peers": peers}
-    assert answering.can_vote(answer, SimpleNamespace(replica_count=4, settings=Settings())) is expected
+    assert answering.can_vote(read_report(answer), SimpleNamespace(replica_count=4, settings=Settings())) is expected
+
+
+@pytest.mark.parametrize(
+    "trouble", [{"service_trouble": "it died"}, {"disk": disk(waiting_seconds=9.0)}, {"needs_state": True}]
+)
+def test_a_replica_that_status_counts_as_failed_does_not_vote(trouble):
+    answer = {"status": "normal", **trouble}
+    assert not answering.can_vote(read_report(answer), SimpleNamespace(replica_count=4, settings=Settings()))

@@ -13,16 +13,17 @@ import pytest
 
 from quorate.auth.certificates import CERTIFICATE_FILE, Authority
 from quorate.cli.common.gateway_tls import GatewayCertificate
+from quorate.client.inspection import NoReport
 from quorate.config import Settings
-from quorate.errors import RequestTimeout
 from quorate.folders.folder import ClusterFolder, create_cluster
+from quorate.messages.report import Report, read_report
 from quorate.monitor.diagnosis import DAY
 from quorate.monitor.doctor import Evidence, Trial, examine
-from quorate.monitor.health import assess, describe_report
+from quorate.monitor.health import describe_report
 from quorate.monitor.rolling import doubt
 from quorate.monitor.survey import ask_all
 from quorate.net.tls import _refusal_of
-from support.answers import answers_of, cut
+from support.answers import answers_of, cut, health_of, parsed
 
 EXPIRED, NOT_YET, FOREIGN = 10, 9, 20
 """OpenSSL's numbers."""
@@ -41,18 +42,18 @@ def not_verified(code: int) -> ssl.SSLError:
 
 
 def answers_with(failing: dict[int, ssl.SSLError]) -> list[Any]:
-    async def inspect(replica_id: int, timeout: float) -> dict[str, Any]:
+    async def inspect(replica_id: int, timeout: float) -> Report:
         if replica_id in failing:
-            raise RequestTimeout(f"no answer from replica {replica_id}: {_refusal_of(failing[replica_id])}")
-        return answers_of(4)[replica_id]
+            raise NoReport("no answer", _refusal_of(failing[replica_id]).reason.code)
+        return read_report(answers_of(4)[replica_id])
 
-    client = SimpleNamespace(inspect=inspect, configuration=SimpleNamespace(replica_count=4))
+    client = SimpleNamespace(inspections=SimpleNamespace(ask=inspect), configuration=SimpleNamespace(replica_count=4))
     client.next_configuration = asyncio.Event().wait
     return asyncio.run(ask_all(client, 1))
 
 
 def denied(cluster: ClusterFolder, answers: list[Any]) -> dict[str, str]:
-    checks = examine(Evidence(cluster.configuration, answers, Trial(True, []), Trial(False, []), {}, []))
+    checks = examine(Evidence(cluster.configuration, parsed(answers), Trial(True, []), Trial(False, []), {}, []))
     return {check.name: " ".join(each.text for each in check.findings) for check in checks if check.answer == "no"}
 
 
@@ -70,14 +71,14 @@ def test_a_replicas_certificate_is_not_blamed_on_the_client(
     cluster: ClusterFolder, failing: tuple[int, ...], code: int, cause: str, remedy: str
 ) -> None:
     answers = answers_with(dict.fromkeys(failing, not_verified(code)))
-    report: Any = assess(cluster.configuration, answers)
+    report: Any = health_of(cluster.configuration, answers)
 
-    assert not report["is_refused"]
+    assert not report.is_refused
     assert ("certificates of replicas" in describe_report(report)) == (len(failing) > 1)
-    assert not any("check the way" in note for note in report["notes"])
+    assert not any("check the way" in note for note in report.notes)
     found = denied(cluster, answers)
     assert "it has stopped" not in found.get("margin", "")
-    for text in (" ".join(report["problems"]), found["certificates"]):
+    for text in (" ".join(report.problems), found["certificates"]):
         assert all(f"the certificate of replica {replica} {cause}" in text for replica in failing)
         assert remedy in text
 
@@ -86,7 +87,7 @@ def test_the_clients_certificate_is_named_if_the_replicas_refuse_it(cluster: Clu
     alert = ssl.SSLError()
     alert.reason = "TLSV1_ALERT_UNKNOWN_CA"
     answers = answers_with(dict.fromkeys(range(4), alert))
-    assert assess(cluster.configuration, answers)["is_refused"]
+    assert health_of(cluster.configuration, answers).is_refused
     assert "this client's certificate is refused by replicas 0, 1, 2 and 3" in denied(cluster, answers)["certificates"]
 
 
@@ -101,15 +102,15 @@ def test_a_refused_file_is_named_and_stops_a_rolling_restart(cluster: ClusterFol
     answers[2]["certificate_refused"] = "replica-2/tls.pem does not exist"
     found = denied(cluster, answers)
     assert list(found) == ["certificates"]
-    for text in (found["certificates"], doubt(assess(cluster.configuration, answers))):
+    for text in (found["certificates"], doubt(health_of(cluster.configuration, answers))):
         assert "replica 2 would not start again" in text
         assert "replica-2/tls.pem does not exist" in text
 
 
-def test_a_liars_reason_is_clipped_and_may_have_any_type(cluster: ClusterFolder) -> None:
+def test_a_liars_reason_is_clipped(cluster: ClusterFolder) -> None:
     answers = answers_of(4)
-    answers[1]["certificate_refused"], answers[2]["certificate_refused"] = {"a": 1}, "x" * 100_000
-    assert all(len(problem) < 1000 for problem in assess(cluster.configuration, answers)["problems"])
+    answers[2]["certificate_refused"] = "x" * 100_000
+    assert all(len(problem) < 1000 for problem in health_of(cluster.configuration, answers).problems)
 
 
 def test_the_end_of_a_gateways_listening_certificate_follows_its_file(tmp_path: Path) -> None:

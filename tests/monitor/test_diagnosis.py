@@ -10,9 +10,12 @@ from quorate.cli.status import _print
 from quorate.cli.supervisor import describe_failed_switch
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folders.folder import ClusterFolder
+from quorate.messages.reasons import Code
+from quorate.monitor.answers import NoAnswer
 from quorate.monitor.diagnosis import who_lacks_format
-from quorate.monitor.health import NoAnswer, assess, describe_report
+from quorate.monitor.health import describe_report
 from quorate.runtime.health.agreement import describe_cause
+from support.answers import health_of
 from support.health_answers import SILENT, answer
 
 HOUR = 3_600_000_000
@@ -20,34 +23,34 @@ HOUR = 3_600_000_000
 
 def found(cluster: ClusterFolder, *changes: dict[str, Any]) -> Any:
     """The document for four replicas that are well, but for what each of these says besides."""
-    return assess(cluster.configuration, [answer(**change) for change in [*changes, {}, {}, {}, {}][:4]])
+    return health_of(cluster.configuration, [answer(**change) for change in [*changes, {}, {}, {}, {}][:4]])
 
 
 def test_a_cluster_that_is_well_has_no_problems(cluster_folder: ClusterFolder) -> None:
     report = found(cluster_folder)
-    assert (report["healthy"], report["problems"], report["notes"], report["voting"]) == (True, [], [], [0, 1, 2, 3])
+    assert (report.healthy, report.problems, report.notes, report.voting) == (True, [], [], [0, 1, 2, 3])
 
 
 def test_a_cluster_that_orders_nothing_is_not_healthy(cluster_folder: ClusterFolder) -> None:
     """One replica alone may lie, or have heard of a request that nobody else knows."""
     waits = {"stalled_seconds": 12.5}
-    assert found(cluster_folder, waits)["healthy"]
+    assert found(cluster_folder, waits).healthy
     report = found(cluster_folder, waits, waits)
-    assert not report["healthy"]
-    assert report["problems"] == ["nothing was executed for 12 seconds, though requests wait"]
+    assert not report.healthy
+    assert report.problems == ["nothing was executed for 12 seconds, though requests wait"]
     assert describe_report(report) == "n=4 f=1; it has stopped, and answers no client"
 
 
 def test_views_that_change_for_ever_are_not_health(cluster_folder: ClusterFolder) -> None:
     restless = {"recent_view_changes": 9}
-    assert "the view changed 9 times within the last minute" in found(cluster_folder, restless, restless)["problems"][0]
+    assert "the view changed 9 times within the last minute" in found(cluster_folder, restless, restless).problems[0]
 
 
 def test_replicas_whose_states_differ_are_named(cluster_folder: ClusterFolder) -> None:
     right, wrong = {"checkpoints": {"128": "a"}}, {"checkpoints": {"128": "b"}}
     report = found(cluster_folder, right, wrong, right, right)
-    assert not report["healthy"]
-    assert report["problems"] == [
+    assert not report.healthy
+    assert report.problems == [
         "the state of replica 1 differs from that of replicas 0, 2 and 3 at sequence number 128: "
         "a machine has another version of Quorate, other settings or bad memory"
     ]
@@ -57,8 +60,8 @@ def test_members_with_other_settings_are_named(cluster_folder: ClusterFolder) ->
     usual = {"settings": {"checkpoint_interval": 128, "tentative_execution": True}}
     other = {"settings": {"checkpoint_interval": 64, "tentative_execution": True}}
     report = found(cluster_folder, usual, usual, usual, other)
-    assert not report["healthy"]
-    assert report["problems"] == [
+    assert not report.healthy
+    assert report.problems == [
         "cluster.toml differs: checkpoint_interval is 128 at replicas 0, 1 and 2; 64 at replica 3: "
         "make the files equal, and start who had another one again"
     ]
@@ -69,8 +72,8 @@ def test_a_clock_that_is_wrong_is_named(cluster_folder: ClusterFolder, ahead: in
     """Beyond `clock_skew_ms` the replicas refuse each other's times."""
     clocks = [{"clock_ahead_us": HOUR + offset} for offset in (0, 10_000, ahead, -10_000)]
     report = found(cluster_folder, *clocks)
-    assert report["healthy"] is healthy
-    lines = [*report["problems"], *report["notes"]]
+    assert report.healthy is healthy
+    lines = [*report.problems, *report.notes]
     assert [line.partition(" ahead")[0] for line in lines] == (
         [f"the clock of replica 2 is {ahead / 1e6:.1f} seconds"] if ahead > 1_000_000 else []
     )
@@ -79,21 +82,21 @@ def test_a_clock_that_is_wrong_is_named(cluster_folder: ClusterFolder, ahead: in
 def test_an_agreed_time_ahead_of_the_clocks_is_noted(cluster_folder: ClusterFolder) -> None:
     ahead = {"agreed_time_ahead_us": HOUR}
     report = found(cluster_folder, ahead, ahead, ahead, ahead)
-    assert report["healthy"]
-    assert report["notes"][0].startswith("the agreed time is 3600 seconds ahead of the replicas' clocks")
+    assert report.healthy
+    assert report.notes[0].startswith("the agreed time is 3600 seconds ahead of the replicas' clocks")
 
 
 def test_a_certificate_that_ends_soon_is_noted(cluster_folder: ClusterFolder) -> None:
-    assert "replica 0 ends in 29 days" in found(cluster_folder, {"certificate_days": 29})["notes"][0]
-    assert found(cluster_folder, {"certificate_days": 30})["notes"] == []
+    assert "replica 0 ends in 29 days" in found(cluster_folder, {"certificate_days": 29}).notes[0]
+    assert found(cluster_folder, {"certificate_days": 30}).notes == []
 
 
 def test_a_newer_format_is_noted_once_all_replicas_know_it(cluster_folder: ClusterFolder) -> None:
     new = {"version": "0.2", "state_format": 1, "newest_state_format": 2}
-    assert found(cluster_folder, new, new, new, new)["notes"] == [
+    assert found(cluster_folder, new, new, new, new).notes == [
         "all replicas know format 2 of the state, and use 1: `quorate upgrade DIR` raises it"
     ]
-    assert found(cluster_folder, new, new, new)["notes"] == [
+    assert found(cluster_folder, new, new, new).notes == [
         "the replicas have different versions: 0.2 at replicas 0, 1 and 2; older at replica 3"
     ]
 
@@ -102,8 +105,8 @@ def test_a_replica_that_does_not_know_the_format_in_use_is_named(cluster_folder:
     """It cannot take part, whatever it says of itself."""
     new = {"version": "0.2", "state_format": 2, "newest_state_format": 2}
     report = found(cluster_folder, new, new, new)
-    assert (report["state_format"], report["healthy"]) == (2, False)
-    assert report["problems"] == [
+    assert (report.state_format, report.healthy) == (2, False)
+    assert report.problems == [
         "replica 3 runs a version of Quorate that does not know format 2 of the state: install the newer one there, "
         "and start it again"
     ]
@@ -111,45 +114,45 @@ def test_a_replica_that_does_not_know_the_format_in_use_is_named(cluster_folder:
 
 def test_the_format_is_raised_only_where_all_replicas_are_known_to_know_it(cluster_folder: ClusterFolder) -> None:
     new = answer(newest_state_format=2)
-    all_new: Any = assess(cluster_folder.configuration, [new] * 4)
-    assert list(who_lacks_format(all_new["replicas"], 2)) == []
-    some: Any = assess(cluster_folder.configuration, [new, SILENT, answer(), new])
-    assert [text.partition(":")[0] for text in who_lacks_format(some["replicas"], 2)] == [
+    all_new: Any = health_of(cluster_folder.configuration, [new] * 4)
+    assert list(who_lacks_format(all_new.replicas, 2)) == []
+    some: Any = health_of(cluster_folder.configuration, [new, SILENT, answer(), new])
+    assert [text.partition(":")[0] for text in who_lacks_format(some.replicas, 2)] == [
         "replica 1 cannot be asked what it knows",
         "replica 2 runs a version of Quorate that does not know format 2 of the state",
     ]
 
 
 def test_a_client_that_is_refused_is_not_told_that_the_cluster_has_stopped(cluster_folder: ClusterFolder) -> None:
-    report = assess(cluster_folder.configuration, [NoAnswer("unknown public key", is_refusal=True)] * 4)
+    report = health_of(cluster_folder.configuration, [NoAnswer("unknown public key", Code.OWN_KEY_REFUSED)] * 4)
     assert "the replicas refuse this client" in describe_report(report)
-    gone = assess(cluster_folder.configuration, [SILENT] * 4)
+    gone = health_of(cluster_folder.configuration, [SILENT] * 4)
     assert describe_report(gone) == "n=4 f=1; it has stopped, or this machine reaches none of its replicas"
 
 
 def test_replicas_between_two_views_are_not_called_stopped(cluster_folder: ClusterFolder) -> None:
     answers = [answer(), answer(), answer(1, "view-change"), answer(1, "view-change")]
-    assert "changing the view" in describe_report(assess(cluster_folder.configuration, answers))
+    assert "changing the view" in describe_report(health_of(cluster_folder.configuration, answers))
 
 
 def test_a_replica_with_other_classes_is_named_and_not_counted(cluster_folder: ClusterFolder) -> None:
     old, new = {"class_version": "0a"}, {"class_version": "1b"}
     report = found(cluster_folder, old, old, old, new)
-    assert (report["healthy"], report["faults_left"], report["voting"]) == (False, 0, [0, 1, 2])
-    (problem,) = report["problems"]
+    assert (report.healthy, report.faults_left, report.voting) == (False, 0, [0, 1, 2])
+    (problem,) = report.problems
     assert "version 1b at replica 3, but 0a at replicas 0, 1 and 2" in problem
     assert "quorate recover DIR/replica-3 --clean" in problem
 
-    report = assess(cluster_folder.configuration, [answer(**old), SILENT, answer(**old), answer(**new)])
+    report = health_of(cluster_folder.configuration, [answer(**old), SILENT, answer(**old), answer(**new)])
     assert "it has stopped" in describe_report(report)
     report = found(cluster_folder, old, old, new, new)
-    assert report["faults_left"] == -1
-    assert "recover" not in report["problems"][0]
+    assert report.faults_left == -1
+    assert "recover" not in report.problems[0]
 
 
 def test_an_upgrade_under_way_and_an_older_replica_are_no_other_classes(cluster_folder: ClusterFolder) -> None:
     old, new = {"class_version": "0a"}, {"class_version": "1b", "last_executed": 131}
-    assert found(cluster_folder, old, old, new, {})["healthy"]
+    assert found(cluster_folder, old, old, new, {}).healthy
 
 
 def test_up_does_not_say_that_a_stopped_cluster_goes_on(cluster_folder: ClusterFolder) -> None:
@@ -163,7 +166,7 @@ def test_up_does_not_say_that_a_stopped_cluster_goes_on(cluster_folder: ClusterF
 def test_a_long_remark_keeps_its_remedy(cluster_folder: ClusterFolder, capsys: pytest.CaptureFixture[str]) -> None:
     remedy = f"remove its /{'folder/' * 30}results"
     report = found(cluster_folder, {"service_trouble": "x" * 5000 + remedy})
-    _print(cluster_folder.configuration, report | {"laboratory": None})
+    _print(cluster_folder.configuration, report, None)
     (line,) = [line for line in capsys.readouterr().out.splitlines() if "xxx" in line]
     assert line.endswith(remedy)
     assert len(line) < 1100

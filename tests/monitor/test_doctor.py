@@ -5,8 +5,10 @@ from __future__ import annotations
 import json
 import logging
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
+import msgspec
 import pytest
 from click.testing import CliRunner
 
@@ -16,14 +18,16 @@ from quorate.config import Settings
 from quorate.core.quorum import quorums_of
 from quorate.folders.folder import ClusterFolder, create_cluster, load_replica
 from quorate.local.addresses import LOOPBACK, free_ports
+from quorate.messages.codec import Envelope, encode, encode_envelope
+from quorate.messages.protocol import Checkpoint, Commit
 from quorate.monitor.bundle import events_in
-from quorate.monitor.doctor import Evidence, Trial, examine
-from quorate.monitor.health import assess
+from quorate.monitor.doctor import REFUSALS_USUAL, Evidence, Trial, examine
+from quorate.net.handshake import Peer
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.disk.durability import storage_of
 from quorate.runtime.lifetime import hold_folder, mark_started
 from quorate.runtime.telemetry import JsonFormatter, TextFormatter
-from support.answers import SILENT, answers_of, cut, disk
+from support.answers import SILENT, answers_of, cut, disk, health_of, parsed
 from support.core.group import configuration_of
 
 
@@ -34,7 +38,7 @@ def cluster_folder(tmp_path: Path) -> ClusterFolder:
 
 
 def evidence_of(cluster: ClusterFolder, answers: list[Any]) -> Evidence:
-    return Evidence(cluster.configuration, answers, Trial(True, []), Trial(False, []), {}, [])
+    return Evidence(cluster.configuration, parsed(answers), Trial(True, []), Trial(False, []), {}, [])
 
 
 def denied(cluster: ClusterFolder, answers: list[Any]) -> tuple[int, dict[str, str]]:
@@ -186,4 +190,25 @@ def test_a_cluster_has_stalled_only_if_no_quorum_goes_on(count):
     spare = count - quorums_of(count).quorum
     for stalled in (spare, spare + 1):
         answers = [one | {"stalled_seconds": 60 * (at < stalled)} for at, one in enumerate(answers_of(count))]
-        assert bool(assess(configuration_of(count), answers)["stalled_seconds"]) == (stalled > spare)
+        assert bool(health_of(configuration_of(count), answers).stalled_seconds) == (stalled > spare)
+
+
+@pytest.mark.parametrize(
+    ("message", "authentication", "is_accused"),
+    [
+        (Commit(0, 1, bytes(32), 3), "mac", False),
+        (Commit(0, 1, bytes(32), 2), "mac", True),
+        (Commit(0, 1, bytes(32), 3), "signature", True),
+        (Checkpoint(128, bytes(32), replica=3, epoch=0), "mac", True),
+    ],
+    ids=["an outdated MAC", "a MAC in another's name", "a signed vote", "a checkpoint"],
+)
+def test_key_rotation_excuses_no_forgery(tmp_path, message, authentication, is_accused):
+    settings = Settings(durability="memory", key_refresh_ms=5000, replica_authentication=authentication)
+    cluster = create_cluster(tmp_path / "cluster", [(LOOPBACK, 7100 + at) for at in range(4)], "counter", settings)
+    assembly = Assembly(load_replica(cluster.replica(0)))
+    link = SimpleNamespace(peer=Peer(public_key=b"", replica_id=3, name="replica 3"))
+    for _ in range(REFUSALS_USUAL + 1):
+        assembly.node._reception.open(link, encode_envelope(Envelope(encode(message), bytes(64))))
+    report = json.loads(msgspec.json.encode(assembly.inspector.report()))
+    assert ("refusals" in denied(cluster, [report, report, SILENT, SILENT])[1]) == is_accused

@@ -14,11 +14,11 @@ from quorate.errors import ConfigurationError
 from quorate.folders.folder import ClusterFolder
 from quorate.gateways.traffic import Traffic
 from quorate.local.addresses import LOOPBACK
+from quorate.messages.report import Disk
 from quorate.monitor.endpoint import serving
 from quorate.monitor.gateway_metrics import GatewayFacts, GatewayMetrics
 from quorate.monitor.pulse import BEAT_SECONDS, LIVE_SECONDS, Pulse
 from quorate.monitor.replica_metrics import ReplicaMetrics
-from quorate.runtime.health.disk_probe import Disk
 from support.scraping import get, value
 
 Run = Callable[[Awaitable[None]], None]

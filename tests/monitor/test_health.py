@@ -8,16 +8,17 @@ import pytest
 
 from quorate.admin.standing import describe_group
 from quorate.folders.folder import ClusterFolder
-from quorate.monitor.health import assess, describe_cluster, entered_view
+from quorate.monitor.health import describe_cluster, entered_view
+from support.answers import health_of
 from support.health_answers import SILENT, answer
 
 
 def test_the_document_has_what_the_readme_names(cluster_folder: ClusterFolder) -> None:
-    report = assess(cluster_folder.configuration, [answer(is_primary=True), answer(), answer(), SILENT])
+    report = health_of(cluster_folder.configuration, [answer(is_primary=True), answer(), answer(), SILENT])
 
-    assert {"n", "f", "view", "replicas"} <= report.keys()
-    assert (report["n"], report["f"], report["view"], report["healthy"]) == (4, 1, 0, False)
-    replicas: Any = report["replicas"]
+    assert {"n", "f", "view", "replicas"} <= report.as_json().keys()
+    assert (report.n, report.f, report.view, report.healthy) == (4, 1, 0, False)
+    replicas: Any = report.as_json()["replicas"]
     assert [replica["id"] for replica in replicas] == [0, 1, 2, 3]
     assert [replica["reachable"] for replica in replicas] == [True, True, True, False]
     assert [replica["role"] for replica in replicas] == ["primary", "backup", "backup", None]
@@ -51,9 +52,9 @@ def test_the_document_has_what_the_readme_names(cluster_folder: ClusterFolder) -
     ],
 )
 def test_who_counts_as_failed(cluster_folder: ClusterFolder, answers: Any, healthy: bool, faults_left: int) -> None:
-    report = assess(cluster_folder.configuration, answers)
+    report = health_of(cluster_folder.configuration, answers)
 
-    assert (report["healthy"], report["faults_left"]) == (healthy, faults_left)
+    assert (report.healthy, report.faults_left) == (healthy, faults_left)
 
 
 @pytest.mark.parametrize(
@@ -75,7 +76,7 @@ def test_a_cluster_without_a_quorum_that_knows_its_votes_never_goes_on(
     """Whoever cannot be reached may come back."""
     answers = [SILENT if status is None else answer(status=status) for status in statuses]
 
-    assert assess(cluster_folder.configuration, answers)["has_lost_its_votes"] is has_lost
+    assert health_of(cluster_folder.configuration, answers).has_lost_its_votes is has_lost
 
 
 @pytest.mark.parametrize(
@@ -87,7 +88,7 @@ def test_the_view_is_one_that_a_correct_replica_vouches_for(
 ) -> None:
     answers = [SILENT if each is None else answer(each) for each in views]
 
-    assert assess(cluster_folder.configuration, answers)["view"] == view
+    assert health_of(cluster_folder.configuration, answers).view == view
 
 
 def test_how_much_more_may_fail_is_said_in_words() -> None:
@@ -98,10 +99,12 @@ def test_how_much_more_may_fail_is_said_in_words() -> None:
 
 
 def test_a_view_that_is_only_asked_for_is_not_entered(cluster_folder: ClusterFolder) -> None:
-    asked = assess(cluster_folder.configuration, [SILENT, SILENT, answer(1, "view-change"), answer(1, "view-change")])
-    entered = assess(cluster_folder.configuration, [SILENT, answer(1), answer(1), answer(2, "view-change")])
+    asked = health_of(
+        cluster_folder.configuration, [SILENT, SILENT, answer(1, "view-change"), answer(1, "view-change")]
+    )
+    entered = health_of(cluster_folder.configuration, [SILENT, answer(1), answer(1), answer(2, "view-change")])
 
-    assert (asked["view"], entered_view(asked)) == (1, None)
+    assert (asked.view, entered_view(asked)) == (1, None)
     assert entered_view(entered) == 1
 
 

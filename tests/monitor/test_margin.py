@@ -11,21 +11,21 @@ from hypothesis import strategies as st
 
 from quorate.folders.folder import ClusterFolder
 from quorate.monitor.disks import is_nearly_full
-from quorate.monitor.health import assess, describe_report
+from quorate.monitor.health import describe_report
 from quorate.monitor.links import can_form_quorums, fully_linked
-from support.answers import SILENT, answers_of, cut, disk
+from support.answers import SILENT, answers_of, cut, disk, health_of
 
 
-def found(cluster: ClusterFolder, answers: list[Any]) -> dict[str, Any]:
-    return assess(cluster.configuration, answers)
+def found(cluster: ClusterFolder, answers: list[Any]) -> Any:
+    return health_of(cluster.configuration, answers)
 
 
 def test_a_refused_link_takes_the_margin_and_is_named(cluster_folder: ClusterFolder) -> None:
     report = found(cluster_folder, cut(answers_of(4), (2, 3)))
 
-    assert (report["healthy"], report["faults_left"]) == (False, 0)
-    assert report["dead_links"] == [{"between": [2, 3], "reason": "replica 3 says: Connection refused"}]
-    [problem] = report["problems"]
+    assert (report.healthy, report.faults_left) == (False, 0)
+    assert report.as_json()["dead_links"] == [{"between": [2, 3], "reason": "replica 3 says: Connection refused"}]
+    [problem] = report.problems
     assert problem.startswith("the link between replicas 2 and 3 is down (replica 3 says: Connection refused): check")
 
 
@@ -33,16 +33,16 @@ def test_a_link_that_carries_nothing_one_way_is_down(cluster_folder: ClusterFold
     answers = answers_of(4)
     answers[1]["peers"]["2"]["silent_seconds"] = 9.0
     report = found(cluster_folder, answers)
-    assert report["faults_left"] == 0
-    assert "replica 1 has heard nothing of replica 2 for 9 seconds" in report["problems"][0]
+    assert report.faults_left == 0
+    assert "replica 1 has heard nothing of replica 2 for 9 seconds" in report.problems[0]
 
     answers[1]["peers"]["2"]["brings_bytes"] = True
     report = found(cluster_folder, answers)
-    assert report["faults_left"] == 0
-    assert report["problems"][0].startswith("the link between replicas 1 and 2 is overloaded")
+    assert report.faults_left == 0
+    assert report.problems[0].startswith("the link between replicas 1 and 2 is overloaded")
 
     answers[2]["settings"] = {"status_interval_ms": 1000}
-    assert found(cluster_folder, answers)["healthy"]
+    assert found(cluster_folder, answers).healthy
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_what_dead_links_leave(
     answers = [SILENT if place == missing else each for place, each in enumerate(cut(answers_of(4), *pairs))]
     report = found(cluster_folder, answers)
 
-    assert report["faults_left"] == faults_left
+    assert report.faults_left == faults_left
     assert words in describe_report(report)
 
 
@@ -70,8 +70,8 @@ def test_a_liar_discredits_only_itself(cluster_folder: ClusterFolder) -> None:
     answers[0]["links"] = dict.fromkeys(("0", "1", "2", "3", "99"), "x" * 10_000)
     report = found(cluster_folder, answers)
 
-    assert report["faults_left"] == 0
-    [problem] = report["problems"]
+    assert report.faults_left == 0
+    [problem] = report.problems
     assert problem.startswith("the links between replica 0 and replicas 1, 2 and 3 are down")
     assert len(problem) < 500
 
@@ -88,9 +88,9 @@ def test_who_lags_counts_as_failed_and_stops_nothing(cluster_folder: ClusterFold
     answers[1]["lag"] = 149
     report = found(cluster_folder, answers)
 
-    assert (report["healthy"], report["faults_left"]) == (False, 0)
-    assert report["problems"][0].startswith("replica 1 is 149 batches behind")
-    assert found(cluster_folder, [*answers[:3], SILENT])["faults_left"] == 0
+    assert (report.healthy, report.faults_left) == (False, 0)
+    assert report.problems[0].startswith("replica 1 is 149 batches behind")
+    assert found(cluster_folder, [*answers[:3], SILENT]).faults_left == 0
 
 
 def test_a_bad_disk_is_named_and_not_the_links_that_it_silences(cluster_folder: ClusterFolder) -> None:
@@ -101,14 +101,14 @@ def test_a_bad_disk_is_named_and_not_the_links_that_it_silences(cluster_folder: 
         other["peers"]["3"]["silent_seconds"] = 12.0
     report = found(cluster_folder, answers)
 
-    assert (report["faults_left"], report["dead_links"]) == (0, [])
-    assert report["problems"][0].startswith("the disk of replica 3 has not finished a write for 12 seconds")
-    assert report["notes"] == ["the disk of replica 2 has only 50 MB free: make room"]
-    assert "its disk hangs" in found(cluster_folder, [*answers[:3], SILENT])["notes"][0]
+    assert (report.faults_left, report.dead_links) == (0, {})
+    assert report.problems[0].startswith("the disk of replica 3 has not finished a write for 12 seconds")
+    assert report.notes == ["the disk of replica 2 has only 50 MB free: make room"]
+    assert "its disk hangs" in found(cluster_folder, [*answers[:3], SILENT]).notes[0]
 
 
 def test_who_only_this_client_cannot_reach_is_told_apart(cluster_folder: ClusterFolder) -> None:
-    [note] = found(cluster_folder, [*answers_of(4)[:3], SILENT])["notes"]
+    [note] = found(cluster_folder, [*answers_of(4)[:3], SILENT]).notes
     assert note.startswith("the others have heard replica 3 lately")
 
 
@@ -124,4 +124,4 @@ def test_when_a_disk_is_nearly_full(free: float, size: float, is_full: bool) -> 
 def test_a_senseless_status_interval_breaks_nothing(cluster_folder: ClusterFolder, interval: object) -> None:
     answers = answers_of(4)
     answers[2]["settings"] = {"status_interval_ms": interval}
-    assert found(cluster_folder, answers)["dead_links"] == []
+    assert found(cluster_folder, answers).dead_links == {}

@@ -15,11 +15,10 @@ from quorate.cli.main import cli
 from quorate.config import Settings
 from quorate.folders.folder import ClusterFolder, create_cluster
 from quorate.local.addresses import LOOPBACK, free_ports
-from quorate.monitor.health import assess
 from quorate.monitor.pulse import BEAT_SECONDS, LIVE_SECONDS, Pulse
 from quorate.monitor.rolling import doubt, doubt_after, next_of
 from quorate.monitor.service_manager import notify, standing
-from support.answers import SILENT, answers_of, cut
+from support.answers import SILENT, answers_of, cut, health_of
 
 
 def with_last(**change: Any) -> list[Any]:
@@ -38,11 +37,11 @@ def with_last(**change: Any) -> list[Any]:
     ],
 )
 def test_what_stops_it(cluster_folder: ClusterFolder, answers: list[Any], words: str) -> None:
-    assert words in doubt(assess(cluster_folder.configuration, answers))
+    assert words in doubt(health_of(cluster_folder.configuration, answers))
 
 
 def test_a_healthy_replica_has_to_be_a_new_one_and_the_primary_goes_last(cluster_folder: ClusterFolder) -> None:
-    report = assess(cluster_folder.configuration, with_last(uptime_seconds=2.0, version="2"))
+    report = health_of(cluster_folder.configuration, with_last(uptime_seconds=2.0, version="2"))
 
     assert doubt_after(report, 3, 5.0) is None
     assert doubt_after(report, 2, 5.0) == "replica 2 has not restarted: it has been running for 60 seconds"

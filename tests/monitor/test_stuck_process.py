@@ -15,7 +15,7 @@ from quorate.monitor import processes
 from quorate.monitor.doctor import Evidence, Trial, examine
 from quorate.monitor.folders import look_into
 from quorate.runtime.lifetime import hold_folder
-from support.answers import SILENT, answers_of
+from support.answers import SILENT, answers_of, parsed
 
 
 @pytest.mark.parametrize(("state", "switches", "hangs"), [("D", 5, True), ("D", 6, False), ("S", 5, False)])
@@ -29,7 +29,9 @@ def test_a_thread_that_does_not_come_back_from_the_disk_is_named(
         folders = {3: look_into(cluster_folder.replica(3), cluster_folder.configuration, None)}
 
     answers = [*answers_of(4)[:3], SILENT]
-    checks = examine(Evidence(cluster_folder.configuration, answers, Trial(True, []), Trial(False, []), folders, []))
+    checks = examine(
+        Evidence(cluster_folder.configuration, parsed(answers), Trial(True, []), Trial(False, []), folders, [])
+    )
     [disks] = [check for check in checks if check.name == "disks"]
     assert (disks.answer == "no") == hangs
     assert ("the disk of replica 3 hangs" in str(disks.findings)) == hangs
@@ -39,7 +41,7 @@ def test_from_another_machine_the_disk_is_suspected(cluster_folder: ClusterFolde
     answers = [*answers_of(4)[:3], SILENT]
     for answer in answers[:3]:
         answer["peers"]["3"]["silent_seconds"] = 20.0
-    checks = examine(Evidence(cluster_folder.configuration, answers, Trial(True, []), Trial(False, []), {}, []))
+    checks = examine(Evidence(cluster_folder.configuration, parsed(answers), Trial(True, []), Trial(False, []), {}, []))
     [disks] = [check for check in checks if check.name == "disks"]
     assert "the disk of replica 3 may hang" in str(disks.findings)
 

@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 
 import pytest
 
+from quorate.messages.reasons import Code
+
 
 @dataclass(frozen=True)
 class FakePeer:
@@ -24,6 +26,7 @@ class FakeLink:
     sent: list[bytes] = field(default_factory=list)
     is_full: bool = False
     closed: str | None = None
+    close_code = Code.OTHER
     is_compiled = False
     bytes_received = 0
 

@@ -7,12 +7,14 @@ import os
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
 from quorate.folders.folder import ClusterFolder, create_cluster, load_client, load_replica
 from quorate.messages.protocol import Inspect, Inspection
+from quorate.messages.report import Refused, read_report
 from quorate.runtime.assembly import Assembly
 from quorate.runtime.lifetime import mark_started
 
@@ -34,10 +36,10 @@ def test_the_first_start_votes_and_the_next_recovers(counter_folder: ClusterFold
 
     assert first.found.votes_lost is None
     assert second.found.votes_lost == "it was started before in this incarnation and its votes were in memory"
-    assert first.inspector.report()["status"] == "normal"
-    assert second.inspector.report()["status"] == "recovering"
-    assert second.inspector.report()["votes_lost"] == second.found.votes_lost
-    assert first.inspector.report()["votes_lost"] is None
+    assert first.inspector.report().status == "normal"
+    assert second.inspector.report().status == "recovering"
+    assert second.inspector.report().votes_lost == second.found.votes_lost
+    assert first.inspector.report().votes_lost is None
 
 
 def test_a_report_says_who_where_and_how(counter_folder: ClusterFolder) -> None:
@@ -46,11 +48,11 @@ def test_a_report_says_who_where_and_how(counter_folder: ClusterFolder) -> None:
 
     report = assembly.inspector.report()
 
-    assert (report["replica_id"], report["pid"], report["address"]) == (2, os.getpid(), "127.0.0.1:7202")
-    assert (report["view"], report["primary"], report["is_primary"]) == (0, 0, False)
-    assert report["links"] == dict.fromkeys(("0", "1", "3"), "has not connected to us")
-    assert report["refused"] == [{"peer": "strangers", "reason": "unknown public key", "count": 3}]
-    assert json.loads(json.dumps(report)) == report
+    assert (report.replica_id, report.pid, report.address) == (2, os.getpid(), "127.0.0.1:7202")
+    assert (report.view, report.primary, report.is_primary) == (0, 0, False)
+    assert report.links == dict.fromkeys(("0", "1", "3"), "has not connected to us")
+    assert report.refused == [Refused("strangers", "unknown public key", 3)]
+    assert read_report(json.loads(msgspec.json.encode(report))) == report
 
 
 def test_an_inspection_is_for_the_client_that_asked(counter_folder: ClusterFolder, links: Any) -> None:

@@ -11,7 +11,9 @@ from quorate.core.ports import Opened
 from quorate.errors import InvariantViolation, MalformedMessage
 from quorate.messages.codec import Envelope
 from quorate.messages.protocol import Inspect, Prepare, Status
+from quorate.messages.reasons import Code
 from quorate.messages.records import DecidedRecord
+from quorate.messages.report import Refused
 from quorate.runtime.awake_clock import STANDSTILL
 from quorate.runtime.driver import Driver
 from quorate.runtime.node import TURN_FRAMES_MAX, Node
@@ -213,9 +215,9 @@ def test_bad_frames_are_counted_and_inspections_answered_without_the_core(links:
         assert bench.core.turns[0][2] == [7]
         assert bench.inspected == [client]
         assert bench.refusals.rows() == [
-            {"peer": "client-63636363", "reason": "Prepare of another sender", "count": 1},
-            {"peer": "replica-1", "reason": "Inspect of another sender", "count": 1},
-            {"peer": "replica-1", "reason": "malformed", "count": 1},
+            Refused("client-63636363", "Prepare of another sender", 1),
+            Refused("replica-1", "Inspect of another sender", 1),
+            Refused("replica-1", "malformed", 1),
         ]
 
     run(play)
@@ -238,13 +240,14 @@ def test_a_closed_link_is_forgotten_with_what_it_brought(links: Any) -> None:
         link = links.replica(1)
         bench.node.link_opened(link)
         bench.node.frames_received(link, [b"\x01"])
+        link.close_code = Code.FRAME_TOO_LARGE
         bench.node.link_closed(link, "frame too large: 9 bytes")
         bench.node.start()
         await bench.turn()
 
         assert bench.core.turns[0][2] == []
         assert link.sent == []
-        assert bench.refusals.rows() == [{"peer": "replica-1", "reason": "frame too large", "count": 1}]
+        assert bench.refusals.rows() == [Refused("replica-1", "frame too large", 1)]
 
     run(play)
 

@@ -27,6 +27,8 @@ from quorate.messages.protocol import (
     Status,
     ViewChange,
 )
+from quorate.messages.reasons import Reason
+from quorate.messages.report import Refused
 from quorate.runtime.reception import REFUSALS_MAX, Reception, Refusals, may_bring
 
 A = b"a" * 32
@@ -102,15 +104,15 @@ def test_an_authentic_message_of_its_sender_passes(members: Members, links: Any)
 def test_what_does_not_hold_is_counted_by_peer_and_reason(members: Members, links: Any) -> None:
     link = links.replica(2)
     frame = members.authenticators[1].seal(Prepare(0, 1, A, 1))
-    forged = frame.replace(A, b"b" * 32)
+    forged = members.authenticators[2].seal(Prepare(0, 1, A, 2)).replace(A, b"b" * 32)
 
     for bad in (b"", b"\xc1garbage", frame[:-1], forged, frame, frame):
         assert members.reception.open(link, bad) is None
 
     assert members.refusals.rows() == [
-        {"peer": "replica-2", "reason": "Prepare is not authentic", "count": 1},
-        {"peer": "replica-2", "reason": "Prepare of another sender", "count": 2},
-        {"peer": "replica-2", "reason": "malformed", "count": 3},
+        Refused("replica-2", "Prepare is not authentic", 1),
+        Refused("replica-2", "Prepare of another sender", 2),
+        Refused("replica-2", "malformed", 3),
     ]
     assert members.reported[-1] == ("replica-2", "Prepare of another sender", 2)
 
@@ -119,7 +121,7 @@ def test_refusals_are_bounded_whatever_peers_make_up() -> None:
     refusals = Refusals(lambda *row: None)
 
     for number in range(3 * REFUSALS_MAX):
-        refusals.count(f"peer {number}", f"reason {number}")
+        refusals.count(f"peer {number}", Reason(f"reason {number}"))
 
     assert len(refusals.rows()) == REFUSALS_MAX + 1
-    assert {"peer": "others", "reason": "others", "count": 2 * REFUSALS_MAX} in refusals.rows()
+    assert Refused("others", "others", 2 * REFUSALS_MAX) in refusals.rows()

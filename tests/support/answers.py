@@ -4,9 +4,25 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorate.monitor.health import NoAnswer
+import msgspec
+
+from quorate.messages.report import read_report
+from quorate.monitor.answers import Answer, NoAnswer
+from quorate.monitor.health import Health, assess
 
 SILENT = NoAnswer("connection refused")
+
+
+def parsed(answers: list[Any]) -> list[Answer | NoAnswer]:
+    """JSON objects as a client reads them. They may also have the fields that it measures, such as `lag`."""
+    return [
+        msgspec.convert(one | {"codes": read_report(one).codes}, Answer) if isinstance(one, dict) else one
+        for one in answers
+    ]
+
+
+def health_of(configuration: Any, answers: list[Any]) -> Health:
+    return assess(configuration, parsed(answers))
 
 
 def disk(**changed: Any) -> dict[str, Any]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorate.monitor.health import NoAnswer
+from quorate.monitor.answers import NoAnswer
 
 SILENT = NoAnswer("connection refused")
 

@@ -27,7 +27,7 @@ def another_change() -> RequestFailed:
 
 def refuse_old_format(standing: Standing) -> None:
     """Raise RequestFailed unless the format of the state allows changes."""
-    if (state_format := standing.report["state_format"]) is None:
+    if (state_format := standing.report.state_format) is None:
         raise RequestFailed(f"nothing was changed: too few replicas answer; `{own_name()} status` says more")
     if state_format < 3:
         raise RequestFailed(
@@ -89,8 +89,7 @@ def refuse_dead_links(standing: Standing, step: Membership) -> None:
         for at, member in enumerate(step.replicas)
         if member.public_key not in ids or (member.public_key in working and at not in step.moved)
     ]
-    dead = {tuple(link["between"]) for link in standing.report["dead_links"]}
-    if not can_form_quorums(group, dead, quorums_of(len(step.replicas)).quorum):
+    if not can_form_quorums(group, standing.report.dead_links, quorums_of(len(step.replicas)).quorum):
         raise ConfigurationError(f"the cluster would stop: first mend the links that `{own_name()} status` names")
 
 

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Awaitable, Mapping
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeVar, cast
+from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
@@ -17,8 +17,9 @@ from quorate.config import NEVER_LIVE, ClusterConfiguration, Settings
 from quorate.core.quorum import quorums_of
 from quorate.errors import MalformedMessage, RequestFailed, RequestTimeout
 from quorate.messages.members import Membership, decode_members
+from quorate.monitor.answers import Answer, NoAnswer
 from quorate.monitor.disks import is_full
-from quorate.monitor.health import Answer, NoAnswer, assess, may_vote
+from quorate.monitor.health import assess, may_vote
 from quorate.monitor.survey import ask_all
 from quorate.own_command import own_name
 
@@ -43,7 +44,7 @@ class Standing:
 
     def __init__(self, configuration: ClusterConfiguration, answers: list[Answer | NoAnswer]) -> None:
         self.configuration: Final = configuration
-        self.report: Final[dict[str, Any]] = assess(configuration, answers)
+        self.report: Final = assess(configuration, answers)
         self.answers: Final = answers
         self._answers = [answer for answer in answers if not isinstance(answer, NoAnswer)]
 
@@ -60,22 +61,21 @@ class Standing:
     @property
     def working(self) -> list[str]:
         """The keys of the replicas that vote and could write a change down, the primary first."""
-        voting = filter(may_vote, self.report["replicas"])
-        rows = (row for row in voting if not is_full(row) and row["id"] not in self.read_only)
-        primary = (self.report["view"] or 0) % self.report["n"]
-        ids = sorted((row["id"] for row in rows), key=lambda replica_id: (replica_id - primary) % self.report["n"])
+        voting = filter(may_vote, self.report.replicas)
+        rows = (row for row in voting if not is_full(row) and row.id not in self.read_only)
+        primary = (self.report.view or 0) % self.report.n
+        ids = sorted((row.id for row in rows), key=lambda replica_id: (replica_id - primary) % self.report.n)
         return [self.configuration.replicas[replica_id].public_key for replica_id in ids]
 
     @property
     def read_only(self) -> list[int]:
         """The ids of the replicas that cannot replace their `cluster.toml`."""
-        answers = enumerate(self.answers)
-        return [at for at, one in answers if not isinstance(one, NoAnswer) and one.get("configuration_read_only")]
+        return [replica.id for replica in self.report.replicas if replica.configuration_read_only]
 
     @property
     def told_settings(self) -> list[Mapping[str, Any]]:
         """The settings of each replica that has answered."""
-        return [cast(Mapping[str, Any], answer.get("settings") or {}) for answer in self._answers]
+        return [answer.settings for answer in self._answers]
 
     @property
     def settings(self) -> Settings:
@@ -83,22 +83,21 @@ class Standing:
         values = msgspec.structs.asdict(self.configuration.settings)
         for name, own in values.items():
             told = (settings.get(name, own) for settings in self.told_settings)
-            [(value, count)] = Counter(told).most_common(1) or [(own, 0)]
-            values[name] = value if count > self.report["f"] else own
+            valid = (value for value in told if type(value) is type(own))  # a liar's 1 would pass for True
+            [(value, count)] = Counter(valid).most_common(1) or [(own, 0)]
+            values[name] = value if count > self.report.f else own
         return msgspec.convert(values, Settings)
 
     @property
     def change(self) -> UnderWay | None:
         """The change that is under way."""
-        told = [cast(dict[str, Any], answer["change"]) for answer in self._answers if answer.get("change")]
+        told = [answer.change for answer in self._answers if answer.change]
         for one in told:
-            alike = [
-                other for other in told if (other["since"], other["membership"]) == (one["since"], one["membership"])
-            ]
+            alike = [other for other in told if (other.since, other.membership) == (one.since, one.membership)]
             with suppress(ValueError, MalformedMessage):
-                if len(alike) > self.report["f"]:
-                    membership = decode_members(bytes.fromhex(one["membership"]), Membership)
-                    return UnderWay(one["since"], membership, one["unready"], one["border"])
+                if len(alike) > self.report.f:
+                    membership = decode_members(bytes.fromhex(one.membership), Membership)
+                    return UnderWay(one.since, membership, one.unready, one.border)
         return None
 
     @property
@@ -110,20 +109,20 @@ class Standing:
     @property
     def outdated_clients(self) -> list[str]:
         """The names of the clients that cannot follow a change, and are connected to f + 1 replicas."""
-        told = (set(cast(list[str], answer.get("outdated_clients") or ())) for answer in self._answers)
+        told = (set(answer.outdated_clients) for answer in self._answers)
         counts = Counter(name for names in told for name in names)
-        return sorted(name for name, count in counts.items() if count > self.report["f"])
+        return sorted(name for name, count in counts.items() if count > self.report.f)
 
     @property
     def approved_version(self) -> str | None:
         """The version of the classes that was approved last, where that takes several administrators."""
-        told = Counter(cast(str | None, answer.get("approved_version")) for answer in self._answers)
-        return next((version for version, count in told.items() if version and count > self.report["f"]), None)
+        told = Counter(answer.approved_version for answer in self._answers)
+        return next((version for version, count in told.items() if version and count > self.report.f), None)
 
     def has_given_up(self, since: int) -> bool:
         """Whether f + 1 replicas are past the acceptance of a change, and have it no more."""
-        past = [answer for answer in self._answers if cast(int, answer.get("last_executed") or 0) >= since]
-        return sum(not answer.get("change") for answer in past) > int(self.report["f"])
+        past = [answer for answer in self._answers if answer.last_executed >= since]
+        return sum(not answer.change for answer in past) > self.report.f
 
 
 async def standing_of(client: AsyncClient, timeout: float) -> Standing:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 from quorate.admin.standing import Standing, standing_of
 from quorate.backup.classes import has_versions
 from quorate.client.aio import AsyncClient
 from quorate.errors import ConfigurationError, PermissionDenied, RequestFailed, RequestTimeout
-from quorate.monitor.health import NoAnswer
+from quorate.monitor.answers import NoAnswer
 from quorate.monitor.survey import ask_all
 from quorate.objects.classes import SWITCH, VERSION
 from quorate.objects.code.versions import stage
@@ -87,7 +87,7 @@ async def refuse_unless_staged(client: AsyncClient, version: str, timeout: float
     lacking = [
         f"replica {number}"
         for number, answer in enumerate(answers)
-        if isinstance(answer, NoAnswer) or version not in cast(list[str], answer.get("class_versions") or [])
+        if isinstance(answer, NoAnswer) or version not in answer.class_versions
     ]
     if lacking:
         raise RequestFailed(

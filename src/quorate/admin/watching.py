@@ -17,7 +17,7 @@ from quorate.config import ClusterConfiguration, Member
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folders.folder import client_folder_of
 from quorate.messages.members import Membership
-from quorate.monitor.health import JOINING, NORMAL
+from quorate.messages.report import JOINING, NORMAL
 from quorate.net.handshake import Hello, Identity
 from quorate.net.probe import probe
 from quorate.net.tls import credentials_of
@@ -96,12 +96,12 @@ class Watcher:
         patience = time.monotonic() + self._options.timeout
         while True:
             standing = await standing_of(client, GLANCE_SECONDS)
-            rows = zip(named_replicas(standing.configuration), standing.report["replicas"], strict=True)
-            expected = ((one, row["status"]) for one, row in rows if one.public_key in (*newcomers, *others))
+            rows = zip(named_replicas(standing.configuration), standing.report.replicas, strict=True)
+            expected = ((one, row.status) for one, row in rows if one.public_key in (*newcomers, *others))
             late = {one: status for one, status in expected if status != NORMAL}
             is_fetching = any(status == JOINING and one.public_key in newcomers for one, status in late.items())
             is_over = time.monotonic() >= patience and not is_fetching
-            if standing.report["faults_left"] >= 0 and (is_over or not late):
+            if standing.report.faults_left >= 0 and (is_over or not late):
                 for one, status in late.items():
                     self.tell(f"{one.name} is {status}: `{own_name()} status` says more")
                 return standing

@@ -81,6 +81,14 @@ _TO_CLIENTS: Final = (Reply, ReadReply, BackupPieces)
 """Those that name the client whom they are for."""
 
 
+class WrongSessionKey(AuthenticationFailed):
+    """The MAC of a replica's message does not match. It may have been made just before the keys were rotated."""
+
+    def __init__(self, unverified: Message) -> None:
+        super().__init__(f"{type(unverified).__name__} is not authentic")
+        self.unverified = unverified
+
+
 class Scheme(Enum):
     """How messages of a type are authenticated."""
 
@@ -325,6 +333,8 @@ class ReplicaAuthenticator:
                 raise AuthenticationFailed("Request is not authentic")
             return Opened(message, envelope, frame, digest, _digest_mark(envelope.authentication) is not None)
         if not self._checks[type(message)](message, envelope):
+            if not self.is_signed(message) and type(message) not in _FROM_CLIENTS:
+                raise WrongSessionKey(message)
             raise AuthenticationFailed(f"{type(message).__name__} is not authentic")
         return Opened(message, envelope, frame)
 

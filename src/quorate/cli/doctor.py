@@ -25,13 +25,14 @@ from quorate.client.aio import AsyncClient, connect
 from quorate.config import ClusterConfiguration
 from quorate.errors import BackupRefused, ConfigurationError, RequestFailed
 from quorate.folders.folder import load_client
+from quorate.messages.report import CONNECTED
+from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.bundle import events_in
 from quorate.monitor.diagnosis import DAY
 from quorate.monitor.doctor import Check, Evidence, Finding, Trial, examine
 from quorate.monitor.folders import look_into
-from quorate.monitor.health import Answer, NoAnswer, assess
+from quorate.monitor.health import Health, assess
 from quorate.monitor.survey import survey
-from quorate.runtime.health.inspection import CONNECTED
 from quorate.runtime.health.monitors import without_data
 from quorate.wording import printable
 
@@ -127,15 +128,15 @@ async def _ask(
     return client.configuration, answers, await _try_if_possible(directory, report, is_administrator, timeout)
 
 
-async def _try_if_possible(directory: Path, report: Mapping[str, Any], is_administrator: bool, timeout: float) -> Trial:
-    if report["faults_left"] < 0:
+async def _try_if_possible(directory: Path, report: Health, is_administrator: bool, timeout: float) -> Trial:
+    if report.faults_left < 0:
         return Trial(False, [Finding("note", "not tried, as no quorum is in sight")])
     if not is_administrator:
         return Trial(False, [Finding("note", "not tried: that takes an administrator's folder")])
     # Backups send no replies by a link that has only asked how they are, so the first client would have to repeat.
     async with connect(directory, wait_seconds=0) as client:
         end = time.monotonic() + timeout
-        while not set(report["voting"]) <= set(client.connected) and time.monotonic() < end:
+        while not set(report.voting) <= set(client.connected) and time.monotonic() < end:
             await asyncio.sleep(_POLL_SECONDS)
         return await _try_ordering(client, timeout)
 
@@ -171,39 +172,41 @@ def _try_backup(file: Path | None, directory: Path) -> Trial:
     return Trial(True, [Finding("note", text)])
 
 
-def _document(checks: Sequence[Check], report: Mapping[str, Any]) -> dict[str, object]:
+def _document(checks: Sequence[Check], report: Health) -> dict[str, object]:
     return {
         "exit_code": exit_code(checks),
-        "faults_left": report["faults_left"],
+        "faults_left": report.faults_left,
         "checks": [check._asdict() | {"findings": [each._asdict() for each in check.findings]} for check in checks],
-        "links": [link for replica in report["replicas"] for link in _links_of(replica, report)],
+        "links": [link for replica in report.replicas for link in _links_of(replica, report)],
     }
 
 
-def _links_of(replica: Mapping[str, Any], report: Mapping[str, Any]) -> list[dict[str, Any]]:
+def _links_of(replica: Replica, report: Health) -> list[dict[str, Any]]:
     """The links of a replica, as it sees them. `up` is None if the replica does not answer."""
-    own, links = replica["id"], []
-    dead = {tuple(link["between"]) for link in report["dead_links"]}
-    for peer in range(report["n"]):
+    own, links = replica.id, []
+    dead = report.dead_links
+    for peer in range(report.n):
         if peer != own:
-            state, heard = (replica["links"] or {}).get(str(peer)), (replica["peers"] or {}).get(str(peer), {})
+            state, heard = replica.links.get(str(peer)), (replica.peers or {}).get(str(peer))
             is_up = None if state is None else state == CONNECTED and (min(own, peer), max(own, peer)) not in dead
-            links.append({"from": own, "to": peer, "up": is_up, "round_trip_seconds": heard.get("round_trip_seconds")})
+            links.append(
+                {"from": own, "to": peer, "up": is_up, "round_trip_seconds": heard and heard.round_trip_seconds}
+            )
     return links
 
 
-def _print(checks: Sequence[Check], report: Mapping[str, Any]) -> None:
+def _print(checks: Sequence[Check], report: Health) -> None:
     for check in checks:
         say(f"{'NO' if check.answer == 'no' else check.answer:8}{check.question}")
         for finding in check.findings:
             say(f"{'':10}{'' if finding.urgency == 'note' else finding.urgency + ': '}{printable(finding.text)}")
     say()
-    if report["n"] > 1 and any(replica["reachable"] for replica in report["replicas"]):
-        titles, rows = [f"to {peer}" for peer in range(report["n"])], []
-        for replica in report["replicas"]:
+    if report.n > 1 and any(replica.reachable for replica in report.replicas):
+        titles, rows = [f"to {peer}" for peer in range(report.n)], []
+        for replica in report.replicas:
             cells = [_cell(link) for link in _links_of(replica, report)]
-            cells.insert(replica["id"], "-")
-            rows.append([f"from {replica['id']}", *cells])
+            cells.insert(replica.id, "-")
+            rows.append([f"from {replica.id}", *cells])
         print_table(["round trip", *titles], rows, frozenset(titles))
         say()
 
@@ -220,7 +223,7 @@ def _write_bundle(path: Path, evidence: Evidence, events: Mapping[str, object]) 
     content = {
         "made_by": {"quorate": quorate.__version__, "python": platform.python_version(), "system": platform.platform()},
         "doctor": _document(examine(evidence._replace(answers=answers)), report),
-        "status": report,
+        "status": report.as_json(),
         "settings": asdict(evidence.configuration.settings),
         "logs": events,
     }

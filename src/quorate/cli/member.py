@@ -72,8 +72,8 @@ def list_members(directory: Path, timeout: float, as_json: bool) -> None:
     standing = asyncio.run(look(directory, timeout))
     configuration, change, coming = standing.configuration, standing.change, standing.coming
     rows = [
-        {"id": row["id"], **msgspec.to_builtins(one), "status": row["status"]}
-        for one, row in zip(named_replicas(configuration), standing.report["replicas"], strict=True)
+        {"id": row.id, **msgspec.to_builtins(one), "status": row.status}
+        for one, row in zip(named_replicas(configuration), standing.report.replicas, strict=True)
     ]
     if as_json:
         under_way = None if change is None else {"since": change.since, "what": coming, "unready": change.unready}

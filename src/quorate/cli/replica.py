@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import logging
 import sys
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import NoReturn
 
 import click
 import uvloop
@@ -21,6 +21,7 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.errors import ConfigurationError, UnknownStateFormat
 from quorate.folders.folder import LEFT, HasLeft, load_replica
 from quorate.messages.records import RecoveryRecord
+from quorate.messages.report import Disk, Report
 from quorate.monitor.pulse import Pulse
 from quorate.monitor.service_manager import keep_informed, notify
 from quorate.runtime.assembly import Assembly, Fittings
@@ -34,7 +35,6 @@ from quorate.runtime.crashes import (
     watch_for_failures,
 )
 from quorate.runtime.hand_over import hand_over
-from quorate.runtime.health.disk_probe import Disk
 from quorate.runtime.lifetime import begin_anew, use_common_hash_seed
 from quorate.runtime.telemetry import LogFormat, configure_logging
 from quorate.wording import printable
@@ -106,12 +106,12 @@ def _run(folder: Path, metrics: Address | None) -> None:
         sys.exit(DEFECT)
 
 
-def _describe(report: Mapping[str, Any]) -> str:
+def _describe(report: Report) -> str:
     """One line for `systemctl status`."""
-    if report["not_ready"] is not None:
-        return f"not ready: {report['not_ready']}"
-    role = "primary" if report["is_primary"] else "backup"
-    return f"{role} in view {report['view']}, at sequence number {report['last_executed']}"
+    if report.not_ready is not None:
+        return f"not ready: {report.not_ready}"
+    role = "primary" if report.is_primary else "backup"
+    return f"{role} in view {report.view}, at sequence number {report.last_executed}"
 
 
 class _Watched(Fittings):
@@ -120,7 +120,7 @@ class _Watched(Fittings):
     def __init__(self) -> None:
         super().__init__()
         self._assembly: Assembly | None = None
-        self.pulse: Pulse[Mapping[str, Any]] = Pulse()
+        self.pulse: Pulse[Report] = Pulse()
 
     @property
     def are_ordinary(self) -> bool:

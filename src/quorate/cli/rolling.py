@@ -6,10 +6,10 @@ import asyncio
 import shlex
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import click
 
@@ -21,7 +21,7 @@ from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import load_client
-from quorate.monitor.health import assess
+from quorate.monitor.health import Health, assess
 from quorate.monitor.rolling import doubt, doubt_after, next_of
 from quorate.monitor.survey import ask_all, survey
 from quorate.wording import printable
@@ -33,7 +33,6 @@ _STEADY_SECONDS: Final = 1.5
 """So long the cluster has to stay healthy. A replica that exits soon after its start must not pass."""
 _POLL_SECONDS: Final = 0.25
 _CHANGED: Final = "the members have changed, and so may their ids have: run this command anew"
-Report = Mapping[str, Any]
 
 
 class _Doubt(Exception):
@@ -147,7 +146,7 @@ class _Restart:
             while self._left:
                 report = await self._restart(client, next_of(report, self._left))
 
-    async def _restart(self, client: AsyncClient, replica_id: int) -> Report:
+    async def _restart(self, client: AsyncClient, replica_id: int) -> Health:
         words = _words(self._command, client.configuration, replica_id)
         self._tell(f"replica {replica_id}: {shlex.join(words)}")
         began = time.monotonic()
@@ -161,8 +160,8 @@ class _Restart:
         return report
 
     async def _until_calm(
-        self, client: AsyncClient, judge: Callable[[Report, float], str | None], seconds: float
-    ) -> Report:
+        self, client: AsyncClient, judge: Callable[[Health, float], str | None], seconds: float
+    ) -> Health:
         """Wait until *judge*, who gets the status and the time at which it was asked for, has had no doubt for a
         while."""
         end = time.monotonic() + seconds

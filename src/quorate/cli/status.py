@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import click
+from msgspec.structs import astuple
 
 from quorate.admin.renewal import remedy_for
 from quorate.admin.standing import Standing
@@ -21,18 +22,11 @@ from quorate.config import ClusterConfiguration
 from quorate.folders.folder import client_folder_of, load_client
 from quorate.lab.attack.control import tell
 from quorate.lab.attack.members import is_laboratory
+from quorate.messages.reasons import Code
+from quorate.messages.report import JOINING, LOST_VOTES, NORMAL, RECOVERING, Progress, Refused
+from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW
-from quorate.monitor.disks import hangs
-from quorate.monitor.health import (
-    JOINING,
-    LOST_VOTES,
-    NORMAL,
-    RECOVERING,
-    UNREACHABLE,
-    Answer,
-    NoAnswer,
-    describe_report,
-)
+from quorate.monitor.health import Health, describe_report, may_vote
 from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
 from quorate.wording import counted, printable
@@ -88,19 +82,19 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     key_pair, _ = load_client(directory, ask_passphrase)
     configuration, answers = asyncio.run(_ask(directory, timeout))
     standing = Standing(configuration, answers)
-    report = standing.report
-    report["notes"] += [f"under way: {line}" for line in standing.coming]
-    report["notes"] += [
+    report, notes = standing.report, standing.report.notes
+    notes += [f"under way: {line}" for line in standing.coming]
+    notes += [
         f"replica {one} cannot replace its cluster.toml, as a change needs: mount its whole folder, writable"
         for one in standing.read_only
     ]
-    report["notes"] += own_certificate(directory, key_pair, configuration)
-    report["laboratory"] = asyncio.run(_ask_laboratory(directory, configuration, timeout))
+    notes += own_certificate(directory, key_pair, configuration)
+    laboratory = asyncio.run(_ask_laboratory(directory, configuration, timeout))
     if as_json:
-        print_json(report)
+        print_json(report.as_json() | {"laboratory": laboratory})
     else:
-        _print(configuration, report)
-    sys.exit(0 if report["healthy"] else UNHEALTHY)
+        _print(configuration, report, laboratory)
+    sys.exit(0 if report.healthy else UNHEALTHY)
 
 
 def own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> list[str]:
@@ -140,31 +134,29 @@ async def _ask_laboratory(
     ]
 
 
-def _print(configuration: ClusterConfiguration, report: dict[str, Any]) -> None:
-    rows = [[_cell(name, replica) for name in _COLUMNS] for replica in report["replicas"]]
+def _print(configuration: ClusterConfiguration, report: Health, laboratory: list[dict[str, Any]] | None) -> None:
+    rows = [[_cell(name, row) for name in _COLUMNS] for row in map(Replica.as_json, report.replicas)]
     numbers = frozenset(title for name, title in _COLUMNS.items() if name not in _TEXTS)
     print_table(list(_COLUMNS.values()), rows, numbers)
-    if report["state_format"] is not None:
-        say(f"the replicated state has format {report['state_format']}")
+    if report.state_format is not None:
+        say(f"the replicated state has format {report.state_format}")
     say(describe_report(report))
-    for problem in report["problems"]:
+    for problem in report.problems:
         say(f"PROBLEM: {printable(problem)}")
-    if report["has_lost_its_votes"]:
+    if report.has_lost_its_votes:
         say(f"so many have lost their votes that it never goes on: {remedy_for(configuration)}")
-    if report["laboratory"] is not None:
-        say(
-            "a laboratory" + ("" if report["laboratory"] else ", of which no replica was started by `quorate up --lab`")
-        )
-        for replica in report["laboratory"]:
-            for line in _turns(replica):
-                say(f"replica {replica['id']} {line}")
-    for replica in report["replicas"]:
+    if laboratory is not None:
+        say("a laboratory" + ("" if laboratory else ", of which no replica was started by `quorate up --lab`"))
+        for told in laboratory:
+            for line in _turns(told):
+                say(f"replica {told['id']} {line}")
+    for replica in report.replicas:
         lines = _remarks(replica, report)
         for line in lines[:REMARKS_MAX]:
-            say(f"replica {replica['id']} {_clip(printable(line))}")
+            say(f"replica {replica.id} {_clip(printable(line))}")
         if len(lines) > REMARKS_MAX:
-            say(f"replica {replica['id']} has {len(lines) - REMARKS_MAX} more remarks: --json prints them all")
-    for note in report["notes"]:
+            say(f"replica {replica.id} has {len(lines) - REMARKS_MAX} more remarks: --json prints them all")
+    for note in report.notes:
         say(f"note: {printable(note)}")
 
 
@@ -201,49 +193,46 @@ def _turns(replica: Mapping[str, Any]) -> list[str]:
     return turns
 
 
-def _fetching(sequence_number: int, nodes: int, size: int, outstanding: int) -> str:
+def _fetching(transfer: Progress) -> str:
+    sequence_number, nodes, size, outstanding = astuple(transfer)
     so_far = f"{counted(nodes, 'node')} of its tree, {size:,} bytes"
     return f"fetches the state at {sequence_number} from the others: {so_far} so far, {outstanding} more differ"
 
 
-def _remarks(replica: Mapping[str, Any], report: Mapping[str, Any]) -> list[str]:
+def _remarks(replica: Replica, report: Health) -> list[str]:
     """What else an operator has to know."""
     remarks = []
-    is_explained = any(replica[name] for name in ("service_trouble", "storage_trouble", "has_other_classes"))
-    is_explained = is_explained or hangs(replica)
-    if replica["status"] == NORMAL and replica["id"] not in report["voting"] and not is_explained:
-        remarks.append(f"is in view {replica['view']} without the others: it does not vote with them")
-    if replica["status"] == UNREACHABLE:
-        remarks.append(f"is unreachable: {replica['reason']}")
-    if replica["status"] == LOST_VOTES:
-        remarks.append(f"has lost its votes: {replica['votes_lost']}; it stays silent and counts as failed")
-    if replica["status"] == RECOVERING or (replica["status"] == JOINING and replica["votes_lost"]):
-        point = replica["recovery_point"]
-        way = f"it is at {replica['low_watermark']} of {point}" if point else "its request is not executed yet"
-        remarks.append(f"recovers, for it has lost its votes: {replica['votes_lost']}; {way}, and it counts as failed")
-    if "crashed" in (replica["compiled_parts"] or ""):
-        remarks.append(f"runs without its native extension: {replica['compiled_parts']}")
-    if replica["storage_trouble"] is not None:
-        remarks.append(f"does not vote: {replica['storage_trouble']}; once that is mended, it goes on by itself")
-    if replica["service_trouble"] is not None:
-        remarks.append(f"is stopped by its service: {replica['service_trouble']}")
-    if replica["transfer"] is not None:
-        remarks.append(_fetching(**replica["transfer"]))
-    elif replica["needs_state"]:
+    if replica.status == NORMAL and replica.id not in report.voting and may_vote(replica):
+        remarks.append(f"is in view {replica.view} without the others: it does not vote with them")
+    if not replica.reachable:
+        remarks.append(f"is unreachable: {replica.reason}")
+    if replica.status == LOST_VOTES:
+        remarks.append(f"has lost its votes: {replica.votes_lost}; it stays silent and counts as failed")
+    if replica.status == RECOVERING or (replica.status == JOINING and replica.votes_lost):
+        point = replica.recovery_point
+        way = f"it is at {replica.low_watermark} of {point}" if point else "its request is not executed yet"
+        remarks.append(f"recovers, for it has lost its votes: {replica.votes_lost}; {way}, and it counts as failed")
+    if replica.code_of(replica.compiled_parts) is Code.NATIVE_CRASHED:
+        remarks.append(f"runs without its native extension: {replica.compiled_parts}")
+    if replica.storage_trouble is not None:
+        remarks.append(f"does not vote: {replica.storage_trouble}; once that is mended, it goes on by itself")
+    if replica.service_trouble is not None:
+        remarks.append(f"is stopped by its service: {replica.service_trouble}")
+    if replica.transfer is not None:
+        remarks.append(_fetching(replica.transfer))
+    elif replica.needs_state:
         remarks.append("is too far behind to catch up by messages: it needs a checkpoint from the others")
+    remarks.extend(f"noticed {counted(count, 'time')}: {what}" for what, count in sorted(replica.incidents.items()))
     remarks.extend(
-        f"noticed {counted(count, 'time')}: {what}" for what, count in sorted((replica["incidents"] or {}).items())
-    )
-    remarks.extend(
-        f"refused {refusal['count']} from {refusal['peer']}: {refusal['reason']}{_why_usual(refusal, report)}"
-        for refusal in replica["refused"] or ()
+        f"refused {refusal.count} from {refusal.peer}: {refusal.reason}{_why_usual(refusal, replica, report)}"
+        for refusal in replica.refused
     )
     return remarks
 
 
-def _why_usual(refusal: Mapping[str, Any], report: Mapping[str, Any]) -> str:
+def _why_usual(refusal: Refused, refuser: Replica, report: Health) -> str:
     """Why these refusals are no break-in: a replica that recovers has new keys, and messages that were on their way
     have the old ones."""
-    recovered = [f"replica {replica['id']}" for replica in report["replicas"] if replica["epoch"]]
-    is_usual = refusal["reason"].endswith("is not authentic") and refusal["count"] <= USUAL_MAX
+    recovered = [f"replica {replica.id}" for replica in report.replicas if replica.epoch]
+    is_usual = refuser.code_of(refusal.reason) is Code.WRONG_SESSION_KEY and refusal.count <= USUAL_MAX
     return f" (usual while a replica recovers, as {' and '.join(recovered)} did)" if recovered and is_usual else ""

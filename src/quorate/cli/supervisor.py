@@ -25,11 +25,12 @@ from quorate.errors import QuorateError, RequestTimeout
 from quorate.folders.folder import LEFT, MEMBER_FILE, ClusterFolder, is_here, latest_configuration
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
-from quorate.monitor.health import CHANGING_VIEW, LOST_VOTES, RECOVERING, Answer, NoAnswer, assess, entered_view
+from quorate.messages.report import CHANGING_VIEW, CONNECTED, LOST_VOTES, RECOVERING
+from quorate.monitor.answers import Answer, NoAnswer
+from quorate.monitor.health import Health, assess, entered_view
 from quorate.monitor.survey import ask_all
 from quorate.own_command import own_name
 from quorate.runtime.disk.durability import STORAGE_FOLDER
-from quorate.runtime.health.inspection import CONNECTED
 from quorate.runtime.lifetime import environment_for, is_running
 from quorate.services.loading import source_of
 from quorate.services.registry import Gateway, describe, gateway_name
@@ -188,7 +189,7 @@ class Supervisor:
 
     def _retire_former(self, standing: Standing) -> None:
         """MEMBER-12 for the former replicas that were stopped before they had destroyed their keys."""
-        if standing.configuration.number > self._retired_in and standing.report["faults_left"] >= 0:
+        if standing.configuration.number > self._retired_in and standing.report.faults_left >= 0:
             self._retired_in = standing.configuration.number
             for member in named_former_replicas(standing.configuration):
                 if member.public_key not in self._replicas and retire(self._cluster.path, member):
@@ -235,11 +236,11 @@ class Supervisor:
                 ):
                     up.add(name)
                     self._primary = replica_id if _role(answer) == "primary" else self._primary
-                    say(f"replica {replica_id} is up: {_role(answer)}, {answer['address']}, pid {answer['pid']}")
+                    say(f"replica {replica_id} is up: {_role(answer)}, {answer.address}, pid {answer.pid}")
             waiting, now = {replica_id for replica_id, name in names.items() if name not in up}, time.monotonic()
             if not waiting and not self._end.done():
                 return
-            if standing.report["faults_left"] >= 0:
+            if standing.report.faults_left >= 0:
                 patience = min(patience, 2 * now - began + STRAGGLER_SECONDS)
                 if now >= patience:
                     say(f"going on with a quorum: `{own_name()} status` says which replica or link is missing")
@@ -272,11 +273,10 @@ class Supervisor:
 
     def _is_up(self, replica_id: int, answer: Answer, are_enough_up: bool) -> bool:
         """One that has left its view alone waits for the next view change, which may never come."""
-        links, own = answer.get("links"), self._running_members()
+        links, own = answer.links, self._running_members()
         return (
-            answer.get("pid") == own[replica_id].pid
-            and (are_enough_up or len(own) < self._quorums.replica_count or answer.get("status") != CHANGING_VIEW)
-            and isinstance(links, dict)
+            answer.pid == own[replica_id].pid
+            and (are_enough_up or len(own) < self._quorums.replica_count or answer.status != CHANGING_VIEW)
             and all(links.get(str(other), CONNECTED) == CONNECTED for other in own)
         )
 
@@ -401,11 +401,11 @@ class Supervisor:
         return f"{own_name()} gateway {gateway_name(self._service)} {self._cluster.client()} --listen {self._listener}"
 
 
-def describe_failed_switch(report: Mapping[str, Any], error: QuorateError) -> str:
+def describe_failed_switch(report: Health, error: QuorateError) -> str:
     """What became of a cluster that could not be switched to the present version of its classes."""
-    service = report["service"]
-    if report["faults_left"] < 0:
-        trouble = next(filter(None, (replica["service_trouble"] for replica in report["replicas"])), error)
+    service = report.service
+    if report.faults_left < 0:
+        trouble = next(filter(None, (replica.service_trouble for replica in report.replicas)), error)
         return f"the cluster has stopped, and answers no client: {printable(str(trouble))}"
     if isinstance(error, RequestTimeout):
         return f"the cluster has not said which version of {service} it uses: `{own_name()} status` tells how it is"
@@ -421,10 +421,10 @@ def _stored_bytes(folder: Path) -> int:
 
 
 def _role(answer: Answer) -> str:
-    if answer.get("status") == LOST_VOTES:
-        return f"silent, for it has lost its votes ({answer.get('votes_lost')})"
-    if answer.get("status") == RECOVERING or answer.get("votes_lost"):
-        return f"recovering, for it has lost its votes ({answer.get('votes_lost')})"
-    if answer.get("status") == CHANGING_VIEW:
-        return f"waiting for view {answer.get('view')}"
-    return "primary" if answer.get("is_primary") else "backup"
+    if answer.status == LOST_VOTES:
+        return f"silent, for it has lost its votes ({answer.votes_lost})"
+    if answer.status == RECOVERING or answer.votes_lost:
+        return f"recovering, for it has lost its votes ({answer.votes_lost})"
+    if answer.status == CHANGING_VIEW:
+        return f"waiting for view {answer.view}"
+    return "primary" if answer.is_primary else "backup"

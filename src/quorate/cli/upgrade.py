@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
-from typing import cast
 
 import click
 
@@ -16,7 +15,7 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.messages.access import STATE_FORMAT
-from quorate.monitor.diagnosis import Replica, who_lacks_format
+from quorate.monitor.diagnosis import who_lacks_format
 from quorate.monitor.health import assess
 from quorate.monitor.survey import ask_all
 
@@ -84,9 +83,9 @@ async def _upgrade(directory: Path, timeout: float) -> int | None:
     async with connect(directory) as client:
         answers = await ask_all(client, timeout)
         report = assess(client.configuration, answers)
-        if report["state_format"] == STATE_FORMAT:
+        if report.state_format == STATE_FORMAT:
             return None
-        lacking = list(who_lacks_format(cast(list[Replica], report["replicas"]), STATE_FORMAT))
+        lacking = list(who_lacks_format(report.replicas, STATE_FORMAT))
         if lacking:
             raise RequestFailed(f"nothing was changed: {'; '.join(lacking)}")
         try:

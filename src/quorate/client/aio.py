@@ -96,8 +96,8 @@ class AsyncClient:
         hearers = (self._receive, self._link_changed, credentials, self._refused, self.follow)
         self._replicas = Replicas(key_pair, configuration, self._authenticator, link_limits, *hearers)
         self._pacing = Pacing(configuration, self._replicas.progress)
-        self._inspections = Inspections(self._authenticator, self._replicas)
-        self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self._inspections.ask)
+        self.inspections = Inspections(self._authenticator, self._replicas)
+        self._upgrade = UpgradeWatch(self._authenticator.forms, configuration.replica_count, self.inspections.ask)
         self._backups = BackupQuestions(self._authenticator, self._replicas)
         self.access: Final = Administration(self._make_session, self._replicas.send)
         """The access table, for administrators. `quorate client` changes it through this."""
@@ -105,7 +105,7 @@ class AsyncClient:
         send, reach = self._replicas.send, self._reach
         self._coalescer = Coalescer(self._make_session, send, configuration, limits, reach, self._mailbox)
         reads = Reads(self._authenticator, configuration, secrets.randbits(NONCE_BITS), self._pacing)
-        self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self._inspections.ask)
+        self._awaits = Awaits(self._authenticator, configuration.replica_count, send, self.inspections.ask)
         self._single_reads = SingleReads(self._authenticator, send)
         self._queries = Queries(reads, send, self._coalescer, configuration, limits, reach, self._mailbox)
         self._let_mailbox_send()
@@ -222,12 +222,8 @@ class AsyncClient:
         """What one replica says about itself. Raises RequestTimeout if it does not answer."""
         if not 0 <= replica_id < self.configuration.replica_count:
             raise RequestRefused(f"there is no replica {replica_id}: ids are below {self.configuration.replica_count}")
-        try:
-            async with asyncio.timeout(timeout):
-                return await self._inspections.ask(replica_id)
-        except TimeoutError:
-            where, remedy = self._replicas.describe(replica_id), self._replicas.remedy(replica_id) or "is it running?"
-            raise RequestTimeout(f"no answer within {timeout:g} seconds from {where}; {remedy}") from None
+        _, fields = await self.inspections.ask_with_json(replica_id, timeout)
+        return fields
 
     async def fetch_backup(
         self, replica_id: int, nonce: int, sequence_number: int, paths: tuple[Path, ...], timeout: float
@@ -437,10 +433,10 @@ class AsyncClient:
                     self._authenticator.open(frame)
                     asker.receive(message)
                     break
-        elif isinstance(message, Inspection) and self._inspections.awaits(message):
+        elif isinstance(message, Inspection) and self.inspections.awaits(message):
             verified = self._authenticator.open(frame)
             assert isinstance(verified, Inspection)
-            self._inspections.receive(verified)
+            self.inspections.receive(verified)
         elif isinstance(message, BackupPieces) and self._backups.awaits(message):
             self._authenticator.open(frame)
             self._backups.receive(message, envelope.attachments)

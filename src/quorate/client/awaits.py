@@ -14,6 +14,7 @@ from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
 from quorate.messages.digests import answer_digest
 from quorate.messages.reads import AWAIT_BYTES_MAX, Await, ReadReply
+from quorate.messages.report import Report
 
 AWAIT_SECONDS: Final = 15.0
 """After so long the caller asks again, whatever the replicas say. They keep an AWAIT a little longer."""
@@ -45,7 +46,7 @@ class _Awaited:
 class _Room:
     """Finds out whether a quorum of replicas has room for many AWAITs, once that matters."""
 
-    def __init__(self, replica_count: int, inspect: Callable[[int], Awaitable[dict[str, object]]]) -> None:
+    def __init__(self, replica_count: int, inspect: Callable[[int], Awaitable[Report]]) -> None:
         self.quorums = quorums_of(replica_count)
         self._inspect = inspect
         self._asked: dict[int, asyncio.Task[None]] = {}
@@ -78,8 +79,8 @@ class _Room:
 
     async def _ask(self, replica: int) -> None:
         with suppress(RequestFailed):
-            newest = (await self._inspect(replica)).get("newest_state_format")
-            if isinstance(newest, int) and newest >= _FIRST_FORMAT_WITH_ROOM:
+            newest = (await self._inspect(replica)).newest_state_format
+            if newest is not None and newest >= _FIRST_FORMAT_WITH_ROOM:
                 self._with_room.add(replica)
         if len(self._with_room) >= self.quorums.quorum:
             self._is_enough.set()
@@ -93,7 +94,7 @@ class Awaits:
         authenticator: ClientAuthenticator,
         replica_count: int,
         send: Callable[[int, bytes], bool],
-        inspect: Callable[[int], Awaitable[dict[str, object]]],
+        inspect: Callable[[int], Awaitable[Report]],
     ) -> None:
         self._authenticator = authenticator
         self._quorums = quorums_of(replica_count)

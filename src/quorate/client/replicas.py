@@ -15,42 +15,42 @@ from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed
-from quorate.net.handshake import FOLLOWS_CHANGES, NO_HALF, HandshakeRefused, Refusal
+from quorate.messages.reasons import CERTIFICATE_CODES, Code
+from quorate.net.handshake import FOLLOWS_CHANGES, NO_HALF
 from quorate.net.links import Dialer, Identity, Link, LinkHandler, LinkLimits
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
 from quorate.net.tls import Credentials
 
-_OTHER_TRANSPORT: Final = (
-    "one side's cluster.toml says transport = \"tls\" and the other's does not: all members have the same file; "
-    "copy it to whoever has another, and start that one again"
-)
 _REMEDIES: Final = {
-    Refusal.CLUSTER.text: (
+    Code.OTHER_CLUSTER: (
         "this client's cluster.toml is of another cluster, or older than the cluster's last new start: "
         "copy it from a replica's folder, all members have the same, and restart this client or gateway"
     ),
-    Refusal.VERSION.text: (
+    Code.OTHER_VERSION: (
         "this client's cluster.toml has another format than the replicas': copy it from a replica's folder, all "
         "members have the same"
     ),
-    Refusal.UNKNOWN_KEY.text: (
+    Code.OWN_KEY_REFUSED: (
         "the replicas do not know this client's key, or it was revoked: an administrator lets clients in with "
         "`quorate client add`"
     ),
-    Refusal.WITHOUT_TLS.text: _OTHER_TRANSPORT,
-    Refusal.WITH_TLS.text: _OTHER_TRANSPORT,
-    Refusal.MOVED.text: (
+    Code.OTHER_TRANSPORT: (
+        "one side's cluster.toml says transport = \"tls\" and the other's does not: all members have the same file; "
+        "copy it to whoever has another, and start that one again"
+    ),
+    Code.OTHER_CONFIGURATION: (
         "a replica that does not follow a change may have a disk that refuses writes, which its log says; a client "
         "that does not needs `quorate join` with a member's cluster.toml"
     ),
-    Refusal.CERTIFICATE.text: "`quorate init DIR --renew-certificates` makes new ones; see docs/operations/cluster.md",
+    **dict.fromkeys(
+        CERTIFICATE_CODES, "`quorate init DIR --renew-certificates` makes new ones; see docs/operations/cluster.md"
+    ),
 }
 """What to do about refusals that do not end by themselves."""
 _ODD_REPLICA: Final = (
     "more replicas accept this client's cluster.toml than refuse it, so a replica that refuses it probably runs from "
     "an old folder: after a restore give it the folder that `quorate restore` made, otherwise the others' cluster.toml"
 )
-_UNKNOWN: Final = str(HandshakeRefused(Refusal.UNKNOWN_KEY, is_theirs=True))
 _KEY_BYTES: Final = 32
 
 
@@ -187,13 +187,16 @@ class Replicas:
 
     def remedy(self, *replica_ids: int) -> str:
         """What to do if replicas refuse this client; empty if none does."""
-        asked = [self._dialers[replica_id] for replica_id in replica_ids if replica_id < len(self._dialers)]
-        asked = asked or self._dialers
-        failures = [dialer.failure for dialer in asked if dialer.link is None]
-        strangers = sum(dialer.link is None and Refusal.CLUSTER.text in dialer.failure for dialer in self._dialers)
-        if len(self.connected) > strangers and any(Refusal.CLUSTER.text in failure for failure in failures):
+        codes = [self.failure_code(replica_id) for replica_id in range(len(self._dialers))]
+        asked = [self.failure_code(replica_id) for replica_id in replica_ids] or codes
+        if Code.OTHER_CLUSTER in asked and len(self.connected) > codes.count(Code.OTHER_CLUSTER):
             return _ODD_REPLICA
-        return next((remedy for reason, remedy in _REMEDIES.items() for failure in failures if reason in failure), "")
+        return next((remedy for code, remedy in _REMEDIES.items() if code in asked), "")
+
+    def failure_code(self, replica_id: int) -> Code:
+        """Why there is no link to a replica. `OTHER` if there is one, or the replica has left."""
+        is_down = replica_id < len(self._dialers) and self._dialers[replica_id].link is None
+        return self._dialers[replica_id].reason.code if is_down else Code.OTHER
 
     async def until(self, holds: Callable[[list[int]], bool]) -> None:
         """Wait until *holds* is true of the connected replicas."""
@@ -249,10 +252,10 @@ class Replicas:
 
     def _refused(self, replica_id: int, address: str, reason: str) -> None:
         """A replica ended the handshake. Nobody signs that, so it says nothing about requests that were sent before."""
-        if reason == _UNKNOWN and replica_id not in self._refusing:
+        if self.failure_code(replica_id) is Code.OWN_KEY_REFUSED and replica_id not in self._refusing:
             self._refusing.add(replica_id)
             if len(self._refusing) == self._enough:
-                self._on_refusal(_REMEDIES[Refusal.UNKNOWN_KEY.text])
+                self._on_refusal(_REMEDIES[Code.OWN_KEY_REFUSED])
 
     def _changed(self, link: Link) -> None:
         if link.peer.replica_id is not None:

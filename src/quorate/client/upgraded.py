@@ -11,6 +11,7 @@ from quorate.auth.authenticator import RequestForms
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
 from quorate.messages.digests import FIRST_FORMAT_WITH_DIGESTS
+from quorate.messages.report import Report
 
 ASK_SECONDS: Final = 5.0
 """A replica is asked at most so often, and has so long to answer."""
@@ -22,9 +23,7 @@ class UpgradeWatch:
     f + 1 equal answers would prove the format, which never falls. It takes a quorum, so that few replicas are left
     that have yet to execute the change."""
 
-    def __init__(
-        self, forms: RequestForms, replica_count: int, inspect: Callable[[int], Awaitable[dict[str, object]]]
-    ) -> None:
+    def __init__(self, forms: RequestForms, replica_count: int, inspect: Callable[[int], Awaitable[Report]]) -> None:
         self._forms = forms
         self._quorums = quorums_of(replica_count)
         self._inspect = inspect
@@ -53,8 +52,8 @@ class UpgradeWatch:
 
     async def _ask(self, replica: int) -> None:
         with suppress(RequestFailed):
-            state_format = (await self._inspect(replica)).get("state_format")
-            if isinstance(state_format, int) and state_format >= FIRST_FORMAT_WITH_DIGESTS:
+            state_format = (await self._inspect(replica)).state_format
+            if state_format is not None and state_format >= FIRST_FORMAT_WITH_DIGESTS:
                 self._upgraded.add(replica)
         if len(self._upgraded) >= self._quorums.quorum:
             self._forms.uses_digests = True

@@ -7,19 +7,8 @@ from msgspec import Struct
 from quorate.core import checkpoints, guard, recovery
 from quorate.core.context import Core
 from quorate.core.suspicion import timers
-from quorate.core.transfer import Progress
 from quorate.messages.access import STATE_FORMAT
-
-
-class ChangeReport(Struct, frozen=True):
-    """A change of members or settings that is under way."""
-
-    since: int
-    membership: str
-    """In hexadecimal digits."""
-    unready: list[str]
-    """The public keys of the newcomers that have never been ready."""
-    border: int
+from quorate.messages.report import ChangeReport, Progress
 
 
 class ReplicaReport(Struct, frozen=True):

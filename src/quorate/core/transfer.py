@@ -4,27 +4,14 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from msgspec import Struct
-
 from quorate.core.parts import PartedNode
 from quorate.core.tables import TablesSnapshot
+from quorate.messages.report import Progress
 from quorate.messages.tree import ROOT_ENTRY, NodeKind, Path
 
 PATIENCE: Final = 5
 PATIENCE_MAX: Final = 50
 """Status intervals."""
-
-
-class Progress(Struct, frozen=True):
-    """How far the fetch of a checkpoint is."""
-
-    sequence_number: int
-    nodes: int
-    """The nodes of the state's tree that have come."""
-    size: int
-    """Its bytes."""
-    outstanding: int
-    """The nodes that are known to differ and have not come. There may be more below them."""
 
 
 class Node(NamedTuple):

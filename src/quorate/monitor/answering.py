@@ -6,16 +6,17 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import Final
 
 from quorate.client.aio import AsyncClient
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed, RequestTimeout
-from quorate.monitor.health import NORMAL
+from quorate.messages.report import Report
 from quorate.runtime.health.hearing import is_silent
+from quorate.runtime.health.readiness import why_not_voting
 
 ASK_SECONDS: Final = 10.0
 """A replica is asked so often, and has so long to answer."""
@@ -95,19 +96,19 @@ async def _answers(client: AsyncClient, replica_id: int, known: Answering) -> bo
     """On a narrow link the question or its answer may wait behind large frames. That is no silence."""
     before = client.link_progress[replica_id]
     try:
-        answer = await client.inspect(replica_id, ASK_SECONDS)
+        answer = await client.inspections.ask(replica_id, ASK_SECONDS)
     except RequestFailed as error:
         return not isinstance(error, RequestTimeout) or client.link_progress[replica_id] != before
     known.hindered[replica_id] = 0 if can_vote(answer, client.configuration) else known.hindered[replica_id] + 1
     return True
 
 
-def can_vote(answer: Mapping[str, Any], configuration: ClusterConfiguration) -> bool:
-    """Whether a replica says that it is in a view, can write, and hears a quorum. An older one does not say whom."""
-    if answer.get("status") != NORMAL or answer.get("storage_trouble"):
+def can_vote(answer: Report, configuration: ClusterConfiguration) -> bool:
+    """Whether a replica votes, and hears a quorum. An older one does not say whom it hears."""
+    if why_not_voting(answer) is not None:
         return False
-    if (peers := answer.get("peers")) is None:
+    if (peers := answer.peers) is None:
         return True
     interval = configuration.settings.status_interval_ms
-    heard = sum(peer["brings_bytes"] or not is_silent(peer["silent_seconds"], interval) for peer in peers.values())
-    return bool(1 + heard >= quorums_of(configuration.replica_count).quorum)
+    heard = sum(peer.brings_bytes or not is_silent(peer.silent_seconds, interval) for peer in peers.values())
+    return 1 + heard >= quorums_of(configuration.replica_count).quorum

@@ -12,10 +12,8 @@ from typing import Any, Final, NamedTuple
 
 from quorate.config import SETTING_CLASSES
 from quorate.core.quorum import Quorums
+from quorate.monitor.answers import Replica
 from quorate.runtime.health.agreement import describe_cause, describe_disagreement, find_disagreement, name_replicas
-
-Replica = Mapping[str, Any]
-"""A replica's row in the document of `quorate status`."""
 
 PATIENCE_SECONDS: Final = 1.0
 """How long something may wait while nothing is executed, in addition to two view-change time-outs."""
@@ -46,15 +44,15 @@ class Terms(NamedTuple):
     service: str
 
 
-def diagnose(replicas: Sequence[Replica], settings: Sequence[Mapping[str, Any] | None], terms: Terms) -> Findings:
+def diagnose(replicas: Sequence[Replica], terms: Terms) -> Findings:
     """Compare what the replicas say, and the settings that each one reports."""
     problems = [*stalled(replicas, terms), *restless(replicas, terms.quorums), *disagreeing(replicas, terms)]
     notes: list[str] = []
-    for name, text in differing_settings(settings):
+    for name, text in differing_settings(replicas):
         (notes if SETTING_CLASSES.get(name) == "local" else problems).append(text)
     present = format_in_use(replicas, terms.quorums)
     if present is not None:
-        problems += who_lacks_format([replica for replica in replicas if replica["reachable"]], present)
+        problems += who_lacks_format([replica for replica in replicas if replica.reachable], present)
     for apart, text in clocks(replicas):
         (problems if apart > 1000 * terms.clock_skew_ms else notes).append(text)
     notes += [*_agreed_time(replicas, terms.quorums), *certificates(replicas), *_versions(replicas, terms.quorums)]
@@ -64,7 +62,7 @@ def diagnose(replicas: Sequence[Replica], settings: Sequence[Mapping[str, Any] |
 def stalled_seconds(replicas: Sequence[Replica], terms: Terms) -> int | None:
     """For how long nothing was executed although something waits. None: that is not too long. So many have to say so
     that the others are no quorum. That is more than f, so one of them is correct."""
-    told = sorted((replica["stalled_seconds"] or 0 for replica in replicas), reverse=True)
+    told = sorted((replica.stalled_seconds or 0 for replica in replicas), reverse=True)
     seconds = told[terms.quorums.replica_count - terms.quorums.quorum]
     is_long = seconds > 2 * terms.view_change_timeout_ms / 1000 + PATIENCE_SECONDS
     return int(seconds) if is_long else None
@@ -79,7 +77,7 @@ def stalled(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
 
 def restless(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
     """A problem if no primary lasts."""
-    told = sorted((replica["recent_view_changes"] or 0 for replica in replicas), reverse=True)
+    told = sorted((replica.recent_view_changes or 0 for replica in replicas), reverse=True)
     changes = told[quorums.weak - 1]
     if changes > CHANGES_MAX:
         yield (
@@ -91,9 +89,9 @@ def restless(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
 def disagreeing(replicas: Sequence[Replica], terms: Terms) -> Iterator[str]:
     """A problem if replicas signed different states."""
     signed = {
-        replica["id"]: {int(number): digest for number, digest in replica["checkpoints"].items()}
+        replica.id: {int(number): digest for number, digest in replica.checkpoints.items()}
         for replica in replicas
-        if replica["checkpoints"]
+        if replica.checkpoints
     }
     found = find_disagreement(signed, terms.quorums)
     if found is not None:
@@ -105,9 +103,9 @@ def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator
     and what to do. Their results may differ, and no checkpoint may have shown that yet."""
     versions: dict[int, dict[int, str]] = {}
     for replica in replicas:
-        if replica["class_version"] is not None:
-            versions.setdefault(replica["last_executed"], {})[replica["id"]] = replica["class_version"]
-    names = {replica["id"]: replica["name"] for replica in replicas}
+        if replica.class_version is not None:
+            versions.setdefault(replica.last_executed, {})[replica.id] = replica.class_version
+    names = {replica.id: replica.name for replica in replicas}
     for number, told in versions.items():
         (usual, most), *others = group_by_value(told)
         for version, group in others:
@@ -124,9 +122,9 @@ def differing_classes(replicas: Sequence[Replica], quorums: Quorums) -> Iterator
             )
 
 
-def differing_settings(settings: Sequence[Mapping[str, Any] | None]) -> Iterator[tuple[str, str]]:
+def differing_settings(replicas: Sequence[Replica]) -> Iterator[tuple[str, str]]:
     """The names of the settings that differ, and how they do."""
-    told = {replica: each for replica, each in enumerate(settings) if each}
+    told = {replica.id: replica.settings for replica in replicas}
     for name in sorted({name for each in told.values() for name in each}):
         groups = group_by_value({replica: each[name] for replica, each in told.items() if name in each})
         if len(groups) > 1:
@@ -149,7 +147,7 @@ def _show(value: object) -> str:
 
 def clocks(replicas: Sequence[Replica]) -> Iterator[tuple[int, str]]:
     """Which replicas have clocks that differ from the middle one, and by how much."""
-    told = {replica["id"]: replica["clock_ahead_us"] for replica in replicas if replica["clock_ahead_us"] is not None}
+    told = {replica.id: replica.clock_ahead_us for replica in replicas if replica.clock_ahead_us is not None}
     if not told:
         return
     middle = median_low(told.values())
@@ -164,7 +162,7 @@ def clocks(replicas: Sequence[Replica]) -> Iterator[tuple[int, str]]:
 
 
 def _agreed_time(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
-    ahead = sorted((replica["agreed_time_ahead_us"] or 0 for replica in replicas), reverse=True)[quorums.weak - 1]
+    ahead = sorted((replica.agreed_time_ahead_us or 0 for replica in replicas), reverse=True)[quorums.weak - 1]
     if ahead > AHEAD:
         yield (
             f"the agreed time is {ahead / 1e6:.0f} seconds ahead of the replicas' clocks, which were set back: what "
@@ -176,15 +174,15 @@ def _agreed_time(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]
 def certificates(replicas: Sequence[Replica]) -> Iterator[str]:
     """The certificates that should be renewed."""
     for replica in replicas:
-        days = replica["certificate_days"]
+        days = replica.certificate_days
         if days is not None and days < EXPIRY_DAYS:
-            yield f"the certificate of replica {replica['id']} ends in {days} days, or one that has signed it: {RENEW}"
+            yield f"the certificate of replica {replica.id} ends in {days} days, or one that has signed it: {RENEW}"
 
 
 def _versions(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
     """Replicas with different versions, or a newer format of the state that all of them know."""
-    reached = [replica for replica in replicas if replica["reachable"]]
-    groups = group_by_value({replica["id"]: replica["version"] or "older" for replica in reached})
+    reached = [replica for replica in replicas if replica.reachable]
+    groups = group_by_value({replica.id: replica.version or "older" for replica in reached})
     if len(groups) > 1:
         yield "the replicas have different versions: " + "; ".join(
             f"{version} at {name_replicas(group)}" for version, group in groups
@@ -198,13 +196,13 @@ def _versions(replicas: Sequence[Replica], quorums: Quorums) -> Iterator[str]:
 def _newest_format(replica: Replica) -> int:
     """The newest format of the replicated state that a replica knows. 0: it cannot be asked. A version that does not
     say it knows only format 1."""
-    return (replica["newest_state_format"] or 1) if replica["reachable"] else 0
+    return (replica.newest_state_format or 1) if replica.reachable else 0
 
 
 def format_in_use(replicas: Sequence[Replica], quorums: Quorums) -> int | None:
     """The newest format of the replicated state that f + 1 replicas use, one of which is correct. None: too few
     answer."""
-    formats = sorted((replica["state_format"] or 1 for replica in replicas if replica["reachable"]), reverse=True)
+    formats = sorted((replica.state_format or 1 for replica in replicas if replica.reachable), reverse=True)
     return formats[quorums.weak - 1] if len(formats) >= quorums.weak else None
 
 
@@ -212,10 +210,10 @@ def who_lacks_format(replicas: Sequence[Replica], state_format: int) -> Iterator
     """The replicas that cannot take part in a cluster with this format of the state, as far as is known, and what to do
     about each."""
     for replica in replicas:
-        if not replica["reachable"]:
-            yield f"replica {replica['id']} cannot be asked what it knows: start it, with this version of Quorate"
+        if not replica.reachable:
+            yield f"replica {replica.id} cannot be asked what it knows: start it, with this version of Quorate"
         elif _newest_format(replica) < state_format:
             yield (
-                f"replica {replica['id']} runs a version of Quorate that does not know format {state_format} of the "
+                f"replica {replica.id} runs a version of Quorate that does not know format {state_format} of the "
                 "state: install the newer one there, and start it again"
             )

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from quorate.monitor.diagnosis import Replica
-from quorate.runtime.health.disk_probe import HANGS_SECONDS
+from quorate.monitor.answers import Replica
+from quorate.runtime.health.readiness import hangs
 
 SLOW_SECONDS: Final = 0.25
 REMEDY: Final = "look at the disk of its `storage`, and at the kernel's log"
@@ -16,16 +16,12 @@ _FREE_BYTES_PLENTY: Final = 10 << 30
 _FREE_SHARE_MIN: Final = 0.05
 
 
-def hangs(replica: Replica) -> bool:
-    """Whether a write to its disk does not end."""
-    return replica["disk"] is not None and replica["disk"]["waiting_seconds"] >= HANGS_SECONDS
-
-
 def hanging_disks(replicas: Sequence[Replica]) -> Iterator[str]:
     """A problem for each disk that hangs."""
-    for replica in filter(hangs, replicas):
-        seconds = replica["disk"]["waiting_seconds"]
-        yield f"the disk of replica {replica['id']} has not finished a write for {seconds:.0f} seconds: {REMEDY}"
+    for replica in replicas:
+        if replica.disk is not None and hangs(replica.disk):
+            seconds = replica.disk.waiting_seconds
+            yield f"the disk of replica {replica.id} has not finished a write for {seconds:.0f} seconds: {REMEDY}"
 
 
 def is_nearly_full(free: int, size: int) -> bool:
@@ -35,31 +31,31 @@ def is_nearly_full(free: int, size: int) -> bool:
 
 def is_full(replica: Replica) -> bool:
     """Whether its disk has no room. It may still vote, until it needs more than the files that it has."""
-    disk = replica["disk"]
-    return bool(disk and disk["size_bytes"]) and (disk["free_bytes"] or 0) < _FULL_BYTES
+    disk = replica.disk
+    return disk is not None and bool(disk.size_bytes) and (disk.free_bytes or 0) < _FULL_BYTES
 
 
 def full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
     """A problem for each disk that is full, and has not refused a write yet."""
     for replica in filter(is_full, replicas):
-        if not replica["storage_trouble"]:
-            yield f"the disk of replica {replica['id']} is full, so it will stop voting: make room"
+        if not replica.storage_trouble:
+            yield f"the disk of replica {replica.id} is full, so it will stop voting: make room"
 
 
 def nearly_full_disks(replicas: Sequence[Replica]) -> Iterator[str]:
     """A note for each disk that is nearly full."""
     for replica in replicas:
-        disk = None if replica["storage_trouble"] or is_full(replica) else replica["disk"]
-        if disk and is_nearly_full(disk["free_bytes"] or 0, disk["size_bytes"] or 0):
-            yield f"the disk of replica {replica['id']} has only {(disk['free_bytes'] or 0) >> 20:,} MB free: make room"
+        disk = None if replica.storage_trouble or is_full(replica) else replica.disk
+        if disk and is_nearly_full(disk.free_bytes or 0, disk.size_bytes or 0):
+            yield f"the disk of replica {replica.id} has only {(disk.free_bytes or 0) >> 20:,} MB free: make room"
 
 
 def slow_disks(replicas: Sequence[Replica]) -> Iterator[str]:
     """A note for each disk that is slow."""
     for replica in replicas:
-        seconds = (replica["disk"] or {}).get("sync_seconds") or 0
+        seconds = (replica.disk.sync_seconds or 0) if replica.disk else 0
         if seconds > SLOW_SECONDS:
             yield (
-                f"the disk of replica {replica['id']} takes {seconds:.2f} seconds for a sync: see what else uses it, "
+                f"the disk of replica {replica.id} takes {seconds:.2f} seconds for a sync: see what else uses it, "
                 "or move `storage` to a quicker one"
             )

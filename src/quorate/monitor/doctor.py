@@ -5,27 +5,20 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_address
-from typing import Any, Final, Literal, NamedTuple, cast
+from typing import Final, Literal, NamedTuple
 
 from quorate.config import SETTING_CLASSES, ClusterConfiguration
 from quorate.core.quorum import Quorums, quorums_of
+from quorate.messages.reasons import Code
+from quorate.messages.report import CHANGING_VIEW, JOINING, NORMAL
 from quorate.monitor import diagnosis, disks
+from quorate.monitor.answers import Answer, NoAnswer, Replica
 from quorate.monitor.certificates import bad_certificates, refused_client
-from quorate.monitor.diagnosis import Replica, Terms
-from quorate.monitor.health import (
-    CHANGING_VIEW,
-    JOINING,
-    NORMAL,
-    UNREACHABLE,
-    Answer,
-    NoAnswer,
-    assess,
-    describe_lag,
-    describe_report,
-    may_vote,
-)
+from quorate.monitor.diagnosis import Terms
+from quorate.monitor.health import Health, assess, describe_lag, describe_report, may_vote
 from quorate.monitor.links import describe_links, says_nothing, seen_by_others
 from quorate.runtime.health.agreement import name_replicas
+from quorate.runtime.health.readiness import hangs
 
 Urgency = Literal["now", "soon", "note"]
 REFUSALS_USUAL: Final = 100
@@ -82,9 +75,9 @@ class _Case:
 
     def __init__(self, evidence: Evidence) -> None:
         self.evidence = evidence
-        self.report: dict[str, Any] = assess(evidence.configuration, evidence.answers)
-        self.replicas = cast(list[Replica], self.report["replicas"])
-        self.answering = [replica for replica in self.replicas if replica["reachable"]]
+        self.report = assess(evidence.configuration, evidence.answers)
+        self.replicas = self.report.replicas
+        self.answering = [replica for replica in self.replicas if replica.reachable]
         self.quorums: Quorums = quorums_of(evidence.configuration.replica_count)
         settings, service = evidence.configuration.settings, evidence.configuration.service
         self.terms = Terms(self.quorums, settings.view_change_timeout_ms, settings.clock_skew_ms, service)
@@ -121,43 +114,42 @@ def _replicas(case: _Case) -> Trial:
     for replica in case.replicas:
         if (why := _why_out(replica, case.report)) is not None:
             findings += [
-                Finding("now", f"replica {replica['id']} {why}"),
-                *case.evidence.folders.get(replica["id"], ()),
+                Finding("now", f"replica {replica.id} {why}"),
+                *case.evidence.folders.get(replica.id, ()),
             ]
     interval = case.evidence.configuration.settings.status_interval_ms
     return Trial(True, findings + _all("note", seen_by_others(case.replicas, case.quorums.weak, interval)))
 
 
-def _why_out(replica: Replica, report: Mapping[str, Any]) -> str | None:
-    if replica["status"] == UNREACHABLE:
-        return f"is unreachable: {replica['reason']}"
-    if replica["storage_trouble"] is not None or disks.hangs(replica):
+def _why_out(replica: Replica, report: Health) -> str | None:
+    if not replica.reachable:
+        return f"is unreachable: {replica.reason}"
+    if replica.storage_trouble is not None or hangs(replica.disk):
         return "does not vote because of its disk: see below"
-    if replica["service_trouble"] is not None:
-        return f"is stopped by its service: {replica['service_trouble']}"
-    if replica["status"] == CHANGING_VIEW:
-        return f"waits for view {replica['view']}: if that lasts, check its links, and whether a quorum runs"
-    if replica["status"] == JOINING and not replica["votes_lost"]:
+    if replica.service_trouble is not None:
+        return f"is stopped by its service: {replica.service_trouble}"
+    if replica.status == CHANGING_VIEW:
+        return f"waits for view {replica.view}: if that lasts, check its links, and whether a quorum runs"
+    if replica.status == JOINING and not replica.votes_lost:
         return "fetches the state with which its configuration began: if that lasts, check its links"
-    if replica["status"] != NORMAL and report["has_lost_its_votes"]:
+    if replica.status != NORMAL and report.has_lost_its_votes:
         return "has lost its votes, like too many others: delete nothing, and see docs/operations/trouble.md"
-    if replica["status"] != NORMAL:
-        return f"has lost its votes ({replica['votes_lost']}): wait until it has recovered, and look at its disk"
-    if may_vote(replica) and replica["id"] not in report["voting"]:
-        return f"is in view {replica['view']} without the others: if that lasts, check its links"
+    if replica.status != NORMAL:
+        return f"has lost its votes ({replica.votes_lost}): wait until it has recovered, and look at its disk"
+    if may_vote(replica) and replica.id not in report.voting:
+        return f"is in view {replica.view} without the others: if that lasts, check its links"
     return None
 
 
 def _links(case: _Case) -> Trial:
-    dead = {tuple(link["between"]): link["reason"] for link in case.report["dead_links"]}
-    return Trial(case.is_comparable, _all("now", describe_links(dead)))
+    return Trial(case.is_comparable, _all("now", describe_links(case.report.dead_links)))
 
 
 def _margin(case: _Case) -> Trial:
     report, words = case.report, describe_report(case.report)
-    if report["is_refused"] or not case.answering:
+    if report.is_refused or not case.answering:
         return Trial(False, [])
-    if report["faults_left"] < 0 or report["faults_left"] == 0 < case.quorums.replica_count - case.quorums.quorum:
+    if report.faults_left < 0 or report.faults_left == 0 < case.quorums.replica_count - case.quorums.quorum:
         return Trial(True, [Finding("now", f"{words}: repair what is named here, and restart no other replica")])
     return Trial(True, [Finding("note", words)])
 
@@ -169,20 +161,20 @@ def _progress(case: _Case) -> Trial:
 
 def _lag(case: _Case) -> Trial:
     fetching = (
-        f"replica {replica['id']} fetches the state from the others: restart no other until it has caught up"
+        f"replica {replica.id} fetches the state from the others: restart no other until it has caught up"
         for replica in case.answering
-        if replica["needs_state"]
+        if replica.needs_state
     )
     return Trial(case.is_complete, _all("now", [*describe_lag(case.replicas), *fetching]))
 
 
 def _states(case: _Case) -> Trial:
-    in_step = [replica for replica in case.answering if replica["status"] == NORMAL and not replica["needs_state"]]
+    in_step = [replica for replica in case.answering if replica.status == NORMAL and not replica.needs_state]
     classes = (text for _, text in diagnosis.differing_classes(in_step, case.quorums))
-    signed = Counter(number for replica in case.answering for number in replica["checkpoints"] or ())
+    signed = Counter(number for replica in case.answering for number in replica.checkpoints or ())
     common = [int(number) for number, count in signed.items() if count >= case.quorums.quorum]
-    stable = Counter((each["stable_checkpoint"], each["state_digest"]) for each in in_step if each["state_digest"])
-    common += [number or 0 for (number, _), count in stable.items() if count == len(in_step) >= case.quorums.quorum]
+    stable = Counter((each.stable_checkpoint, each.state_digest) for each in in_step if each.state_digest)
+    common += [number for (number, _), count in stable.items() if count == len(in_step) >= case.quorums.quorum]
     remark = f"compared at sequence number {max(common)}" if common else "no quorum has a checkpoint in common yet"
     problems = _all("now", [*diagnosis.disagreeing(case.replicas, case.terms), *classes])
     return Trial(bool(common), problems or [Finding("note", remark)])
@@ -190,35 +182,35 @@ def _states(case: _Case) -> Trial:
 
 def _disks(case: _Case) -> Trial:
     refusing = (
-        f"replica {replica['id']}: {replica['storage_trouble']}; make room or mend the disk, and it goes on by itself"
+        f"replica {replica.id}: {replica.storage_trouble}; make room or mend the disk, and it goes on by itself"
         for replica in case.answering
-        if replica["storage_trouble"] is not None
+        if replica.storage_trouble is not None
     )
     damaged = (
-        f"replica {replica['id']} has repaired damaged files since its start: check its disk"
+        f"replica {replica.id} has repaired damaged files since its start: check its disk"
         for replica in case.answering
-        if any(what.startswith("STORAGE") for what in replica["incidents"] or ())
+        if any(replica.code_of(what) is Code.STORAGE_DAMAGED for what in replica.incidents)
     )
     findings = _all("now", [*refusing, *disks.hanging_disks(case.replicas), *disks.full_disks(case.replicas)])
     findings += _all("soon", [*disks.nearly_full_disks(case.replicas), *disks.slow_disks(case.replicas), *damaged])
     findings += _disks_of_the_silent(case)
     if case.evidence.configuration.settings.durability == "memory":
         return Trial(False, [*findings, Finding("note", "nothing is on disk: the data ends when all replicas stop")])
-    return Trial(all(replica["disk"] for replica in case.replicas), findings)
+    return Trial(all(replica.disk for replica in case.replicas), findings)
 
 
 def _disks_of_the_silent(case: _Case) -> Iterator[Finding]:
     """A replica that is stuck on its disk cannot say so. Only on its own machine can that be told from other causes."""
     interval = case.evidence.configuration.settings.status_interval_ms
     for replica in case.replicas:
-        number = replica["id"]
+        number = replica.id
         if any(isinstance(finding, HangingDisk) for finding in case.evidence.folders.get(number, ())):
             yield Finding("now", f"the disk of replica {number} hangs: {disks.REMEDY}")
         elif number not in case.evidence.folders and says_nothing(replica, case.replicas, case.quorums.weak, interval):
             yield Finding(
                 "note",
                 f"the disk of replica {number} may hang: its /readyz tells, and so does `quorate doctor DIR` on its "
-                f"machine, where DIR holds `client` and `{replica['name']}`",
+                f"machine, where DIR holds `client` and `{replica.name}`",
             )
 
 
@@ -232,14 +224,13 @@ def _clocks(case: _Case) -> Trial:
 
 
 def _sameness(case: _Case) -> Trial:
-    told: list[Any] = [None if isinstance(each, NoAnswer) else each.get("settings") for each in case.evidence.answers]
     findings = [
         Finding("soon" if SETTING_CLASSES.get(name) == "local" else "now", text)
-        for name, text in diagnosis.differing_settings(told)
+        for name, text in diagnosis.differing_settings(case.replicas)
     ]
-    findings += _all("now", diagnosis.who_lacks_format(case.answering, case.report["state_format"] or 0))
+    findings += _all("now", diagnosis.who_lacks_format(case.answering, case.report.state_format or 0))
     for field, name in (("version", "Quorate"), ("python", "Python")):
-        versions = {replica["id"]: replica[field] for replica in case.answering if replica[field]}
+        versions = {replica.id: getattr(replica, field) for replica in case.answering if getattr(replica, field)}
         if len(groups := diagnosis.group_by_value(versions)) > 1:
             where = "; ".join(f"{version} at {name_replicas(group)}" for version, group in groups)
             findings.append(Finding("soon", f"the versions of {name} differ: {where}: finish the upgrade"))
@@ -257,9 +248,9 @@ def _certificates(case: _Case) -> Trial:
 def _refusals(case: _Case) -> Trial:
     findings, keys_change = [], _changes_keys(case)
     for accused in case.replicas:
-        counts = {replica["id"]: _refused_from(replica, accused["id"], keys_change) for replica in case.answering}
+        counts = {replica.id: _refused_from(replica, accused.id, keys_change) for replica in case.answering}
         accusers = [replica_id for replica_id, count in counts.items() if count > REFUSALS_USUAL]
-        text = f"many messages of replica {accused['id']} were refused by {name_replicas(accusers or [0])}"
+        text = f"many messages of replica {accused.id} were refused by {name_replicas(accusers or [0])}"
         if len(accusers) >= case.quorums.weak:
             findings.append(Finding("soon", f"{text}: it is faulty or compromised; see docs/operations/trouble.md"))
         elif accusers:
@@ -269,17 +260,17 @@ def _refusals(case: _Case) -> Trial:
 
 def _changes_keys(case: _Case) -> bool:
     """Whether a replica draws new session keys again and again. What is on its way then is not authentic (KEY-2)."""
-    told: list[Any] = [each.get("settings") for each in case.evidence.answers if not isinstance(each, NoAnswer)]
-    return any(each.get("key_refresh_ms") or each.get("recovery_interval_ms") for each in told if each)
+    return any(each.settings.get(name) for each in case.replicas for name in ("key_refresh_ms", "recovery_interval_ms"))
 
 
 def _refused_from(replica: Replica, sender: int, keys_change: bool) -> int:
-    refusals = [refusal for refusal in replica["refused"] or () if refusal["peer"] == f"replica {sender}"]
-    return sum(each["count"] for each in refusals if not (keys_change and each["reason"].endswith("not authentic")))
+    excused = Code.WRONG_SESSION_KEY if keys_change else None
+    refusals = (refusal for refusal in replica.refused if refusal.peer == f"replica {sender}")
+    return sum(refusal.count for refusal in refusals if replica.code_of(refusal.reason) is not excused)
 
 
 def _incidents(replicas: Sequence[Replica]) -> Iterator[str]:
-    if noticing := [replica["id"] for replica in replicas if replica["incidents"]]:
+    if noticing := [replica.id for replica in replicas if replica.incidents]:
         yield f"there were incidents at {name_replicas(noticing)}: `quorate status` lists them"
 
 

@@ -11,33 +11,33 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import permutations
 from typing import Final
 
+from quorate.messages.reasons import CERTIFICATE_CODES, Code, Reason
+from quorate.messages.report import CONNECTED
+from quorate.monitor.answers import Replica
 from quorate.monitor.certificates import fault_of
-from quorate.monitor.diagnosis import Replica
-from quorate.net.handshake import Refusal
 from quorate.runtime.health.agreement import name_replicas
 from quorate.runtime.health.hearing import is_silent
-from quorate.runtime.health.inspection import CONNECTED
 
 Pair = tuple[int, int]
 """The two ends of a link, the lower id first."""
 _REASON_LETTERS_MAX: Final = 200
-_BACKLOG: Final = "gets bytes, but has had no STATUS, from"
 
 
-def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dict[Pair, str]:
+def dead_links(replicas: Sequence[Replica], intervals: Mapping[int, int]) -> dict[Pair, Reason]:
     """The links between replicas that answer which are down, and why. *intervals* has the status interval of each
     replica that has to be heard. The others, such as one with a full disk, are silent for a reason of their own."""
-    found: dict[Pair, str] = {}
-    answering = [replica for replica in reversed(replicas) if replica["reachable"]]  # the end that connects knows why
+    found: dict[Pair, Reason] = {}
+    answering = [replica for replica in reversed(replicas) if replica.reachable]  # the end that connects knows why
     for one, other in permutations(answering, 2):
-        own, peer = one["id"], other["id"]
-        state = (one["links"] or {}).get(str(peer), CONNECTED)
-        heard = (one["peers"] or {}).get(str(peer))
+        own, peer = one.id, other.id
+        state = one.links.get(str(peer), CONNECTED)
+        heard = (one.peers or {}).get(str(peer))
         if state != CONNECTED:
-            why = f"replica {own} says: {state[:_REASON_LETTERS_MAX]}"
-        elif heard and own in intervals and peer in intervals and is_silent(heard["silent_seconds"], intervals[peer]):
-            what = _BACKLOG if heard.get("brings_bytes") else "has heard nothing of"
-            why = f"replica {own} {what} replica {peer} for {heard['silent_seconds']:.0f} seconds"
+            why = Reason(f"replica {own} says: {state[:_REASON_LETTERS_MAX]}", one.code_of(state))
+        elif heard and own in intervals and peer in intervals and is_silent(heard.silent_seconds, intervals[peer]):
+            what = "gets bytes, but has had no STATUS, from" if heard.brings_bytes else "has heard nothing of"
+            text = f"replica {own} {what} replica {peer} for {heard.silent_seconds:.0f} seconds"
+            why = Reason(text, Code.OVERLOADED if heard.brings_bytes else Code.OTHER)
         else:
             continue
         found.setdefault((min(own, peer), max(own, peer)), why)
@@ -72,48 +72,48 @@ def can_form_quorums(group: Collection[int], dead: Collection[Pair], quorum: int
     return bool(left)
 
 
-def describe_links(dead: Mapping[Pair, str]) -> Iterator[str]:
+def describe_links(dead: Mapping[Pair, Reason]) -> Iterator[str]:
     """A problem for each replica whose links are down."""
     for replica, pairs in culprits(dead):
         others = [end for pair in pairs for end in pair if end != replica]
         why = dead[pairs[0]]
-        state, suspects = _explain(why)
+        state, suspects = _explain(why.code)
         what = (
             f"the link between {name_replicas(pairs[0])} is {state}"
             if len(pairs) == 1
             else f"the links between replica {replica} and {name_replicas(others)} are {state}"
         )
-        yield f"{what} ({why}): check {suspects}, and their logs"
+        yield f"{what} ({why.text}): check {suspects}, and their logs"
 
 
-def _explain(why: str) -> tuple[str, str]:
+def _explain(code: Code) -> tuple[str, str]:
     """What a link is, and what to check."""
-    if Refusal.CERTIFICATE.text in why:
+    if code in CERTIFICATE_CODES:
         return "down", "their tls.pem, authority.pem and clocks"
-    if _BACKLOG in why:
+    if code is Code.OVERLOADED:
         return "overloaded", "whether their lines are too narrow for the load"
     return "down", "the firewalls and routes between their machines"
 
 
 def _silences(replica: Replica, replicas: Sequence[Replica], interval: int) -> list[bool]:
     """For each replica that is connected to this one, whether it has heard nothing of it lately."""
-    told = (heard for other in replicas if (heard := (other["peers"] or {}).get(str(replica["id"]))))
-    return [is_silent(heard["silent_seconds"], interval) for heard in told]
+    told = (heard for other in replicas if (heard := (other.peers or {}).get(str(replica.id))))
+    return [is_silent(heard.silent_seconds, interval) for heard in told]
 
 
 def says_nothing(replica: Replica, replicas: Sequence[Replica], weak: int, interval: int) -> bool:
     """Whether a replica that does not answer here is connected to f + 1 others, and silent to them too."""
-    return not replica["reachable"] and sum(_silences(replica, replicas, interval)) >= weak
+    return not replica.reachable and sum(_silences(replica, replicas, interval)) >= weak
 
 
 def seen_by_others(replicas: Sequence[Replica], weak: int, interval: int) -> Iterator[str]:
     """What f + 1 replicas know of one that does not answer here."""
     for replica in replicas:
-        if replica["reachable"]:
+        if replica.reachable:
             continue
         if says_nothing(replica, replicas, weak, interval):
             yield (
-                f"replica {replica['id']} is connected to the others and says nothing: its disk hangs, its process is "
+                f"replica {replica.id} is connected to the others and says nothing: its disk hangs, its process is "
                 "suspended or very busy, or its network has just failed"
             )
         elif _silences(replica, replicas, interval).count(False) >= weak:
@@ -122,4 +122,4 @@ def seen_by_others(replicas: Sequence[Replica], weak: int, interval: int) -> Ite
                 if fault_of(replica)
                 else "check the way from this client to it too"
             )
-            yield f"the others have heard replica {replica['id']} lately: {advice}"
+            yield f"the others have heard replica {replica.id} lately: {advice}"

@@ -4,21 +4,19 @@ address."""
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping
-from typing import Any, Final
+from collections.abc import Callable
+from typing import Final
 
 from prometheus_client.metrics_core import Metric
 
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
+from quorate.messages.report import CHANGING_VIEW, JOINING, LOST_VOTES, NORMAL, RECOVERING, STRANGERS, Disk, Report
 from quorate.monitor.families import Families
-from quorate.monitor.health import CHANGING_VIEW, JOINING, LOST_VOTES, NORMAL, RECOVERING
 from quorate.monitor.pulse import Pulse
-from quorate.runtime.health.disk_probe import HANGS_SECONDS, Disk
 from quorate.runtime.health.hearing import is_silent
-from quorate.runtime.health.inspection import STRANGERS
+from quorate.runtime.health.readiness import hangs
 
-Report = Mapping[str, Any]
 _GAUGES: Final = {
     "view": ("view", "The view that it is in, or asks for."),
     "is_primary": ("is_primary", "1 if it is the primary of its view."),
@@ -61,41 +59,40 @@ class ReplicaMetrics:
     def why_not_ready(self) -> str | None:
         """None: it votes with a quorum, and has caught up."""
         report = self.pulse.ask()
-        if report is None and self._disk().waiting_seconds >= HANGS_SECONDS:
+        if report is None and hangs(self._disk()):
             return "its disk hangs"
         if report is None:
             return "it does not answer in time" if self.pulse.has_started else "it is starting"
-        reason: str | None = report["not_ready"]
-        return reason
+        return report.not_ready
 
     def collect(self) -> list[Metric]:
         """All metrics; only those that need no event loop, if that does not answer."""
         report = self.pulse.ask()
         if report is not None:  # a change of members may have given it others
-            self._replica_id, self._replica_count = report["replica_id"], report["replica_count"]
+            self._replica_id, self._replica_count = report.replica_id, report.replica_count
         families = Families(self._configuration, replica=str(self._replica_id))
         quorums = quorums_of(self._replica_count)
         families.gauge("replicas", "How many replicas the cluster has.", quorums.replica_count)
         families.gauge("quorum", "How many of them it needs.", quorums.quorum)
-        is_working = report is not None and report["not_ready"] is None
+        is_working = report is not None and report.not_ready is None
         families.gauge("working", "1 if it votes with a quorum, and has caught up; as /readyz.", is_working)
         families.gauge("standstill_seconds", "By how much its event loop is late.", self.pulse.standstill)
         _add_disk(families, self._disk())
         if report is not None:
             _add_standing(families, report)
             _add_trouble(families, report)
-            if report["certificate_expires"] is not None:
-                families.certificate(report["certificate_expires"], report["certificate_refused"] is not None)
+            if report.certificate_expires is not None:
+                families.certificate(report.certificate_expires, report.certificate_refused is not None)
             self._add_links(families, report)
         return families.all()
 
     def _add_links(self, families: Families, report: Report) -> None:
-        interval = report["settings"]["status_interval_ms"]
-        for peer in report["links"]:
-            heard = report["peers"].get(peer)
-            is_up = heard is not None and not is_silent(heard["silent_seconds"], interval)
+        interval = int(report.settings["status_interval_ms"])
+        for peer in report.links:
+            heard = (report.peers or {}).get(peer)
+            is_up = heard is not None and not is_silent(heard.silent_seconds, interval)
             families.gauge("link_up", "1 if it is connected to the peer, and hears it.", is_up, peer=peer)
-            seconds = None if heard is None else heard["round_trip_seconds"]
+            seconds = None if heard is None else heard.round_trip_seconds
             families.gauge("link_round_trip_seconds", "The shortest recent round trip of TCP.", seconds, peer=peer)
 
 
@@ -109,25 +106,25 @@ def _add_disk(families: Families, disk: Disk) -> None:
 
 def _add_standing(families: Families, report: Report) -> None:
     text = "Its version of Quorate, and whether its core is compiled."
-    families.gauge("build_info", text, 1, version=report["version"], core=report["core"])
+    families.gauge("build_info", text, 1, version=report.version or "", core=report.core or "")
     for status in (NORMAL, CHANGING_VIEW, RECOVERING, LOST_VOTES, JOINING):
-        families.gauge("status", "1 for its present status.", report["status"] == status, status=status)
+        families.gauge("status", "1 for its present status.", report.status == status, status=status)
     for name, (field, text) in _GAUGES.items():
-        families.gauge(name, text, report[field])
-    families.gauge("clock_timestamp_seconds", "The time by its clock.", report["clock_us"] / 1e6)
+        families.gauge(name, text, getattr(report, field))
+    families.gauge("clock_timestamp_seconds", "The time by its clock.", (report.clock_us or 0) / 1e6)
     for name, (field, text) in _COUNTERS.items():
-        families.counter(name, text, report[field])
+        families.counter(name, text, getattr(report, field))
 
 
 def _add_trouble(families: Families, report: Report) -> None:
     for name, (event, text) in _CONDITIONS.items():
-        families.gauge(name, text, event in report["conditions"])
-    families.gauge("service_trouble", "1 while it is stopped by its service.", report["service_trouble"] is not None)
+        families.gauge(name, text, event in report.conditions)
+    families.gauge("service_trouble", "1 while it is stopped by its service.", report.service_trouble is not None)
     text = "What it noticed that correct members do not send, and damage to its files."
-    families.counter("incidents", text, sum(report["incidents"].values()))
-    senders = {f"replica {peer}": peer for peer in report["links"]} | {STRANGERS: STRANGERS}
+    families.counter("incidents", text, sum(report.incidents.values()))
+    senders = {f"replica {peer}": peer for peer in report.links} | {STRANGERS: STRANGERS}
     refused = Counter(dict.fromkeys((*senders.values(), "clients"), 0))
-    for refusal in report["refused"]:
-        refused[senders.get(refusal["peer"], "clients")] += refusal["count"]
+    for refusal in report.refused:
+        refused[senders.get(refusal.peer, "clients")] += refusal.count
     for peer, count in refused.items():
         families.counter("refused", "Messages and handshakes that it refused, by sender.", count, peer=peer)

@@ -5,27 +5,21 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Coroutine
-from typing import Final, cast
+from typing import Final
+
+from msgspec.structs import asdict, replace
 
 from quorate.client.aio import AsyncClient
+from quorate.client.inspection import NoReport
 from quorate.core.quorum import quorums_of
 from quorate.errors import RequestFailed
-from quorate.monitor.certificates import BY_THE_OTHER_SIDE
+from quorate.monitor.answers import Answer, NoAnswer
 from quorate.monitor.diagnosis import DAY
-from quorate.monitor.health import NORMAL, Answer, NoAnswer
-from quorate.net.handshake import Refusal
 from quorate.runtime.health.hearing import LAG_SECONDS
-from quorate.runtime.health.readiness import LAG_MAX
+from quorate.runtime.health.readiness import LAG_MAX, why_not_voting
 
 CATCH_UP_SECONDS: Final = 0.5
 _AGAIN_SECONDS: Final = 0.05
-_HINDRANCES: Final = ("needs_state", "storage_trouble", "service_trouble")
-"""With one of these a replica counts as failed anyway, so nobody waits for it to catch up."""
-_NOT_LET_IN: Final = (
-    *(refusal.text for refusal in (Refusal.CLUSTER, Refusal.UNKNOWN_KEY, Refusal.WITHOUT_TLS, Refusal.WITH_TLS)),
-    BY_THE_OTHER_SIDE,
-)
-"""Why a working replica refuses a client. If the client refuses the replica's certificate, the replica is at fault."""
 
 
 async def ask_all(client: AsyncClient, timeout: float) -> list[Answer | NoAnswer]:
@@ -77,9 +71,9 @@ async def _with_lag(
     began, seconds = time.monotonic(), 0.0
     while not isinstance(answer, NoAnswer):
         lag = max(0, reached - _executed(answer))
-        is_out = answer.get("status") != NORMAL or any(map(answer.get, _HINDRANCES))
+        is_out = why_not_voting(answer) is not None  # it counts as failed anyway
         if not lag or is_out or seconds >= (CATCH_UP_SECONDS if lag > LAG_MAX else LAG_SECONDS):
-            return {**answer, "lag": lag, "lag_seconds": round(seconds, 3) if lag else 0.0}
+            return replace(answer, lag=lag, lag_seconds=round(seconds, 3) if lag else 0.0)
         await asyncio.sleep(_AGAIN_SECONDS)
         seconds = time.monotonic() - began  # before the question, so that a slow answer is not taken for lag
         answer = await _ask_one(client, replica_id, timeout)
@@ -87,21 +81,21 @@ async def _with_lag(
 
 
 def _executed(answer: Answer | NoAnswer) -> int:
-    return 0 if isinstance(answer, NoAnswer) else cast(int, answer.get("last_executed") or 0)
+    return 0 if isinstance(answer, NoAnswer) else answer.last_executed
 
 
 async def _ask_one(client: AsyncClient, replica_id: int, timeout: float) -> Answer | NoAnswer:
     try:
-        answer = await client.inspect(replica_id, timeout)
+        report = await client.inspections.ask(replica_id, timeout)
+    except NoReport as error:
+        return NoAnswer(str(error), error.code)
     except RequestFailed as error:
-        return NoAnswer(str(error), any(words in str(error) for words in _NOT_LET_IN))
-    clock, expires = answer.get("clock_us"), answer.get("certificate_expires")
-    return {
-        **answer,
-        "clock_ahead_us": clock - time.time_ns() // 1000 if isinstance(clock, int) else None,
-        "certificate_days": days_until(expires) if isinstance(expires, int) else None,
-        "lag": None,
-    }
+        return NoAnswer(str(error))
+    return Answer(
+        **asdict(report),
+        clock_ahead_us=None if report.clock_us is None else report.clock_us - time.time_ns() // 1000,
+        certificate_days=None if report.certificate_expires is None else days_until(report.certificate_expires),
+    )
 
 
 def days_until(moment: int) -> int:

@@ -13,6 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
+from quorate.messages.reasons import Code
 from quorate.net.framing import PREFIX_BYTES, FrameBuffer, FrameTooLarge
 from quorate.net.handshake import Peer
 from quorate.net.limits import LinkLimits, Meter
@@ -125,6 +126,8 @@ class Link:
 
     def __init__(self, peer: Peer, handler: LinkHandler, on_gone: Callable[[Link, str], None]) -> None:
         self.peer: Final = peer
+        self.close_code = Code.OTHER
+        """The code of the reason that `link_closed` is given."""
         self._handler = handler
         self._on_gone = on_gone
         self._close_reason: str | None = None
@@ -212,12 +215,19 @@ class Link:
             return
         self._is_gone = True
         if self._close_reason is None:
-            self._close_reason = CLOSED_THERE if exc is None else _why(exc)
+            self._close_reason = CLOSED_THERE if exc is None else self._record_failure(exc)
         if self._abort_handle is not None:
             self._abort_handle.cancel()
         self._forget()
         self._on_gone(self, self._close_reason)
         self._handler.link_closed(self, self._close_reason)
+
+    def _record_failure(self, error: Exception) -> str:
+        """Set `close_code`, and return the text."""
+        if isinstance(error, FrameTooLarge):
+            self.close_code = Code.FRAME_TOO_LARGE
+            return f"{FRAME_TOO_LARGE}: {error}"
+        return f"connection lost: {error}"
 
     def _finish(self) -> None:
         """Write what is queued, and then end the connection."""
@@ -230,10 +240,6 @@ class Link:
     def _forget(self) -> None:
         """The connection is gone, and needs nothing any more."""
         raise NotImplementedError
-
-
-def _why(error: Exception) -> str:
-    return f"{FRAME_TOO_LARGE if isinstance(error, FrameTooLarge) else 'connection lost'}: {error}"
 
 
 class StreamLink(Link, asyncio.Protocol):
@@ -310,7 +316,7 @@ class StreamLink(Link, asyncio.Protocol):
         try:
             frames = self._buffer.feed(data)
         except FrameTooLarge as error:
-            self.abort(_why(error))
+            self.abort(self._record_failure(error))
             return
         counters = self._counters
         counters.bytes_in += len(data)

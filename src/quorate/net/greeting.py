@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import Final, cast
 
 from quorate.address import Address
+from quorate.messages.reasons import Code, Reason
 from quorate.net.connection import Link
 from quorate.net.handshake import (
     NONCE_BYTES,
@@ -39,7 +40,7 @@ _KEEPALIVE: Final = (
 """With these settings, as far as the system has them, a peer whose machine is gone is noticed after 20 seconds; without
 them, after a quarter of an hour."""
 
-CLOSED: Final = "the connection was closed during the handshake"
+CLOSED: Final = Reason("the connection was closed during the handshake", Code.HANDSHAKE_CLOSED)
 
 
 class Greeting(asyncio.Protocol):
@@ -55,7 +56,7 @@ class Greeting(asyncio.Protocol):
         expected_public_key: bytes | None,
         timeout_seconds: float,
         on_peer: Callable[[Greeting, Peer, asyncio.Transport], Link],
-        on_refused: Callable[[Greeting, str], None],
+        on_refused: Callable[[Greeting, Reason], None],
         *,
         only_asks: bool = False,
     ) -> None:
@@ -150,13 +151,13 @@ class Greeting(asyncio.Protocol):
             if error.answer and (error.refusal is Refusal.MOVED or not self._only_asks):
                 self._transport.write(error.answer)
             self._transport.close()
-        self._on_refused(self, str(error))
+        self._on_refused(self, error.reason)
 
     def connection_lost(self, exc: Exception | None) -> None:
         """The other side gave up, or the layer below says why there is no handshake."""
         if not self._is_over:
             self._end()
-            self._on_refused(self, str(exc) if isinstance(exc, HandshakeRefused) else CLOSED)
+            self._on_refused(self, exc.reason if isinstance(exc, HandshakeRefused) else CLOSED)
 
     def _end(self) -> None:
         self._is_over = True

@@ -40,6 +40,7 @@ from quorate.auth.keys import SIGNATURE_BYTES, KeyPair, exchange_form, session_k
 from quorate.config import ClusterConfiguration
 from quorate.errors import AuthenticationFailed, MalformedMessage, QuorateError
 from quorate.messages.members import CHAIN_BYTES_MAX, decode_members, encode_members
+from quorate.messages.reasons import Code, Reason
 
 MAGIC: Final = b"quorate"
 VERSION: Final = 2
@@ -115,17 +116,30 @@ _TEXTS: Final = {
     Refusal.TLS: "TLS failed",
     Refusal.MOVED: "one side is in an earlier configuration",
 }
-
-
+_CODES: Final = {
+    Refusal.VERSION: Code.OTHER_VERSION,
+    Refusal.CLUSTER: Code.OTHER_CLUSTER,
+    Refusal.WITHOUT_TLS: Code.OTHER_TRANSPORT,
+    Refusal.WITH_TLS: Code.OTHER_TRANSPORT,
+    Refusal.CERTIFICATE: Code.CERTIFICATE_INVALID,
+    Refusal.MOVED: Code.OTHER_CONFIGURATION,
+}
+_THEIR_CODES: Final = _CODES | {
+    Refusal.UNKNOWN_KEY: Code.OWN_KEY_REFUSED,
+    Refusal.CERTIFICATE: Code.OWN_CERTIFICATE_REFUSED,
+}
 _BETWEEN: Final = "or its TLS ends at somebody who stands between"
 
 
 class HandshakeRefused(QuorateError):
     """The other side is not who it has to be, or says so of this side."""
 
-    def __init__(self, refusal: Refusal, is_theirs: bool = False, detail: str = "", chain: bytes = b"") -> None:
+    def __init__(
+        self, refusal: Refusal, is_theirs: bool = False, detail: str = "", chain: bytes = b"", code: Code | None = None
+    ) -> None:
         text = f"refused by the other side ({refusal.text})" if is_theirs else refusal.text
         super().__init__(f"{text}: {detail}" if detail else text)
+        self.reason = Reason(str(self), code or (_THEIR_CODES if is_theirs else _CODES).get(refusal, Code.OTHER))
         self.refusal = refusal
         self.is_theirs = is_theirs
         self.answer = b"" if is_theirs else refusal_bytes(refusal) + chain

@@ -17,6 +17,7 @@ from typing import Final
 
 from quorate.address import Address
 from quorate.errors import ConfigurationError
+from quorate.messages.reasons import Code, Reason
 from quorate.net.addresses import HostName
 from quorate.net.connection import (
     CLOSED_HERE,
@@ -29,7 +30,7 @@ from quorate.net.connection import (
     StreamLink,
 )
 from quorate.net.framing import client_frame_bytes_max_of, frame_bytes_max_of
-from quorate.net.greeting import CLOSED, Greeting
+from quorate.net.greeting import Greeting
 from quorate.net.handshake import Hello, Identity, Peer, Refusal, Role
 from quorate.net.limits import LinkLimits, Meter, Rate
 from quorate.net.switchboard import Switchboard, switchboard_if_compiled
@@ -125,10 +126,10 @@ class _Opener:
         """The greeting, with TLS below it if that is set."""
         return greeting if self._credentials is None else self._credentials.secure(greeting, role)
 
-    def tell(self, peer: str, reason: str) -> None:
+    def tell(self, peer: str, reason: Reason) -> None:
         """A handshake was refused."""
-        if reason != CLOSED and Refusal.MOVED.text not in reason:  # neither says that anything is wrong
-            self._tell(peer, reason)
+        if reason.code not in (Code.HANDSHAKE_CLOSED, Code.OTHER_CONFIGURATION):  # neither says that anything is wrong
+            self._tell(peer, reason.text)
 
     def meter_of(self, peer: Peer) -> Meter:
         """What measures a peer. Each link of a replica is measured by itself, and all links of one client together."""
@@ -219,12 +220,12 @@ class Listener:
             self._greetings[greeting] = None
         return self._opener.carry(greeting, Role.LISTENER)
 
-    def _on_refused(self, greeting: Greeting, reason: str) -> None:
+    def _on_refused(self, greeting: Greeting, reason: Reason) -> None:
         del self._greetings[greeting]
         if self.when_probed is not None and greeting.hello is not None:
             self.when_probed(greeting.hello)
         else:
-            _count(self.counters, reason)
+            _count(self.counters, reason.text)
             self._opener.tell(greeting.address, reason)
         self._note_whether_empty()
 
@@ -302,7 +303,7 @@ class Dialer:
         """Frames that were sent while there was no link."""
         self.has_failed = False
         """Whether a connection has failed or ended so far."""
-        self._failure = "no answer yet"
+        self._failure = Reason("no answer yet")
         self._name = HostName(host, port)
         self._dialed: tuple[str, int] | None = None
         """The address that was tried last."""
@@ -321,7 +322,12 @@ class Dialer:
     @property
     def failure(self) -> str:
         """Why the last connection failed or ended."""
-        return "no name server has answered for its name" if self._name.is_unanswered else self._failure
+        return self.reason.text
+
+    @property
+    def reason(self) -> Reason:
+        """`failure`, with its code."""
+        return Reason("no name server has answered for its name") if self._name.is_unanswered else self._failure
 
     def send(self, frame: bytes, at_once: bool = False) -> bool:
         """Queue *frame*, or write it *at_once* (`Link.send`); False when it was dropped."""
@@ -362,10 +368,11 @@ class Dialer:
                 await self._reach(loop.time() + timeout_seconds)
         except TimeoutError:
             self._abandon_greeting()
-            self._fail(f"no answer within {timeout_seconds:g} seconds")
+            self._fail(Reason(f"no answer within {timeout_seconds:g} seconds"))
         except (OSError, UnicodeError) as error:
             self._abandon_greeting()
-            self._fail(_why(error))
+            code = Code.CONNECTION_REFUSED if isinstance(error, ConnectionRefusedError) else Code.OTHER
+            self._fail(Reason(_why(error), code))
         connected = loop.time()
         await self._over.wait()
         return loop.time() - connected
@@ -422,11 +429,11 @@ class Dialer:
             self._greeting = None
             self._over.set()
 
-    def _on_refused(self, greeting: Greeting, reason: str) -> None:
+    def _on_refused(self, greeting: Greeting, reason: Reason) -> None:
         self._greeting = None
         self._refused = self._dialed
-        self._opener.tell(self.address, reason)
         self._fail(reason)
+        self._opener.tell(self.address, reason)
 
     def _on_peer(self, greeting: Greeting, peer: Peer, transport: asyncio.Transport) -> Link:
         self._greeting = None
@@ -438,9 +445,9 @@ class Dialer:
 
     def _on_gone(self, link: Link, reason: str) -> None:
         self.link = None
-        self._fail(reason)
+        self._fail(Reason(reason, link.close_code))
 
-    def _fail(self, reason: str) -> None:
+    def _fail(self, reason: Reason) -> None:
         self._failure, self.has_failed = reason, True
-        _count(self.counters, reason)
+        _count(self.counters, reason.text)
         self._over.set()

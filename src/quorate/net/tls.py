@@ -24,6 +24,7 @@ from quorate.auth.keyfile import refuse_open_file
 from quorate.auth.keys import KeyPair
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError
+from quorate.messages.reasons import Code, Reason
 from quorate.net.handshake import MAGIC, TLS_HANDSHAKE, HandshakeRefused, Refusal, Role, refusal_bytes
 
 CHANNEL: Final = "quorate_channel"
@@ -143,7 +144,7 @@ class Credentials:
                     side.do_handshake()
         except ssl.SSLCertVerificationError as error:
             raise ConfigurationError(
-                f"{self._certificate}: {_fault_of(error, f'none of {self._authority}')}; {_RENEW}"
+                f"{self._certificate}: {_fault_of(error, f'none of {self._authority}').text}; {_RENEW}"
             ) from None
         except ssl.SSLError as error:
             raise ConfigurationError(f"{self._certificate} is of no use for TLS ({_reason(error)}); {_RENEW}") from None
@@ -401,27 +402,34 @@ _EXPIRED: Final = 10
 _NOT_YET: Final = 9
 _FOREIGN: Final = frozenset({2, 18, 19, 20, 21})
 """OpenSSL's numbers for certificates whose issuer is unknown, or is the member itself, or is not believed."""
+_CERTIFICATE_ALERTS: Final = (
+    *("SSLV3_ALERT_BAD_CERTIFICATE", "SSLV3_ALERT_CERTIFICATE_EXPIRED", "SSLV3_ALERT_CERTIFICATE_REVOKED"),
+    *("SSLV3_ALERT_CERTIFICATE_UNKNOWN", "SSLV3_ALERT_NO_CERTIFICATE", "SSLV3_ALERT_UNSUPPORTED_CERTIFICATE"),
+    *("TLSV13_ALERT_CERTIFICATE_REQUIRED", "TLSV1_ALERT_UNKNOWN_CA"),
+)
 
 
-def _fault_of(error: ssl.SSLCertVerificationError, authorities: str) -> str:
+def _fault_of(error: ssl.SSLCertVerificationError, authorities: str) -> Reason:
     if error.verify_code == _EXPIRED:
-        return f"the certificate has expired, or an intermediate one, or that in {AUTHORITY_FILE}"
+        text = f"the certificate has expired, or an intermediate one, or that in {AUTHORITY_FILE}"
+        return Reason(text, Code.CERTIFICATE_EXPIRED)
     if error.verify_code == _NOT_YET:
-        return "the certificate is not valid yet: compare the clocks"
+        return Reason("the certificate is not valid yet: compare the clocks", Code.CERTIFICATE_NOT_YET_VALID)
     if error.verify_code in _FOREIGN:
-        return f"the certificate is signed by {authorities}"
-    return error.verify_message
+        return Reason(f"the certificate is signed by {authorities}", Code.CERTIFICATE_UNTRUSTED)
+    return Reason(error.verify_message, Code.CERTIFICATE_INVALID)
 
 
 def _refusal_of(error: ssl.SSLError) -> HandshakeRefused:
     """What went wrong: the other side's certificate; this side's, as the other side says; or TLS itself."""
     if isinstance(error, ssl.SSLCertVerificationError):
         fault = _fault_of(error, f"no authority of our {AUTHORITY_FILE}")
-        return HandshakeRefused(Refusal.CERTIFICATE, detail=f"{fault}; at the other side, replace {CERTIFICATE_FILE}")
-    reason = _reason(error)
-    if "alert" in reason and ("certificate" in reason or "unknown ca" in reason):
+        detail = f"{fault.text}; at the other side, replace {CERTIFICATE_FILE}"
+        return HandshakeRefused(Refusal.CERTIFICATE, detail=detail, code=fault.code)
+    reason, mnemonic = _reason(error), getattr(error, "reason", None)
+    if mnemonic in _CERTIFICATE_ALERTS:
         detail = f"{reason.rpartition('alert ')[2]}; look at {CERTIFICATE_FILE} here and {AUTHORITY_FILE} there"
         return HandshakeRefused(Refusal.CERTIFICATE, is_theirs=True, detail=detail)
-    if "did not return a certificate" in reason:
+    if mnemonic == "PEER_DID_NOT_RETURN_A_CERTIFICATE":
         return HandshakeRefused(Refusal.CERTIFICATE, detail="it shows none")
     return HandshakeRefused(Refusal.TLS, detail=reason)

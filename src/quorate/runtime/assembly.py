@@ -16,6 +16,7 @@ from quorate.core.replay import stored_by
 from quorate.core.replica import Replica
 from quorate.folders.folder import ReplicaFolder
 from quorate.messages.members import Member, Membership, decode_members
+from quorate.messages.report import Heard
 from quorate.net.handshake import HALF_BYTES, NO_HALF, names_halves
 from quorate.net.links import LinkHandler
 from quorate.net.switchboard import switchboard_if_compiled
@@ -27,7 +28,6 @@ from quorate.runtime.disk.durability import Found, find, go_on_with, storage_of
 from quorate.runtime.disk.results_file import ResultsFile
 from quorate.runtime.driver import Outlet
 from quorate.runtime.health.disk_probe import DiskProbe
-from quorate.runtime.health.hearing import Heard
 from quorate.runtime.health.inspection import Inspector, Parts
 from quorate.runtime.health.lookout import Lookout, Sources
 from quorate.runtime.health.monitors import Monitors
@@ -155,7 +155,7 @@ class Assembly:
 
     def could_vote(self) -> bool:
         """Whether newcomers may count on this replica. Another newcomer has to be ready anyway."""
-        why = why_not_voting(self.replica.report(), self.driver.trouble, self.disk_probe.disk)
+        why = why_not_voting(self.inspector.brief_report())
         return not self.folder.is_member or (why is None and may_save_configuration(self.folder.path))
 
     def _next_replicas(self) -> tuple[Member, ...]:

@@ -10,6 +10,8 @@ from typing import Final, Protocol
 from quorate.core.effects import Effect
 from quorate.core.ports import Opened
 from quorate.messages.protocol import FetchBackup, Inspect, Status
+from quorate.messages.reasons import Code, Reason
+from quorate.messages.report import Heard
 from quorate.net.alarm import Alarm
 from quorate.net.links import FRAME_TOO_LARGE
 from quorate.net.switchboard import Switchboard
@@ -17,7 +19,7 @@ from quorate.runtime.awake_clock import AwakeClock
 from quorate.runtime.compiled_driver import CompiledDriver
 from quorate.runtime.crashes import raise_if_failed
 from quorate.runtime.driver import Outlet
-from quorate.runtime.health.hearing import Heard, Hearing
+from quorate.runtime.health.hearing import Hearing
 from quorate.runtime.inbox import Inbox
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
@@ -160,7 +162,7 @@ class Node:
         """Frames came in. They wait for the turn."""
         dropped = self._inbox.put(link, frames)
         if dropped:
-            self._reception.refusals.count(link.peer.name, "inbox full", dropped)
+            self._reception.refusals.count(link.peer.name, Reason("inbox full"), dropped)
         self._schedule()
 
     def link_closed(self, link: Link, reason: str) -> None:
@@ -168,8 +170,8 @@ class Node:
         self._roster.remove(link)
         self._colleagues.forget(link.peer.replica_id)
         self._inbox.discard(link)
-        if reason.startswith(FRAME_TOO_LARGE):
-            self._reception.refusals.count(link.peer.name, FRAME_TOO_LARGE)
+        if link.close_code is Code.FRAME_TOO_LARGE:
+            self._reception.refusals.count(link.peer.name, Reason(FRAME_TOO_LARGE, link.close_code))
         self._telemetry.link_changed("link-closed", link.peer, {"reason": reason})
 
     # -------------------------------------------------------------------------------------------- the turn

@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterable, Sequence
 from typing import Protocol
 
+from quorate.messages.reasons import Code
 from quorate.messages.records import Record
 
 
@@ -49,6 +50,10 @@ class Link(Protocol):
     @property
     def peer(self) -> Peer:
         """Who is at the other end."""
+
+    @property
+    def close_code(self) -> Code:
+        """Why it was closed."""
 
     @property
     def is_compiled(self) -> bool:

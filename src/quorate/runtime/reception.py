@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
+from quorate.auth.authenticator import WrongSessionKey
 from quorate.core.ports import Authenticator, Opened
 from quorate.errors import AuthenticationFailed, MalformedMessage
 from quorate.messages.protocol import (
@@ -22,6 +23,8 @@ from quorate.messages.protocol import (
     ViewChange,
 )
 from quorate.messages.reads import Await, Read, ReadReply
+from quorate.messages.reasons import Code, Reason
+from quorate.messages.report import Refused
 from quorate.runtime.ports import Link, Peer
 
 FORWARDABLE: Final = (PrePrepare, ViewChange, Checkpoint, NewView, NewKey)
@@ -37,21 +40,23 @@ class Refusals:
 
     def __init__(self, report: Callable[[str, str, int], None]) -> None:
         self._report = report
-        self._counts: dict[tuple[str, str], int] = {}
+        self._counts: dict[tuple[str, Reason], int] = {}
 
-    def count(self, peer: str, reason: str, number: int = 1) -> None:
+    def count(self, peer: str, reason: Reason, number: int = 1) -> None:
         """Count a refusal and report it: peer, reason, and how many there were."""
         key = (peer, reason)
         if key not in self._counts and len(self._counts) >= REFUSALS_MAX:
-            key = (OTHERS, OTHERS)
+            key = (OTHERS, Reason(OTHERS))
         total = self._counts[key] = self._counts.get(key, 0) + number
-        self._report(*key, total)
+        self._report(key[0], key[1].text, total)
 
-    def rows(self) -> list[dict[str, object]]:
+    def rows(self) -> list[Refused]:
         """For `quorate status`."""
-        return [
-            {"peer": peer, "reason": reason, "count": count} for (peer, reason), count in sorted(self._counts.items())
-        ]
+        return [Refused(peer, reason.text, count) for (peer, reason), count in sorted(self._counts.items())]
+
+    def reasons(self) -> list[Reason]:
+        """The reasons in `rows`, with their codes."""
+        return [reason for _, reason in self._counts]
 
 
 class Reception:
@@ -66,15 +71,24 @@ class Reception:
         try:
             opened = self._authenticator.open(frame)
         except MalformedMessage:
-            self.refusals.count(link.peer.name, "malformed")
+            self.refusals.count(link.peer.name, Reason("malformed"))
+            return None
+        except WrongSessionKey as error:
+            is_own = may_bring(link.peer, error.unverified)  # key rotation does not explain a false name
+            reason = Reason(str(error), Code.WRONG_SESSION_KEY) if is_own else _of_another_sender(error.unverified)
+            self.refusals.count(link.peer.name, reason)
             return None
         except AuthenticationFailed as error:
-            self.refusals.count(link.peer.name, str(error))
+            self.refusals.count(link.peer.name, Reason(str(error)))
             return None
         if not may_bring(link.peer, opened.message):
-            self.refusals.count(link.peer.name, f"{type(opened.message).__name__} of another sender")
+            self.refusals.count(link.peer.name, _of_another_sender(opened.message))
             return None
         return opened
+
+
+def _of_another_sender(message: Message) -> Reason:
+    return Reason(f"{type(message).__name__} of another sender")
 
 
 def may_bring(peer: Peer, message: Message) -> bool:

@@ -138,7 +138,7 @@ def test_a_rotten_journal_is_named_and_put_aside(folder: ReplicaFolder) -> None:
 
     assert assembly.found.votes_lost == f"{votes_of(folder)}: its header is rotten, or it is no file of Quorate's"
     report = assembly.inspector.report()
-    assert (report["status"], report["votes_lost"]) == ("recovering", assembly.found.votes_lost)
+    assert (report.status, report.votes_lost) == ("recovering", assembly.found.votes_lost)
     assert votes_of(folder).with_name("votes.damaged").read_bytes() == data
     assert close(find(folder)).records == [RecoveryRecord(False)]
 

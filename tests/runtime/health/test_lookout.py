@@ -10,8 +10,9 @@ import pytest
 
 from quorate.core.quorum import quorums_of
 from quorate.errors import require
+from quorate.messages.report import Disk
 from quorate.runtime.health.agreement import describe_disagreement, find_disagreement
-from quorate.runtime.health.disk_probe import HANGS_SECONDS, Disk
+from quorate.runtime.health.disk_probe import HANGS_SECONDS
 from quorate.runtime.health.lookout import DAY, INVARIANTS, MINUTE, REMIND, RESTLESS, SECOND, STALLED, Lookout, Sources
 from quorate.runtime.telemetry import Telemetry
 

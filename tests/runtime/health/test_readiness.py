@@ -4,57 +4,50 @@ from __future__ import annotations
 
 import socket
 import time
-from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from quorate.core.quorum import quorums_of
 from quorate.messages.protocol import Status
+from quorate.messages.report import Disk, Heard, Report
 from quorate.net.tcp_info import round_trip_of
-from quorate.runtime.health.disk_probe import Disk, DiskProbe
-from quorate.runtime.health.hearing import Heard, Hearing, is_silent
+from quorate.runtime.health.disk_probe import DiskProbe
+from quorate.runtime.health.hearing import Hearing, is_silent
 from quorate.runtime.health.readiness import LAG_MAX, why_not_ready
 
-
-@dataclass
-class Report:
-    """A replica that works."""
-
-    status: str = "normal"
-    view: int = 1
-    last_executed: int = 100
-    needs_state: bool = False
-    service_trouble: str | None = None
-
-
+working = partial(Report, status="normal", view=1, last_executed=100)
 LEVEL, AHEAD = Heard(0, 1, 100 + LAG_MAX), Heard(0, 1, 249)
 
 
 @pytest.mark.parametrize(
     ("report", "heard", "reason"),
     [
-        (Report(), [LEVEL, LEVEL], None),
-        (Report(), [LEVEL, LEVEL, AHEAD], None),
-        (Report(), [LEVEL, AHEAD, AHEAD], "it is 149 batches behind"),
+        (working(), [LEVEL, LEVEL], None),
+        (working(), [LEVEL, LEVEL, AHEAD], None),
+        (working(), [LEVEL, AHEAD, AHEAD], "it is 149 batches behind"),
         (
-            Report(),
+            working(),
             [LEVEL, Heard(0, 2, 100), Heard(0, None, 100)],
             "it hears 1 other replicas in its view, and needs 2",
         ),
-        (Report(status="recovering"), [LEVEL] * 3, "its status is recovering"),
-        (Report(needs_state=True), [LEVEL] * 3, "it fetches the state"),
-        (Report(service_trouble="KeyError: 'secret'"), [LEVEL] * 3, "it is stopped by its service"),
+        (working(status="recovering"), [LEVEL] * 3, "its status is recovering"),
+        (working(needs_state=True), [LEVEL] * 3, "it fetches the state"),
+        (working(service_trouble="KeyError: 'secret'"), [LEVEL] * 3, "it is stopped by its service"),
     ],
 )
 def test_who_is_ready(report: Report, heard: list[Heard], reason: str | None) -> None:
-    assert why_not_ready(report, None, Disk(), heard, quorums_of(4)) == reason
+    assert why_not_ready(report, heard, quorums_of(4)) == reason
 
 
 def test_a_replica_alone_needs_only_its_disk() -> None:
-    assert why_not_ready(Report(), None, Disk(), [], quorums_of(1)) is None
-    assert why_not_ready(Report(), "/secret/place is full", Disk(), [], quorums_of(1)) == "its disk cannot be written"
-    assert why_not_ready(Report(), None, Disk(waiting_seconds=9), [], quorums_of(1)) == "its disk hangs"
+    assert why_not_ready(working(), [], quorums_of(1)) is None
+    assert (
+        why_not_ready(working(storage_trouble="/secret/place is full"), [], quorums_of(1))
+        == "its disk cannot be written"
+    )
+    assert why_not_ready(working(disk=Disk(waiting_seconds=9)), [], quorums_of(1)) == "its disk hangs"
 
 
 def test_what_was_said_before_a_link_opened_is_forgotten() -> None:
@@ -73,7 +66,7 @@ def reason_after(words: list[tuple[int, ...]], executed: int) -> str | None:
         for peer, number in enumerate(numbers):
             hearing.hear(Status(1, False, 0, number, b"", 0, (), peer), second * 1_000_000)
     heard = hearing.heard((len(words) - 1) * 1_000_000).values()
-    return why_not_ready(Report(last_executed=executed), None, Disk(), heard, quorums_of(4))
+    return why_not_ready(working(last_executed=executed), heard, quorums_of(4))
 
 
 def test_who_lacks_a_few_batches_for_seconds_is_not_ready() -> None:

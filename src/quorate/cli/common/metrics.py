@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from quorate.client.aio import AsyncClient
     from quorate.folders.folder import ReplicaFolder
     from quorate.gateways.traffic import Traffic
+    from quorate.messages.report import Disk
     from quorate.monitor.pulse import Pulse
-    from quorate.runtime.health.disk_probe import Disk
 
 metrics_option: Final = click.option(
     "--metrics",

@@ -33,10 +33,10 @@ from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.parent import environment_of_child
 from quorate.local.processes import Child, Children
 from quorate.local.stopping import until_stopped
-from quorate.monitor.health import NORMAL
+from quorate.messages.report import CONNECTED, NORMAL
+from quorate.monitor.answers import Answer
 from quorate.monitor.survey import ask_all
 from quorate.own_command import own_command
-from quorate.runtime.health.inspection import CONNECTED
 
 BAD: Final = 1
 INCOMPLETE: Final = 4
@@ -251,8 +251,8 @@ async def _until_up(client_folder: Path) -> None:
     async with connect(client_folder, wait_seconds=0) as client:
         while True:
             answers = await ask_all(client, _ANSWER_SECONDS)
-            reports = [answer for answer in answers if isinstance(answer, dict)]
-            links = [set(report["links"].values()) for report in reports if report["status"] == NORMAL]
+            reports = [answer for answer in answers if isinstance(answer, Answer)]
+            links = [set(report.links.values()) for report in reports if report.status == NORMAL]
             if len(links) == REPLICAS and all(states == {CONNECTED} for states in links):
                 return
             await asyncio.sleep(_POLL_SECONDS)

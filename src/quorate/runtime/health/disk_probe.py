@@ -13,24 +13,17 @@ from contextlib import suppress
 from pathlib import Path
 from statistics import median_low
 from threading import Event, Thread
-from typing import Final, NamedTuple
+from typing import Final
+
+from msgspec.structs import replace
+
+from quorate.messages.report import Disk
 
 PROBE_SECONDS: Final = 5.0
 HANGS_SECONDS: Final = 5.0
 """A disk that has not finished one write after so long hangs."""
 _KEPT: Final = 12
 _BLOCK: Final = bytes(4096)
-
-
-class Disk(NamedTuple):
-    """What is known of a disk. None: that could not be measured."""
-
-    free_bytes: int | None = None
-    size_bytes: int | None = None
-    sync_seconds: float | None = None
-    """The median of the last minute."""
-    waiting_seconds: float = 0.0
-    """For how long the present probe has been waiting for the disk."""
 
 
 class DiskProbe:
@@ -48,7 +41,7 @@ class DiskProbe:
     def disk(self) -> Disk:
         """What was measured last. Any thread may ask, and none waits for the disk."""
         began = self._began
-        return self._known._replace(waiting_seconds=0.0 if began is None else time.monotonic() - began)
+        return replace(self._known, waiting_seconds=0.0 if began is None else time.monotonic() - began)
 
     def start(self) -> None:
         """Probe now, and every few seconds."""
@@ -72,7 +65,7 @@ class DiskProbe:
     def _measure_space(self) -> None:
         space = os.statvfs(self._place)
         free, size = space.f_bavail * space.f_frsize, space.f_blocks * space.f_frsize
-        self._known = self._known._replace(free_bytes=free, size_bytes=size)
+        self._known = replace(self._known, free_bytes=free, size_bytes=size)
 
     def _measure_sync(self) -> None:
         if self._descriptor is None:
@@ -81,4 +74,4 @@ class DiskProbe:
         os.pwrite(self._descriptor, _BLOCK, 0)
         os.fdatasync(self._descriptor)
         self._took.append(time.monotonic() - began)
-        self._known = self._known._replace(sync_seconds=median_low(self._took))
+        self._known = replace(self._known, sync_seconds=median_low(self._took))

@@ -4,9 +4,10 @@ nothing, or only one way."""
 from __future__ import annotations
 
 from collections import deque
-from typing import Final, NamedTuple
+from typing import Final
 
 from quorate.messages.protocol import Status
+from quorate.messages.report import Heard
 
 LAG_SECONDS: Final = 3
 """A replica that keeps up has executed after this time what the others had. That covers a STATUS and a few round trips
@@ -17,18 +18,6 @@ _MARK_INTERVAL: Final = 50_000
 _SILENT_INTERVALS: Final = 50
 """A replica sends STATUS at least every ten status intervals."""
 _SILENT_SECONDS_MIN: Final = 5.0
-
-
-class Heard(NamedTuple):
-    """The last word of another replica."""
-
-    silent_seconds: float
-    """Since its last STATUS, or since its link opened."""
-    view: int | None
-    """None: it changes the view, recovers, or has said nothing yet."""
-    last_executed: int | None
-    executed_earlier: int | None = None
-    """What it had executed `LAG_SECONDS` ago. If its link is younger, what it said first: that may be of any age."""
 
 
 class Hearing:

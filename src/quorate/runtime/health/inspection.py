@@ -9,6 +9,7 @@ from hashlib import sha256
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import asdict, replace
 
 import quorate
 from quorate import native
@@ -20,16 +21,17 @@ from quorate.core.quorum import quorums_of
 from quorate.core.replica import Replica
 from quorate.folders.folder import ReplicaFolder
 from quorate.messages.protocol import Inspect, Inspection
+from quorate.messages.reasons import Code, Reason
+from quorate.messages.report import CONNECTED, STRANGERS, Heard, Refused, Report
 from quorate.net.handshake import NO_HALF, Refusal, names_halves
 from quorate.net.links import Dialer
 from quorate.objects.code.versions import kept_versions
 from quorate.runtime.disk.durability import Found
 from quorate.runtime.driver import Outlet
-from quorate.runtime.health.disk_probe import Disk
-from quorate.runtime.health.hearing import Heard, is_silent
+from quorate.runtime.health.hearing import is_silent
 from quorate.runtime.health.lookout import Lookout
 from quorate.runtime.health.monitors import Monitors, without_data
-from quorate.runtime.health.readiness import Report, batches_behind, why_not_ready
+from quorate.runtime.health.readiness import batches_behind, why_not_ready
 from quorate.runtime.moving import may_save_configuration, unwrapped
 from quorate.runtime.open_links import Roster
 from quorate.runtime.ports import Clock, Link
@@ -37,9 +39,6 @@ from quorate.runtime.reception import Refusals
 from quorate.services.loading import source_of
 from quorate.services.objects import ObjectsService
 
-CONNECTED: Final = "connected"
-STRANGERS: Final = "strangers"
-"""Who opened a connection without proving an identity."""
 _OUTDATED_MAX: Final = 16
 _REPORT_US: Final = 10_000
 """A report is made at most this often, however often somebody asks."""
@@ -95,46 +94,62 @@ class Inspector:
         inspection = Inspection(inspect.nonce, told, self._parts.folder.replica_id)
         link.send(self._parts.authenticator.seal_inspection(inspection, inspect.client))
 
-    def report(self) -> dict[str, object]:
-        """How this replica is, as a JSON object."""
+    def brief_report(self) -> Report:
+        """The fields of the protocol and of the disk. They tell whether this replica votes, and need no system call."""
+        parts = self._parts
+        told = parts.replica.report()
+        signed = {str(number): digest for number, digest in told.checkpoints.get(parts.folder.replica_id, {}).items()}
+        fields = asdict(told)
+        fields |= {"checkpoints": signed, "incidents": {**told.incidents, **parts.driver.damages}}
+        return Report(**fields, storage_trouble=parts.driver.trouble, disk=parts.lookout.disk)
+
+    def report(self) -> Report:
+        """How this replica is."""
         folder, replica, _, roster, refusals, driver, clock, found, lookout = self._parts
-        own = folder.replica_id
-        others = [other for other in range(folder.configuration.replica_count) if other != own]
-        told = replica.report()
+        others = [other for other in range(folder.configuration.replica_count) if other != folder.replica_id]
+        told = self._among_the_others(self.brief_report())
         wall, (turns, native_turns) = clock.wall(), driver.turn_counts or (None, None)
-        return {
-            **msgspec.structs.asdict(told),
-            **_place_of(folder, told.change),
-            "checkpoints": {str(number): digest for number, digest in told.checkpoints.get(own, {}).items()},
-            "incidents": {**told.incidents, **driver.damages},
-            "pid": os.getpid(),
-            "uptime_seconds": (clock.now() - self._started) / 1_000_000,
-            "links": {str(other): self._link_state(other) for other in others},
-            "client_links": roster.client_link_count(),
-            "configuration_read_only": not may_save_configuration(folder.path),
-            "outdated_clients": self._outdated_clients(),
-            "dropped_frames": driver.dropped_frames,
-            "storage_trouble": driver.trouble,
-            "votes_lost": found.votes_lost if replica.core.succession.has_lost_votes else None,
-            "refused": refusals.rows() + self._refused_handshakes(),
-            "version": quorate.__version__,
-            "python": platform.python_version(),
-            "core": "compiled" if isinstance(replica, CompiledReplica) else "python",
-            "compiled_parts": native.why_not or "used",
-            "turns": turns,
-            "native_turns": native_turns,
-            "settings": self._settings,
-            "clock_us": wall,
-            "agreed_time_ahead_us": max(0, told.agreed_time - wall),
-            "stalled_seconds": lookout.stalled / 1_000_000,
-            "recent_view_changes": lookout.recent_view_changes,
-            "certificate_expires": lookout.certificate_expires,
-            "certificate_refused": lookout.certificate_refused,
-            **_classes_of(folder, found.service, replica),
-            "disk": lookout.disk._asdict(),
-            "conditions": lookout.conditions,
-            **self._among_the_others(told, lookout.disk),
-        }
+        return replace(
+            told,
+            replica_count=folder.configuration.replica_count,
+            address=str(folder.member.address),
+            durability=folder.configuration.settings.durability,
+            pid=os.getpid(),
+            uptime_seconds=(clock.now() - self._started) / 1_000_000,
+            links={str(other): self._link_state(other) for other in others},
+            client_links=roster.client_link_count(),
+            configuration_read_only=not may_save_configuration(folder.path),
+            outdated_clients=self._outdated_clients(),
+            dropped_frames=driver.dropped_frames,
+            votes_lost=found.votes_lost if replica.core.succession.has_lost_votes else None,
+            refused=refusals.rows() + self._refused_handshakes(),
+            version=quorate.__version__,
+            python=platform.python_version(),
+            core="compiled" if isinstance(replica, CompiledReplica) else "python",
+            compiled_parts=native.why_not or "used",
+            turns=turns,
+            native_turns=native_turns,
+            settings=self._settings,
+            clock_us=wall,
+            agreed_time_ahead_us=max(0, told.agreed_time - wall),
+            stalled_seconds=lookout.stalled / 1_000_000,
+            recent_view_changes=lookout.recent_view_changes,
+            certificate_expires=lookout.certificate_expires,
+            certificate_refused=lookout.certificate_refused,
+            class_versions=_versions_of(folder.configuration.service),
+            class_version=_version_in_force(found.service, replica),
+            approved_version=replica.core.tables.approvals.permitted_version or None,
+            conditions=lookout.conditions,
+            codes=self._codes(),
+        )
+
+    def _codes(self) -> dict[str, str]:
+        reasons = self._parts.refusals.reasons()
+        reasons += [dialer.reason for dialer in self._dialers.values() if dialer.link is None]
+        reasons += [Reason(text, Code.STORAGE_DAMAGED) for text in self._parts.driver.damages]
+        if native.why_not is not None and native.CRASH in os.environ:
+            reasons.append(Reason(native.why_not, Code.NATIVE_CRASHED))
+        return {text: code for text, code in reasons if code is not Code.OTHER}
 
     def _outdated_clients(self) -> list[str]:
         """Some of the connected clients that cannot follow a change. After the first change none can connect."""
@@ -144,22 +159,18 @@ class Inspector:
         names = {link.peer.name for link in self._parts.roster.client_links() if link.peer.half == NO_HALF}
         return sorted(names)[:_OUTDATED_MAX]
 
-    def _among_the_others(self, told: Report, disk: Disk) -> dict[str, object]:
-        """What it hears by its open links, and what follows from that for itself."""
+    def _among_the_others(self, told: Report) -> Report:
+        """Add what it hears by its open links, and what follows from that for itself."""
         configuration = self._parts.folder.configuration
         quorums, interval = quorums_of(configuration.replica_count), configuration.settings.status_interval_ms
         peers, lately = {}, []
         for other, heard in self._heard().items():
             if (link := self._parts.roster.replica(other)) is not None:
-                measured = {"round_trip_seconds": link.round_trip, "brings_bytes": link.brings_bytes}
-                peers[str(other)] = heard._asdict() | measured
+                peers[str(other)] = replace(heard, round_trip_seconds=link.round_trip, brings_bytes=link.brings_bytes)
                 if not is_silent(heard.silent_seconds, interval):
                     lately.append(heard)
-        return {
-            "peers": peers,
-            "batches_behind": batches_behind(told, lately, quorums),
-            "not_ready": why_not_ready(told, self._parts.driver.trouble, disk, lately, quorums),
-        }
+        behind, not_ready = batches_behind(told, lately, quorums), why_not_ready(told, lately, quorums)
+        return replace(told, peers=peers, batches_behind=behind, not_ready=not_ready)
 
     def _link_state(self, replica_id: int) -> str:
         """`connected`, or why not."""
@@ -168,10 +179,10 @@ class Inspector:
         dialer = self._dialers.get(replica_id)
         return "has not connected to us" if dialer is None else dialer.failure
 
-    def _refused_handshakes(self) -> list[dict[str, object]]:
+    def _refused_handshakes(self) -> list[Refused]:
         """Connections whose other end did not prove to be anybody known."""
         return [
-            {"peer": STRANGERS, "reason": reason, "count": count}
+            Refused(STRANGERS, reason, count)
             for reason, count in sorted(self._connections.items())
             if reason in _HANDSHAKE_REASONS
         ]
@@ -181,27 +192,10 @@ def settings_of(configuration: ClusterConfiguration) -> dict[str, object]:
     """The settings that have to be equal at all members, so that `quorate status` can name those that differ. For
     the addresses and clients, which are many, there is a digest."""
     return {
-        **msgspec.structs.asdict(configuration.settings),
+        **asdict(configuration.settings),
         "service": configuration.service,
         "replicas": _digest_of(configuration.replicas),
         "clients": _digest_of(() if configuration.chain else configuration.clients),  # a newcomer may list others
-    }
-
-
-def _place_of(folder: ReplicaFolder, change: object) -> dict[str, object]:
-    return {
-        "change": msgspec.to_builtins(change),
-        "replica_count": folder.configuration.replica_count,
-        "address": str(folder.member.address),
-        "durability": folder.configuration.settings.durability,
-    }
-
-
-def _classes_of(folder: ReplicaFolder, service: Service, replica: Replica) -> dict[str, object]:
-    return {
-        "class_versions": _versions_of(folder.configuration.service),
-        "class_version": _version_in_force(service, replica),
-        "approved_version": replica.core.tables.approvals.permitted_version or None,
     }
 
 

@@ -14,8 +14,9 @@ from typing import Final, NamedTuple, Protocol
 
 from quorate.core.quorum import Quorums
 from quorate.errors import InvariantViolation
+from quorate.messages.report import Disk
 from quorate.runtime.health.agreement import describe_cause, describe_disagreement, find_disagreement
-from quorate.runtime.health.disk_probe import HANGS_SECONDS, Disk
+from quorate.runtime.health.disk_probe import HANGS_SECONDS
 from quorate.runtime.ports import Clock
 from quorate.runtime.telemetry import Fields, Telemetry
 

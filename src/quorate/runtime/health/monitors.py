@@ -8,11 +8,15 @@ from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final
+from typing import Final, TypeVar
+
+from msgspec.structs import replace
 
 from quorate.messages.access import CLIENT_NAME
+from quorate.messages.reasons import Code
+from quorate.messages.report import Report
 
 MONITORS_FILE: Final = "monitors"
 LEFT_OUT: Final = "(left out, as it may quote data: the replica's log has it)"
@@ -20,6 +24,7 @@ _FILE_BYTES_MAX: Final = 64 << 10
 _FRESH_US: Final = 1_000_000
 """The file is read at most this often, however many strangers knock."""
 _LINE: Final = re.compile(r"([0-9a-f]{64})\s+(\S+)")
+_Report = TypeVar("_Report", bound=Report)
 
 
 def line_for(public_key: str, name: str) -> str:
@@ -71,11 +76,12 @@ def _read(path: Path) -> tuple[dict[bytes, str], str | None]:
     return names, complaint
 
 
-def without_data(report: Mapping[str, Any]) -> dict[str, Any]:
+def without_data(report: _Report) -> _Report:
     """A report without the texts of exceptions and crashes, which may quote operations or values."""
-    left = dict(report)
-    if left.get("service_trouble") is not None:
-        left["service_trouble"] = LEFT_OUT
-    if "crashed" in (left.get("compiled_parts") or ""):
-        left["compiled_parts"] = f"the process crashed {LEFT_OUT}"
-    return left
+    if report.service_trouble is not None:
+        report = replace(report, service_trouble=LEFT_OUT)
+    if report.code_of(report.compiled_parts) is Code.NATIVE_CRASHED:
+        crashed = f"the process crashed {LEFT_OUT}"
+        codes = {crashed if text == report.compiled_parts else text: code for text, code in report.codes.items()}
+        report = replace(report, compiled_parts=crashed, codes=codes)
+    return report

@@ -1,0 +1,46 @@
+"""Why something failed: a code for programs, and a text for people. Texts may be reworded at any time."""
+
+from __future__ import annotations
+
+from enum import StrEnum, auto
+from typing import Final, NamedTuple
+
+
+class Code(StrEnum):
+    """The causes that some code tells apart. Reports carry their names, so they must not be renamed."""
+
+    OTHER = auto()
+    CONNECTION_REFUSED = auto()
+    HANDSHAKE_CLOSED = auto()
+    FRAME_TOO_LARGE = auto()
+    OVERLOADED = auto()
+    OTHER_CLUSTER = auto()
+    OTHER_CONFIGURATION = auto()
+    OTHER_TRANSPORT = auto()
+    OTHER_VERSION = auto()
+    OWN_KEY_REFUSED = auto()
+    OWN_CERTIFICATE_REFUSED = auto()
+    CERTIFICATE_EXPIRED = auto()
+    CERTIFICATE_NOT_YET_VALID = auto()
+    CERTIFICATE_UNTRUSTED = auto()
+    CERTIFICATE_INVALID = auto()
+    WRONG_SESSION_KEY = auto()
+    """A replica's MAC does not match. Unlike a wrong signature, that is expected during key rotation (KEY-2)."""
+    STORAGE_DAMAGED = auto()
+    NATIVE_CRASHED = auto()
+
+
+CERTIFICATE_CODES: Final = (
+    Code.OWN_CERTIFICATE_REFUSED,
+    Code.CERTIFICATE_EXPIRED,
+    Code.CERTIFICATE_NOT_YET_VALID,
+    Code.CERTIFICATE_UNTRUSTED,
+    Code.CERTIFICATE_INVALID,
+)
+
+
+class Reason(NamedTuple):
+    """A cause, and its description."""
+
+    text: str
+    code: Code = Code.OTHER

@@ -1,0 +1,174 @@
+"""A replica's status report: the JSON object with which it answers INSPECT."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta, Struct
+
+from quorate.messages.fields import Natural
+from quorate.messages.reasons import Code
+
+NORMAL: Final = "normal"
+CHANGING_VIEW: Final = "view-change"
+LOST_VOTES: Final = "lost-votes"
+RECOVERING: Final = "recovering"
+JOINING: Final = "joining"
+CONNECTED: Final = "connected"
+STRANGERS: Final = "strangers"
+"""Who opened a connection without proving an identity."""
+_Seconds = Annotated[float, Meta(ge=0, lt=2**53)]
+_Digits = Annotated[str, Meta(pattern=r"^[0-9]{1,19}\Z")]
+
+
+class Progress(Struct, frozen=True):
+    """How far the fetch of a checkpoint is."""
+
+    sequence_number: Natural
+    nodes: Natural
+    """The nodes of the state's tree that have come."""
+    size: Natural
+    """Its bytes."""
+    outstanding: Natural
+    """The nodes that are known to differ and have not come. There may be more below them."""
+
+
+class ChangeReport(Struct, frozen=True):
+    """A change of members or settings that is under way."""
+
+    since: Natural
+    membership: str
+    """In hexadecimal digits."""
+    unready: list[str]
+    """The public keys of the newcomers that have never been ready."""
+    border: Natural
+
+
+class Refused(Struct, frozen=True):
+    """How many messages of one peer were refused for one reason."""
+
+    peer: str
+    reason: str
+    count: Natural
+
+
+class Heard(Struct, frozen=True):
+    """The last word of another replica."""
+
+    silent_seconds: _Seconds
+    """Since its last STATUS, or since its link opened."""
+    view: Natural | None
+    """None: it changes the view, recovers, or has said nothing yet."""
+    last_executed: Natural | None
+    executed_earlier: Natural | None = None
+    """What it had executed `LAG_SECONDS` ago. If its link is younger, what it said first: that may be of any age."""
+    round_trip_seconds: _Seconds | None = None
+    brings_bytes: bool = False
+
+
+class Disk(Struct, frozen=True):
+    """What is known of a disk. None: that could not be measured."""
+
+    free_bytes: Natural | None = None
+    size_bytes: Natural | None = None
+    sync_seconds: _Seconds | None = None
+    """The median of the last minute."""
+    waiting_seconds: _Seconds = 0.0
+    """For how long the present probe has been waiting for the disk."""
+
+
+class Report(Struct, frozen=True, kw_only=True):
+    """What a replica says about itself. Every field has a default, as other releases may send fewer or more."""
+
+    # From the protocol: see `core.report.ReplicaReport`.
+    replica_id: Natural = 0
+    view: Natural | None = None
+    status: str = "unknown"
+    primary: Natural = 0
+    is_primary: bool = False
+    last_executed: Natural = 0
+    low_watermark: Natural = 0
+    stable_checkpoint: Natural = 0
+    state_digest: str = ""
+    view_changes: Natural = 0
+    needs_state: bool = False
+    waiting_requests: Natural = 0
+    epoch: Natural | None = None
+    recovery_point: Natural | None = None
+    transfer: Progress | None = None
+    incidents: dict[str, Natural] = {}
+    is_waiting: bool = False
+    state_format: Natural | None = None
+    newest_state_format: Natural | None = None
+    agreed_time: Natural = 0
+    checkpoints: dict[_Digits, str] | None = None
+    service_trouble: str | None = None
+    configuration: Natural = 0
+    change: ChangeReport | None = None
+    # From the process.
+    replica_count: Natural = 0
+    address: str = ""
+    durability: str = ""
+    pid: Natural | None = None
+    uptime_seconds: _Seconds | None = None
+    links: dict[str, str] = {}
+    """For each other replica `CONNECTED`, or why not."""
+    client_links: Natural = 0
+    configuration_read_only: bool = False
+    outdated_clients: list[str] = []
+    dropped_frames: Natural = 0
+    storage_trouble: str | None = None
+    votes_lost: str | None = None
+    refused: list[Refused] = []
+    version: str | None = None
+    python: str | None = None
+    core: str | None = None
+    compiled_parts: str | None = None
+    turns: Natural | None = None
+    native_turns: Natural | None = None
+    settings: dict[str, str | int | bool] = {}
+    clock_us: Natural | None = None
+    agreed_time_ahead_us: Natural | None = None
+    stalled_seconds: _Seconds | None = None
+    recent_view_changes: Natural | None = None
+    certificate_expires: Natural | None = None
+    certificate_refused: str | None = None
+    class_versions: list[str] = []
+    class_version: str | None = None
+    approved_version: str | None = None
+    disk: Disk | None = None
+    conditions: list[str] = []
+    peers: dict[_Digits, Heard] | None = None
+    batches_behind: Natural = 0
+    not_ready: str | None = None
+    codes: dict[str, str] = {}
+    """The codes of the texts in `links`, `refused`, `incidents` and `compiled_parts`, by text. They are listed apart
+    because older clients expect plain texts in those fields."""
+
+    def code_of(self, text: str | None) -> Code:
+        """The code of one of its texts. One that only a later release knows counts as `OTHER`."""
+        try:
+            return Code(self.codes.get(text or "", Code.OTHER))
+        except ValueError:
+            return Code.OTHER
+
+
+def read_report(fields: Mapping[str, object]) -> Report:
+    """The report in a JSON object. Raises msgspec.ValidationError if a field has the wrong type: a replica may lie."""
+    report = msgspec.convert(fields, Report)
+    return report if "codes" in fields else msgspec.structs.replace(report, codes=_legacy_codes(report))
+
+
+def _legacy_codes(report: Report) -> dict[str, str]:
+    """Releases up to 0.3 send no codes, so these are inferred from the wording of those releases."""
+    codes: dict[str, str] = {text: Code.STORAGE_DAMAGED for text in report.incidents if text.startswith("STORAGE")}
+    codes |= {text: Code.CERTIFICATE_INVALID for text in report.links.values() if "certificate not accepted" in text}
+    if report.compiled_parts and "crashed" in report.compiled_parts:
+        codes[report.compiled_parts] = Code.NATIVE_CRASHED
+    if report.settings.get("replica_authentication") != "signature":
+        to_all = ("PrePrepare", "Prepare", "Commit", "Status")
+        to_one = ("Decided", "FetchBatches", "Batches", "FetchState", "StatePieces")
+        codes |= {f"{kind} is not authentic": Code.WRONG_SESSION_KEY for kind in to_all + to_one}
+    return codes

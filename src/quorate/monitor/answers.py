@@ -1,0 +1,64 @@
+"""What a client knows of each replica after asking for its report."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+import msgspec
+
+from quorate.messages.reasons import Code
+from quorate.messages.report import Report
+
+UNREACHABLE: Final = "unreachable"
+_IN_STATUS: Final = (
+    *("pid", "view", "last_executed", "low_watermark", "stable_checkpoint", "state_digest", "view_changes"),
+    *("needs_state", "transfer", "waiting_requests", "uptime_seconds", "links", "incidents", "refused"),
+    *("storage_trouble", "service_trouble", "votes_lost", "epoch", "recovery_point", "version", "python"),
+    *("class_version", "core", "compiled_parts", "turns", "native_turns", "state_format", "newest_state_format"),
+    *("checkpoints", "clock_ahead_us", "agreed_time_ahead_us", "stalled_seconds", "recent_view_changes"),
+    *("certificate_days", "certificate_refused", "peers", "disk", "lag", "lag_seconds", "role"),
+)
+"""The part of an answer that `quorate status --json` shows."""
+
+
+class Answer(Report, frozen=True, kw_only=True):
+    """A replica's report, with what the client has measured."""
+
+    clock_ahead_us: int | None = None
+    certificate_days: int | None = None
+    lag: int | None = None
+    lag_seconds: float | None = None
+
+    @property
+    def role(self) -> str:
+        """Its role in its view."""
+        return "primary" if self.is_primary else "backup"
+
+
+class NoAnswer(NamedTuple):
+    """A replica has not answered."""
+
+    reason: str
+    code: Code = Code.OTHER
+
+
+class Replica(Answer, frozen=True, kw_only=True):
+    """A member of the cluster, with its answer. Without an answer those fields have their defaults."""
+
+    id: int
+    name: str
+    has_other_classes: bool = False
+    reason: str | None = None
+    """Why it has not answered."""
+    reason_code: Code = Code.OTHER
+
+    @property
+    def reachable(self) -> bool:
+        """Whether it has answered."""
+        return self.reason is None
+
+    def as_json(self) -> dict[str, object]:
+        """Its row in `quorate status --json`."""
+        always = ("id", "name", "address", "reachable", "has_other_classes", "status", "reason")
+        answered = {name: msgspec.to_builtins(getattr(self, name)) if self.reachable else None for name in _IN_STATUS}
+        return {name: getattr(self, name) for name in always} | answered
