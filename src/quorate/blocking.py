@@ -261,7 +261,8 @@ def or_else(older: Callable[..., Steps[Any]]) -> Callable[[_Function], _Function
 
 
 def _is_unknown_method(error: Exception) -> bool:
-    return type(error) is LookupError and " has no method " in str(error)
+    """Replicas also raise a plain LookupError for an unknown class or a bad name. The fallback then gets it again."""
+    return type(error) is LookupError
 
 
 # Waiting

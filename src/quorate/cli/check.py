@@ -18,6 +18,7 @@ from quorate.objects.checks.samples import sample_call
 from quorate.objects.classes import kinds_in, namesakes_in
 from quorate.objects.code.sources import files_of, imported_by_name, path_below_root, root_of, syntax_errors
 from quorate.service_import import import_service
+from quorate.services.conformance import Finding as Difference
 from quorate.services.conformance import check as run_twice
 from quorate.services.loading import load_service
 from quorate.services.registry import BUILT_IN
@@ -116,16 +117,9 @@ def _run(module: str) -> list[str]:
     random = Random(1)
     calls = [sample_call(kinds, random) for _ in range(_CALLS)]
     findings = run_twice(module, [operation for operation, _ in calls], garbage=False)
-    return list(
-        dict.fromkeys(_describe(calls[min(finding.index, _CALLS - 1)][1], finding.problem) for finding in findings)
-    )
+    return list(dict.fromkeys(_describe(calls[min(finding.index, _CALLS - 1)][1], finding) for finding in findings))
 
 
-def _describe(method: str, problem: str) -> str:
+def _describe(method: str, difference: Difference) -> str:
     """A difference, without the bytes of the answers, which nobody can read."""
-    text = problem.replace('"', "'")  # `repr` chooses by the bytes
-    if " answers b'" in text:
-        return f"{method} answers something else after a restart"
-    if " answer b'" in text:
-        return f"{method} answers differently in two processes"
-    return f"{method}: {problem}"
+    return f"{method} {difference.summary}" if difference.summary else f"{method}: {difference.problem}"

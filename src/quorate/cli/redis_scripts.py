@@ -11,6 +11,7 @@ import click
 import msgspec
 
 from quorate.admin.monitors import load_requester
+from quorate.admin.standing import SURVEY_SECONDS, standing_of
 from quorate.cli.client import KEY_DIGITS, find_client
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table
@@ -109,7 +110,8 @@ async def _change(
             try:
                 denied = decode_denied(await client.invoke(msgspec.msgpack.encode(change)))
             except MalformedMessage as error:
-                is_old = "not a Redis operation" in str(error)
+                state_format = (await standing_of(client, SURVEY_SECONDS)).report.state_format
+                is_old = state_format is not None and state_format < 3
                 reason = "this needs format 3 of the replicated state: run `quorate upgrade`" if is_old else str(error)
                 raise QuorateError(reason) from None
     return sorted((row.grant for row in rows if not row.revoked_at), key=lambda grant: grant.name), denied

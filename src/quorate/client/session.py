@@ -80,6 +80,7 @@ class Failed(NamedTuple):
     """The request has no result that can be believed."""
 
     error: RequestFailed
+    results_lost: bool = False
 
 
 SessionEffect = SendRequest | Completed | Failed
@@ -478,7 +479,7 @@ class Session:
         if now >= outstanding.deadline:
             if outstanding.end_round(self._quorums.quorum):
                 self._outstanding = None
-                self._fail(RESULTS_LOST)
+                self._fail(RESULTS_LOST, results_lost=True)
                 return
             if not outstanding.is_signed:
                 outstanding.frame = self._authenticator.seal(outstanding.request, True)
@@ -559,11 +560,11 @@ class Session:
             "outcome unknown; use the client of the replicas' version"
         )
 
-    def _fail(self, text: str) -> None:
+    def _fail(self, text: str, *, results_lost: bool = False) -> None:
         """The request fails, and its session is not used again."""
         self._session = None
         self._operations = None
-        self._effects.append(Failed(RequestRefused(text)))
+        self._effects.append(Failed(RequestRefused(text), results_lost))
 
     def _name(self) -> str:
         return self._authenticator.client_id.hex()

@@ -10,6 +10,8 @@ from click.testing import CliRunner
 from quorate.cli.check import _describe
 from quorate.cli.main import cli
 from quorate.objects.checks.determinism import examine
+from quorate.services.conformance.kit import _compare
+from quorate.services.conformance.plan import Transcript
 
 HEAD = """
 from __future__ import annotations
@@ -284,4 +286,5 @@ def test_what_is_computed_or_imported_at_the_top_is_followed(top, member, count)
 
 @pytest.mark.parametrize("answer", [b"a", b"'", b"'\""])
 def test_a_difference_is_described_without_its_bytes(answer):
-    assert _describe("A.go", f"two processes answer {answer!r} and b''") == "A.go answers differently in two processes"
+    [difference] = _compare(Transcript([answer], {}, [], []), Transcript([b""], {}, [], []))
+    assert _describe("A.go", difference) == "A.go answers differently in two processes"

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple, Protocol
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.client.pacing import Pacing
 from quorate.client.reads import Answered, Reads, ToBeOrdered
-from quorate.client.session import RESULTS_LOST, Completed, Failed, SendRequest, Session
+from quorate.client.session import Completed, Failed, SendRequest, Session
 from quorate.config import ClusterConfiguration
 from quorate.errors import AuthenticationFailed, MalformedMessage
 from quorate.lab.adversary.liar import Liar
@@ -274,7 +274,7 @@ class ClientNode:
                     self._complete()
                 case Failed():
                     self._world.tell(self.address, f"fails: {outcome.error}")
-                    if self.is_correct and str(outcome.error) == RESULTS_LOST:
+                    if self.is_correct and outcome.results_lost:
                         self._judge.see_results_lost()
                     self._lose_attempt()
                     self._think()

@@ -5,9 +5,14 @@ from __future__ import annotations
 from typing import Final
 
 from quorate.redis import rdb
-from quorate.redis.migration.writing import LIBRARY
 
 NAMED_MAX: Final = 10_000
+
+
+class RefusedLibrary(rdb.Skipped):
+    """A function library that the target has refused."""
+
+    __slots__ = ()
 
 
 class Omissions:
@@ -22,7 +27,7 @@ class Omissions:
     def add(self, skipped: rdb.Skipped) -> None:
         """Satisfies `fetching.Skip`."""
         self.count += 1
-        self.libraries += skipped.name is None and skipped.reason.startswith(LIBRARY)
+        self.libraries += isinstance(skipped, RefusedLibrary)
         if len(self.named) < NAMED_MAX:
             self.named.append(skipped)
 

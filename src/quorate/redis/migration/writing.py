@@ -13,12 +13,11 @@ import hiredis
 from quorate.redis import rdb
 from quorate.redis.engine.commands.hyperloglog import dense_form, is_sparse
 from quorate.redis.migration.fetching import Skip, refuse
+from quorate.redis.migration.omissions import RefusedLibrary
 from quorate.redis.migration.place import ClusterPlace, Command, MovingFailed, Place
 from quorate.redis.migration.reading import BATCH_BYTES, Batch, Reading, size_of
 from quorate.redis.migration.stream_commands import commands_for_stream
 
-LIBRARY: Final = "the function library"
-"""What the reason begins with when one is skipped."""
 _PARTS: Final = 1000
 _PART_BYTES: Final = 32 << 10
 """How many elements one command adds at most, and about how many bytes."""
@@ -85,7 +84,7 @@ async def _load(place: Place, library: rdb.Library, skip: Skip) -> None:
     reply = (await place.run(0, [[b"FUNCTION", b"LOAD", b"REPLACE", library.code]]))[0]
     if isinstance(reply, hiredis.ReplyError):
         first_line = repr(library.code.partition(b"\n")[0])[1:]
-        skip(rdb.Skipped(0, None, f"{LIBRARY} {first_line}, which {place.name} refuses: {str(reply)!r}"))
+        skip(RefusedLibrary(0, None, f"the function library {first_line}, which {place.name} refuses: {str(reply)!r}"))
 
 
 async def _as_understood(place: Place, key: rdb.Key) -> rdb.Key:

@@ -65,7 +65,8 @@ def _compare(first: Transcript, second: Transcript) -> list[Finding]:
     pairs = zip(first.results, second.results, strict=False)
     for index, (one, other) in enumerate(pairs):
         if one != other:
-            findings.append(Finding(index, f"two processes answer {one!r} and {other!r}"))
+            problem = f"two processes answer {one!r} and {other!r}"
+            findings.append(Finding(index, problem, "answers differently in two processes"))
             break
     for index, digest in first.digests.items():
         if second.digests.get(index, digest) != digest:

@@ -49,6 +49,8 @@ class Finding(msgspec.Struct, frozen=True):
     index: int
     """The index of the first operation at which it shows."""
     problem: str
+    summary: str | None = None
+    """For answers that differ: what the operation does wrong, without their bytes."""
 
     def __str__(self) -> str:
         return f"operation {self.index}: {self.problem}"

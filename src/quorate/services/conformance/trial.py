@@ -52,11 +52,11 @@ class Trial:
             pass
         return self.transcript
 
-    def _find(self, index: int, problem: str) -> None:
-        self.transcript.findings.append(Finding(index, problem))
+    def _find(self, index: int, problem: str, summary: str | None = None) -> None:
+        self.transcript.findings.append(Finding(index, problem, summary))
 
-    def _fail(self, index: int, problem: str) -> _Failed:
-        self._find(index, problem)
+    def _fail(self, index: int, problem: str, summary: str | None = None) -> _Failed:
+        self._find(index, problem, summary)
         return _Failed()
 
     def _ask(self, index: int, ask: Callable[..., Any], *arguments: object) -> Any:
@@ -81,7 +81,7 @@ class Trial:
             answer = self._ask(index, service.query, step.operation, self._contexts[index])
             result = self._execute(service, index)
             if answer is not None and answer != result:
-                self._find(index, f"query answers {answer!r}, execute {result!r}")
+                self._find(index, f"query answers {answer!r}, execute {result!r}", "answers differently as a query")
             self.transcript.results.append(result)
             self.transcript.deadlines.append(self._ask(index, service.next_deadline))
             if self._is_checkpoint(index):
@@ -160,6 +160,7 @@ class Trial:
                     index,
                     f"an instance that installed or reverted to the checkpoint after operation {held.index} answers "
                     f"{result!r}, the one that executed all before answers {expected!r}",
+                    "answers something else after a restart",
                 )
             if started is not None:
                 started = self._compare_digest(service, held, started, wait=self._is_checkpoint(index))
