@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import shlex
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
 import click
 from msgspec.structs import astuple
 
-from quorate.admin.renewal import remedy_for
 from quorate.admin.standing import Standing
 from quorate.auth.keys import KeyPair
 from quorate.cli.common.options import Seconds
@@ -20,7 +21,6 @@ from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
 from quorate.config import ClusterConfiguration
 from quorate.folders.folder import client_folder_of, load_client
-from quorate.lab.attack.control import tell
 from quorate.lab.attack.members import is_laboratory
 from quorate.messages.reasons import Code
 from quorate.messages.report import JOINING, LOST_VOTES, NORMAL, RECOVERING, Progress, Refused
@@ -29,6 +29,7 @@ from quorate.monitor.diagnosis import EXPIRY_DAYS, RENEW
 from quorate.monitor.health import Health, describe_report, may_vote
 from quorate.monitor.survey import days_until, survey
 from quorate.net.tls import credentials_of
+from quorate.own_command import own_name
 from quorate.wording import counted, printable
 
 UNHEALTHY: Final = 1
@@ -88,6 +89,7 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
         f"replica {one} cannot replace its cluster.toml, as a change needs: mount its whole folder, writable"
         for one in standing.read_only
     ]
+    notes += _how_to_start(directory, configuration, report.replicas)
     notes += own_certificate(directory, key_pair, configuration)
     laboratory = asyncio.run(_ask_laboratory(directory, configuration, timeout))
     if as_json:
@@ -95,6 +97,22 @@ def status(directory: Path, as_json: bool, timeout: float) -> None:
     else:
         _print(configuration, report, laboratory)
     sys.exit(0 if report.healthy else UNHEALTHY)
+
+
+def _how_to_start(directory: Path, configuration: ClusterConfiguration, replicas: list[Replica]) -> Iterator[str]:
+    """A remedy for the replicas at whose ports nothing listens."""
+    down = [replica for replica in replicas if replica.reason_code is Code.CONNECTION_REFUSED]
+    if len(down) == len(replicas):
+        yield f"no replica listens: start the cluster with `{own_name()} up`, or each with `{own_name()} replica`"
+        return
+    for replica in down:
+        from quorate.runtime.lifetime import MARKER_FILE, has_started
+
+        folder = directory / replica.name
+        # A folder that has never run may be a stale copy of one that has voted on another machine.
+        is_here = os.access(folder / MARKER_FILE, os.R_OK) and has_started(folder, configuration.incarnation)
+        where, name = ("", shlex.quote(str(folder))) if is_here else (" on its machine", f"DIR/{replica.name}")
+        yield f"if replica {replica.id} has stopped, start it{where} with `{own_name()} replica {name}`"
 
 
 def own_certificate(directory: Path, key_pair: KeyPair, configuration: ClusterConfiguration) -> list[str]:
@@ -118,6 +136,8 @@ async def _ask_laboratory(
     """What was done to the replicas of a laboratory, from their own sockets. None: it is no laboratory."""
     if not is_laboratory(directory):
         return None
+    from quorate.lab.attack.control import tell
+
     folders = [directory / configuration.name_of(replica_id) for replica_id in range(configuration.replica_count)]
     told = await asyncio.gather(*(tell(folder, timeout) for folder in folders))
     return [
@@ -144,6 +164,8 @@ def _print(configuration: ClusterConfiguration, report: Health, laboratory: list
     for problem in report.problems:
         say(f"PROBLEM: {printable(problem)}")
     if report.has_lost_its_votes:
+        from quorate.admin.renewal import remedy_for
+
         say(f"so many have lost their votes that it never goes on: {remedy_for(configuration)}")
     if laboratory is not None:
         say("a laboratory" + ("" if laboratory else ", of which no replica was started by `quorate up --lab`"))

@@ -35,7 +35,6 @@ from quorate.client.timeouts import INVOKE_SECONDS as INVOKE_SECONDS
 from quorate.client.timeouts import WithDefault, seconds_to_send, timeout_of
 from quorate.client.upgraded import UpgradeWatch
 from quorate.client.waiting import ClientLimits, Operation, Receiver, Waiting, bytes_of, deadline_after
-from quorate.client.watches import AsyncWatch
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import AuthenticationFailed, MalformedMessage, RequestRefused, RequestTimeout
@@ -49,12 +48,14 @@ from quorate.net.alarm import microseconds_now
 from quorate.net.links import LinkLimits
 from quorate.net.switchboard import FRAMES_MAX
 from quorate.net.tls import Credentials, credentials_of
-from quorate.objects.classes import NAMES
-from quorate.objects.opened import Pending, call_of_all, deletion, open_object, perform_later
 from quorate.service_import import connecting
 
 if TYPE_CHECKING:
+    # `quorate.objects` is large, and gateways and most commands never use it. The methods that do import it.
     from quorate_native import ForReads, ForRequests, Mailbox
+
+    from quorate.client.watches import AsyncWatch
+    from quorate.objects.opened import Pending
 
 _Class = TypeVar("_Class")
 _Result = TypeVar("_Result")
@@ -157,6 +158,8 @@ class AsyncClient:
         *timeout* is the default for its calls, in seconds; None waits for ever.
 
         Its `async def` methods are awaited, as `await alice.deposit(5)`. For the others there is `quorate.aio`."""
+        from quorate.objects.opened import open_object
+
         return open_object(cls, name, self if timeout is INVOKE_SECONDS else WithDefault(self, timeout))
 
     async def names(
@@ -164,11 +167,16 @@ class AsyncClient:
     ) -> list[str]:
         """Up to *count* names of the objects of a class, oldest first. For the next page, pass the last name as
         *after*."""
+        from quorate.objects.classes import NAMES
+        from quorate.objects.opened import call_of_all
+
         call = call_of_all(cls, self, "", NAMES, (after, count))
         return (await self.together(call, timeout=timeout))[0]  # type: ignore[no-any-return]
 
     async def delete(self, opened: object, *, timeout: float | None = INVOKE_SECONDS) -> bool:
         """Delete an object that `open` returned. Returns whether it was there. It begins with its defaults again."""
+        from quorate.objects.opened import deletion
+
         return (await self.together(deletion(opened), timeout=timeout))[0]  # type: ignore[no-any-return]
 
     async def together(self, *calls: Pending[Any], timeout: float | None = INVOKE_SECONDS) -> list[Any]:
@@ -176,6 +184,8 @@ class AsyncClient:
         anything. Without *timeout*, the shortest holds with which one of the objects was opened.
 
         Example: `await client.together(quorate.call(alice.withdraw, 5), quorate.call(bob.deposit, 5))`"""
+        from quorate.objects.opened import perform_later
+
         return await perform_later(calls, partial(self.ask_later, timeout=timeout_of(calls, timeout)))
 
     @overload
@@ -193,6 +203,8 @@ class AsyncClient:
         Example: `async for account in client.watch(alice): print(account.balance)`
 
         Example: `async for size in client.watch(quorate.call(jobs.size)): print(size)`"""
+        from quorate.client.watches import AsyncWatch
+
         return AsyncWatch(watched, timeout, self.next_answer)
 
     async def next_answer(self, operation: bytes, known: bytes | None) -> bytes:

@@ -11,10 +11,12 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from quorate.errors import RequestTimeout
-from quorate.objects.opened import Pending
+
+if TYPE_CHECKING:
+    from quorate.objects.opened import Pending
 
 
 class Default(float):

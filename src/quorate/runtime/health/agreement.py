@@ -6,7 +6,6 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from quorate.core.quorum import Quorums
-from quorate.services.registry import BUILT_IN
 
 
 class Disagreement(NamedTuple):
@@ -53,6 +52,8 @@ def name_replicas(replicas: list[int] | tuple[int, ...]) -> str:
 
 def describe_cause(service: str) -> str:
     """Say why correct replicas of this service can come to different states, and how to find out."""
+    from quorate.services.registry import BUILT_IN  # `quorate status` rarely gets here
+
     machine = "a machine has another version of Quorate, other settings or bad memory"
     if service in BUILT_IN:
         return machine

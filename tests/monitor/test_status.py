@@ -1,0 +1,91 @@
+"""`quorate status`: what it imports, what it advises, and that no report makes it or `doctor` fail."""
+
+import json
+import subprocess
+import sys
+
+import msgspec
+import pytest
+
+from quorate.admin.standing import Standing
+from quorate.cli import doctor, status
+from quorate.config import Settings
+from quorate.folders.folder import create_cluster
+from quorate.local.addresses import LOOPBACK, free_ports
+from quorate.messages.reasons import Code
+from quorate.messages.report import Report, read_report
+from quorate.monitor.answering import can_vote
+from quorate.monitor.answers import NoAnswer
+from quorate.monitor.doctor import Evidence, Trial, examine
+from quorate.monitor.rolling import doubt
+from quorate.runtime.lifetime import mark_started
+from support.answers import SILENT, answers_of, disk, health_of, parsed
+
+NOT_NEEDED = {
+    *("quorate.backup", "quorate.core.replica", "quorate.files", "quorate.lab.sim", "quorate.objects", "quorate.redis"),
+    *("quorate.runtime.disk", "quorate.services", "quorate.state", "quorate.storage", "quorate.store"),
+    *("cryptography", "lmdb", "lupa", "prometheus_client", "pydantic", "rich"),
+}
+LARGEST = 2**63 - 1
+LIES = [
+    *(None, True, 0, -1, LARGEST, 10**400, 1e15, "", "unreachable", "[/x]\x1b", [], ["x"], {}),
+    *({"1": "x"}, {"x": LARGEST}, {"status_interval_ms": "x"}, disk(free_bytes=None)),
+    {"1": {"silent_seconds": 99, "view": None, "last_executed": None}},
+    {"sequence_number": 1, "nodes": 1, "size": 1, "outstanding": 1, "more": 1},
+    {"since": 1, "membership": "x", "unready": [], "border": 0},
+    [{"peer": "replica 9", "reason": "", "count": LARGEST}],
+]
+
+
+def test_it_imports_neither_the_replica_nor_any_service(tmp_path):
+    cluster = create_cluster(tmp_path / "cluster", [(LOOPBACK, *free_ports(1))], "redis", Settings())
+    command = [sys.executable, "-X", "importtime", "-m", "quorate", "status", cluster.path, "--json", "--timeout", "1"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    imported = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
+    assert "quorate.monitor.health" in imported
+    assert not imported & NOT_NEEDED
+    assert "start the cluster" in json.loads(done.stdout)["notes"][0]
+
+
+def test_it_names_a_folder_to_start_only_if_that_has_run(cluster_folder):
+    configuration, refused = cluster_folder.configuration, NoAnswer("", Code.CONNECTION_REFUSED)
+    mark_started(cluster_folder.replica(0), configuration.incarnation)
+    health = health_of(configuration, [refused, refused, SILENT, answers_of(4)[3]])
+    here, elsewhere = status._how_to_start(cluster_folder.path, configuration, health.replicas)
+    assert here.endswith(f" replica {cluster_folder.replica(0)}`")
+    assert elsewhere.endswith(" replica DIR/replica-1`")
+
+
+def test_a_lie_in_any_field_costs_one_replica_at_most(cluster_folder, monkeypatch):
+    for command in (status, doctor):
+        monkeypatch.setattr(command, "print_table", lambda *table: None)  # hundreds of layouts take seconds
+    configuration, (liar, *others) = cluster_folder.configuration, answers_of(4)
+    for lie in ({field: value} for field in Report.__struct_fields__ for value in LIES):
+        try:
+            answers = parsed([liar | lie, *others])
+        except msgspec.ValidationError:
+            continue
+        standing = Standing(configuration, answers)
+        health, evidence = standing.report, Evidence(configuration, answers, Trial(True, []), Trial(True, []), {}, [])
+        status._print(configuration, health, None)
+        doctor._print(examine(evidence), health)
+        json.dumps([health.as_json(), doubt(health), can_vote(answers[0], configuration)])
+        assert (health.faults_left >= 0, standing.coming, standing.settings) == (True, [], configuration.settings), lie
+
+
+def test_a_liars_false_does_not_pass_for_zero(cluster_folder):
+    answers = answers_of(4)
+    answers[0]["settings"] = {"key_refresh_ms": False}
+    assert Standing(cluster_folder.configuration, parsed(answers)).settings == cluster_folder.configuration.settings
+
+
+@pytest.mark.parametrize(
+    ("more", "code"),
+    [
+        ({}, Code.STORAGE_DAMAGED),
+        ({"codes": {}}, Code.OTHER),
+        ({"codes": {"STORAGE: x": "of_a_later_release"}}, Code.OTHER),
+    ],
+)
+def test_wording_counts_only_in_a_report_without_codes(more, code):
+    assert read_report({"incidents": {"STORAGE: x": 1}, **more}).code_of("STORAGE: x") is code
