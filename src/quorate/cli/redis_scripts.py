@@ -10,6 +10,7 @@ from typing import Any
 import click
 import msgspec
 
+from quorate import features
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import SURVEY_SECONDS, standing_of
 from quorate.cli.client import KEY_DIGITS, find_client
@@ -111,7 +112,7 @@ async def _change(
                 denied = decode_denied(await client.invoke(msgspec.msgpack.encode(change)))
             except MalformedMessage as error:
                 state_format = (await standing_of(client, SURVEY_SECONDS)).report.state_format
-                is_old = state_format is not None and state_format < 3
+                is_old = state_format is not None and state_format < features.SCRIPT_PERMISSIONS
                 reason = "this needs format 3 of the replicated state: run `quorate upgrade`" if is_old else str(error)
                 raise QuorateError(reason) from None
     return sorted((row.grant for row in rows if not row.revoked_at), key=lambda grant: grant.name), denied
