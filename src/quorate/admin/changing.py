@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable
 
 from quorate.admin.kept_wishes import Kept, WishFile
-from quorate.admin.newcomers import is_folder_of
 from quorate.admin.refusals import another_change, refuse_harm, refuse_old_format, refuse_outdated_clients
 from quorate.admin.standing import GLANCE_SECONDS, Standing, UnderWay, describe, describe_group, in_time, standing_of
 from quorate.admin.versions import pin_version
@@ -16,7 +15,7 @@ from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import Wish, all_steps, is_same_step, replica_named
 from quorate.config import ClusterConfiguration, Member
 from quorate.errors import AwaitsApproval, ConfigurationError, PermissionDenied, RequestFailed
-from quorate.folders.folder import KEY_FILE
+from quorate.folders.folder import identify
 from quorate.messages.access import ChangeMembers, decode_operation
 from quorate.messages.members import Membership, decode_members
 from quorate.own_command import own_name
@@ -91,7 +90,7 @@ class Change:
             if all(one.number != kept.proposal for one in listed.rows):
                 return False
         folders = {one: self._options.directory / one.name for one in kept.wish.joining if self.starts_newcomers}
-        return all(is_folder_of(folder, one) and (folder / KEY_FILE).exists() for one, folder in folders.items())
+        return all(identify(folder).can_run(one) for one, folder in folders.items())
 
     async def _take_steps(self, client: AsyncClient, standing: Standing, kept: Kept) -> None:
         """Take the steps that are left, if any, and wait until the cluster works."""

@@ -11,7 +11,7 @@ from quorate.auth.keyfile import PassphraseSource
 from quorate.auth.keys import KeyPair
 from quorate.config import ClientEntry, ClusterConfiguration
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import CLIENT_FOLDER, client_folder_of, is_here, load_client, replica_folders
+from quorate.folders.folder import CLIENT_FOLDER, client_folder_of, identify, load_client, replica_folders
 from quorate.runtime.health.monitors import MONITORS_FILE, line_for
 
 LINE_FILE: Final = "monitor"
@@ -32,7 +32,7 @@ def admit(directory: Path, entry: ClientEntry, own_folder: Path) -> list[str]:
     """Add the monitor to the replicas' folders that are here. The lines returned say how to add it to the others."""
     line = line_for(entry.public_key, entry.name)
     _append(own_folder / LINE_FILE, line)
-    here = list(filter(is_here, replica_folders(directory)))
+    here = _present(replica_folders(directory))
     for folder in here:
         _append(folder / MONITORS_FILE, line)
     where = f"It is in the replicas' folders in {directory} now. " if here else ""
@@ -47,10 +47,14 @@ def admit(directory: Path, entry: ClientEntry, own_folder: Path) -> list[str]:
 def copy_monitors(source: Path, newcomer: Path) -> None:
     """Give a new replica the monitors of the replica in *source*, or of one in that cluster's folder."""
     directory = source.parent if source.name == CLIENT_FOLDER else source
-    for folder in filter(is_here, replica_folders(directory) if (directory / CLIENT_FOLDER).is_dir() else [source]):
+    for folder in _present(replica_folders(directory) if (directory / CLIENT_FOLDER).is_dir() else [source]):
         with suppress(OSError):  # most have none
             shutil.copyfile(folder / MONITORS_FILE, newcomer / MONITORS_FILE)
             return
+
+
+def _present(folders: list[Path]) -> list[Path]:
+    return [folder for folder in folders if identify(folder).is_present]
 
 
 def _append(path: Path, line: str) -> None:

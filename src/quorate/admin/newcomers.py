@@ -22,9 +22,8 @@ from quorate.folders.folder import (
     REPLICA_FILE,
     latest_configuration,
     load_configuration,
-    public_key_of,
 )
-from quorate.folders.member_folders import NO_KEY, create_member, destroy_key, has_another_key, mark_left
+from quorate.folders.member_folders import NO_KEY, create_member, destroy_key
 from quorate.local.addresses import TAKEN, free_ports, is_elsewhere, names_no_machine, why_not_free
 from quorate.runtime.lifetime import is_running
 
@@ -100,19 +99,12 @@ def need_usable_address(directory: Path, member: Member, host: str, port: int) -
         )
 
 
-def is_folder_of(folder: Path, member: Member) -> bool:
-    """Whether a folder with a replica's name is that replica's. A newcomer may take the name of one that leaves."""
-    return (folder / REPLICA_FILE).exists() and public_key_of(folder) == member.public_key
-
-
 def retire(directory: Path, member: Member) -> bool:
     """Destroy the key of a replica that has left and does not run; one that runs does that itself. Returns whether a
     key was destroyed."""
     folder = directory / member.name
     with suppress(OSError, ConfigurationError):
-        is_idle = all((folder / name).exists() for name in (REPLICA_FILE, KEY_FILE)) and not is_running(folder)
-        if is_idle and not has_another_key(folder, member):
-            mark_left(folder, member)
+        if all((folder / name).exists() for name in (REPLICA_FILE, KEY_FILE)) and not is_running(folder):
             destroy_key(folder, member)
             return True
     return False

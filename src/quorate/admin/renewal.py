@@ -21,7 +21,7 @@ from quorate.folders.folder import (
     CLUSTER_FILE,
     KEY_FILE,
     ClusterFolder,
-    is_here,
+    identify,
     load_cluster,
     load_configuration,
     load_key,
@@ -93,7 +93,7 @@ def renew_certificates(directory: Path, clients: Sequence[Path], ui: UI) -> None
     if cluster.configuration.settings.transport != "tls":
         raise ConfigurationError(f"{directory} holds a cluster without TLS, which needs no certificates")
     authority = open_authority(cluster.authority(), read_seed(cluster.authority() / KEY_FILE, ui.passphrase))
-    here = [member for member in cluster.members() if is_here(member[0])]
+    here = [member for member in cluster.members() if identify(member[0]).is_present]
     for folder, _, _ in here:
         authority.refuse_unless_believed(folder / AUTHORITY_FILE)
     named = [added_clients.open_client(folder, authority, ui.passphrase) for folder in clients]
@@ -124,7 +124,7 @@ def _issue_for_replicas_elsewhere(cluster: ClusterFolder, authority: Authority) 
     their replicas. Raises OSError."""
     place, issued = cluster.authority() / "replicas", []
     for folder, name, host in cluster.members():
-        if not is_here(folder):
+        if not identify(folder).is_present:
             place.mkdir(mode=0o700, exist_ok=True)
             replace_file(path := place / f"{folder.name}.pem", authority.issue(name, host, None), 0o600)
             issued.append((path, f"{name} at {host}"))

@@ -9,7 +9,7 @@ from quorate.auth.chain import follow
 from quorate.backup.tail import highest_signed, of_kind
 from quorate.config import ClusterConfiguration
 from quorate.errors import ConfigurationError, StorageDamaged
-from quorate.folders.folder import ReplicaFolder, is_here
+from quorate.folders.folder import ReplicaFolder, identify
 from quorate.messages.records import Record, RecoveryRecord, StableRecord
 from quorate.runtime.disk.durability import owner_of, storage_of
 from quorate.runtime.lifetime import has_started
@@ -49,7 +49,7 @@ def latest_members(replicas: Sequence[ReplicaFolder], remarks: list[str]) -> tup
 def _of_one_incarnation(members: list[ReplicaFolder]) -> list[ReplicaFolder]:
     """Drop the folders of replicas that left an earlier incarnation. Raises ConfigurationError if several remain:
     nothing says which is the later one, and the numbers of configurations begin anew in each."""
-    present = {one.configuration.domain() for one in members if is_here(one.path)}
+    present = {one.configuration.domain() for one in members if identify(one.path).is_present}
     members = [one for one in members if not present or one.configuration.domain() in present]
     groups: dict[bytes, list[str]] = {}
     for one in members:

@@ -30,7 +30,7 @@ from quorate.core.replay import Replay, ring_bytes
 from quorate.core.tables import TablesSnapshot, decode_snapshot
 from quorate.core.vouchers import Target
 from quorate.errors import BackupRefused, ConfigurationError, StorageDamaged
-from quorate.folders.folder import KEY_FILE, REPLICA_FILE, ReplicaFolder, load_replica
+from quorate.folders.folder import KEY_FILE, REPLICA_FILE, ReplicaFolder, identify, load_replica
 from quorate.messages.digests import checkpoint_digest
 from quorate.messages.records import CheckpointRecord, Record, RecoveryRecord, StableRecord
 from quorate.runtime.disk.attempts import DEATHS_MAX, read_notes
@@ -147,13 +147,15 @@ def _load_all(folders: Sequence[FilePath], passphrase_of: PassphraseSource, rema
     replicas: list[ReplicaFolder] = []
     for folder in folders:
         try:
-            is_copy = not (folder / KEY_FILE).exists() and is_replicas_folder(folder)
-            replicas.append(load_copy(folder) if is_copy else load_replica(folder, passphrase_of))
-            remarks += [f"{folder} has no {KEY_FILE}: it is read, and does not sign"] if is_copy else []
+            found = identify(folder)
+            is_copy = found.is_replica and not found.has_private_key
+            replicas.append(load_copy(folder, found.public_key) if is_copy else load_replica(folder, passphrase_of))
+            if is_copy and found.is_present:
+                remarks.append(f"{folder} has no {KEY_FILE}: it is read, and does not sign")
         except ConfigurationError as error:
             remarks.append(f"{folder} cannot be used: {error}")
     if not any(has_key(replica) for replica in replicas):
-        raise ConfigurationError("; ".join(remarks) + ("; one folder has to sign" if replicas else ""))
+        raise ConfigurationError("; ".join([*remarks, "one folder has to sign"] if replicas else remarks))
     return replicas
 
 

@@ -12,7 +12,7 @@ from quorate.cli.main import Failure
 from quorate.config import ClusterConfiguration
 from quorate.core.quorum import quorums_of
 from quorate.errors import ConfigurationError
-from quorate.folders.folder import CLUSTER_FILE, REPLICA_FILE, is_here, load_configuration, replica_folders
+from quorate.folders.folder import CLUSTER_FILE, REPLICA_FILE, identify, load_configuration, replica_folders
 from quorate.own_command import own_name
 from quorate.runtime.disk.attempts import Notes, read_notes
 from quorate.runtime.disk.skipped import Batch, read_skipped, write_skipped
@@ -99,7 +99,7 @@ def skip(directory: Path, number: int | None, as_json: bool) -> None:
 def find_places(directory: Path) -> list[Place]:
     """The folders of the replicas in *directory* that have not left, or *directory* itself."""
     folders = [directory] if (directory / REPLICA_FILE).exists() else replica_folders(directory)
-    folders = [folder for folder in folders if is_here(folder) and (folder / CLUSTER_FILE).exists()]
+    folders = [folder for folder in folders if identify(folder).is_present and (folder / CLUSTER_FILE).exists()]
     if not folders:
         raise ConfigurationError(f"{directory} holds no replica; name a replica's folder, or one with replica-0 in it")
     return [read_place(folder) for folder in folders]

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from quorate.address import Address
-from quorate.admin.newcomers import is_folder_of, retire
+from quorate.admin.newcomers import retire
 from quorate.admin.standing import Standing, standing_of
 from quorate.admin.versions import switch
 from quorate.cli.common.output import say
@@ -22,7 +22,7 @@ from quorate.client.changes import named_former_replicas, named_replicas
 from quorate.config import Member
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
-from quorate.folders.folder import LEFT, MEMBER_FILE, ClusterFolder, is_here, latest_configuration
+from quorate.folders.folder import LEFT, MEMBER_FILE, ClusterFolder, identify, latest_configuration
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.messages.report import CHANGING_VIEW, CONNECTED, LOST_VOTES, RECOVERING
@@ -198,7 +198,7 @@ class Supervisor:
     async def _start_newcomer(self, member: Member) -> None:
         """Start a newcomer, if its folder is here and no other process runs it."""
         folder = self._cluster.path / member.name
-        is_newcomers = is_here(folder) and (folder / MEMBER_FILE).exists() and is_folder_of(folder, member)
+        is_newcomers = (folder / MEMBER_FILE).exists() and identify(folder).can_run(member)
         if not is_newcomers or is_running(folder) or member.public_key in self._left_out:
             return
         address = [str(Address(LOOPBACK, free_ports(1)[0]))] if self._metrics else []

@@ -18,7 +18,7 @@ import tomllib
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, Literal, NamedTuple, TypeVar
 
 import msgspec
 from msgspec import Struct
@@ -62,6 +62,25 @@ class ReplicaSettings(Struct, frozen=True, forbid_unknown_fields=True):
     listen_host: str | None = None
     """The address to bind, where it is not the host that the others know this replica by."""
     format: int = FORMAT
+
+
+class FolderIdentity(NamedTuple):
+    """What `identify` finds out about a folder, which may be missing or damaged."""
+
+    state: Literal["absent", "present", "left"]
+    is_replica: bool = False
+    public_key: str | None = None
+    """None: no readable file has it."""
+    has_private_key: bool = False
+
+    @property
+    def is_present(self) -> bool:
+        """Whether the folder exists, and its owner has not left the cluster."""
+        return self.state == "present"
+
+    def can_run(self, member: Member) -> bool:
+        """Whether this replica can be started from the folder."""
+        return self.is_present and self.is_replica and self.has_private_key and self.public_key == member.public_key
 
 
 class ReplicaFolder(NamedTuple):
@@ -123,13 +142,13 @@ class ClusterFolder(NamedTuple):
         return [self.replica(replica_id) for replica_id in range(self.configuration.replica_count)]
 
     def replicas_here(self) -> dict[int, Path]:
-        """By id the folders of the replicas. Some may be lost or elsewhere, and a folder with the name of one may be
-        that of its predecessor."""
+        """The replicas' folders that are present, by id. A former replica's folder does not count, even if a member
+        has taken over its name."""
         former = {member.public_key for member in self.configuration.former_replicas()}
         return {
             replica_id: folder
             for replica_id, folder in enumerate(self.replicas())
-            if is_here(folder) and not (former and public_key_of(folder) in former)
+            if (found := identify(folder)).is_present and found.public_key not in former
         }
 
     def client(self) -> Path:
@@ -438,7 +457,7 @@ def latest_configuration(directory: Path, known: ClusterConfiguration) -> Cluste
 
 
 def _latest_copy(directory: Path, known: ClusterConfiguration) -> tuple[Path, ClusterConfiguration]:
-    """That configuration, and the folder that it comes from: the client's if no replica has a later one."""
+    """The folder with the latest configuration, and that configuration. *known* is the one in the client's folder."""
     source = directory / CLIENT_FOLDER
     for folder in replica_folders(directory):
         with suppress(ConfigurationError):  # whoever needs that folder will say so
@@ -499,32 +518,34 @@ def load_key(path: Path, passphrase_of: PassphraseSource | None = None) -> KeyPa
     return KeyPair(read_seed(path, passphrase_of))
 
 
-def is_here(folder: Path) -> bool:
-    """Whether the folder of a replica is on this machine, and the replica has not left its cluster.
+def identify(folder: Path, *, decrypt: bool = False) -> FolderIdentity:
+    """Whose folder this is. The private key decides, and the public files if it cannot be read.
 
-    One that crashed between writing `left` and replacing its `cluster.toml` has not: a quorum may still need it."""
-    if not (folder / LEFT_FILE).exists():
-        with suppress(OSError):  # whoever reads the folder will say what is wrong
-            return folder.exists() and not is_empty(folder)
-        return True
-    try:
-        members = {member.public_key for member in load_configuration(folder).replicas}
-    except ConfigurationError:
-        return False
-    return (folder / KEY_FILE).exists() and public_key_of(folder) in members
+    Decrypting is slow, so an encrypted key is read only with *decrypt*, with the passphrase of the environment."""
+    with suppress(OSError):  # whoever reads the folder will say what is wrong
+        if not folder.exists() or is_empty(folder):
+            return FolderIdentity("absent")
+    public_key, has_private_key = _public_key(folder, decrypt), (folder / KEY_FILE).exists()
+    has_left = (folder / LEFT_FILE).exists()
+    if has_left and has_private_key:
+        # After a crash between writing `left` and replacing `cluster.toml`, a quorum may still need this replica.
+        with suppress(ConfigurationError):
+            has_left = all(one.public_key != public_key for one in load_configuration(folder).replicas)
+    is_replica = (folder / REPLICA_FILE).exists()
+    return FolderIdentity("left" if has_left else "present", is_replica, public_key, has_private_key)
 
 
-def public_key_of(folder: Path) -> str | None:
-    """The public key of the replica that a folder belongs to, found without a passphrase. None: no file says it."""
+def _public_key(folder: Path, decrypt: bool) -> str | None:
     with suppress(ConfigurationError):
-        if (folder / KEY_FILE).exists() and not is_encrypted(folder / KEY_FILE):
+        if decrypt or not is_encrypted(folder / KEY_FILE):
             return load_key(folder / KEY_FILE).public_key.hex()
     with suppress(ConfigurationError):
         for path in (folder / MEMBER_FILE, folder / LEFT_FILE):  # `left` may be a predecessor's
             if path.exists():
                 return load_member(path).public_key
-        own = load_configuration(folder)  # `quorate init` has made the folder, and named it after the replica
-        return next((one.public_key for at, one in enumerate(own.replicas) if own.name_of(at) == folder.name), None)
+        # A replica that `quorate init` made is named after its first id.
+        own, name = load_configuration(folder), f"replica-{load_replica_settings(folder).replica_id}"
+        return next((one.public_key for at, one in enumerate(own.replicas) if own.name_of(at) == name), None)
     return None
 
 

@@ -33,10 +33,9 @@ from quorate.folders.folder import (
     MEMBER_FILE,
     REPLICA_FILE,
     ReplicaFolder,
+    identify,
     is_behind,
     load_configuration,
-    load_key,
-    public_key_of,
     render_configuration,
 )
 
@@ -149,27 +148,22 @@ def mark_left(folder: Path, member: Member) -> None:
 
 
 def forget_left(folder: ReplicaFolder) -> None:
-    """Remove `left` from a member's folder, so that nobody deletes that for it. The file is a predecessor's, or is from
-    a change that a crash has interrupted. `enter` writes it again if that change is completed."""
+    """Remove a stale `left` from a member's folder: it tells operators that the folder can be deleted. The file is a
+    predecessor's, or is from an interrupted change. `enter` writes it again if that change is completed."""
     if folder.is_member:
         with suppress(OSError):
             (folder.path / LEFT_FILE).unlink()
 
 
-def has_another_key(folder: Path, member: Member) -> bool:
-    """Whether a folder's private key is not this replica's. Of a key that cannot be opened, the public files tell."""
-    try:
-        return load_key(folder / KEY_FILE).public_key.hex() != member.public_key
-    except ConfigurationError:
-        return public_key_of(folder) != member.public_key
-
-
 def destroy_key(folder: Path, member: Member) -> None:
-    """Overwrite and remove a replica's private key. A disk may keep old copies of a block, and so may its backups."""
+    """Mark a former replica's folder as left, and overwrite and remove its private key. Raises ConfigurationError if
+    the key is another's. A disk may keep old copies of a block, and so may its backups."""
     path = folder / KEY_FILE
-    if has_another_key(folder, member):
+    if identify(folder, decrypt=True).public_key != member.public_key:
         raise ConfigurationError(f"this replica has left the cluster; {path} is another replica's key, and is kept")
     try:
+        if not (folder / LEFT_FILE).exists():
+            mark_left(folder, member)
         if not path.is_symlink():
             path.chmod(0o600)
             with path.open("r+b") as file:
