@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import json
 import subprocess
 import sys
 import tempfile
@@ -89,10 +90,10 @@ def running_cluster() -> Iterator[Path]:
     """The folder of a temporary cluster of `quorate up`."""
     with tempfile.TemporaryDirectory(prefix="quorate-benchmark-") as folder:
         directory = Path(folder) / "cluster"
-        command = [*_QUORATE, "up", "--dir", str(directory), "--no-gateway", "--no-metrics"]
+        command = [*_QUORATE, "up", "--json", "--dir", str(directory), "--no-gateway", "--no-metrics"]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment_of_child()) as up:
             try:
-                if not any(line.startswith("Ctrl-C") for line in up.stdout or ()):
+                if not any(json.loads(line)["event"] == "ready" for line in up.stdout or ()):
                     raise MeasurementFailed("the cluster did not come up")
                 yield directory
             finally:

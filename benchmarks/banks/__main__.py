@@ -76,11 +76,11 @@ def quorate_bank(folder: Path) -> Iterator[Bank]:
     import quorate
 
     options = ["--service", "with_quorate", "--dir", "data", "--durability", "memory", "--no-redis"]
-    with process(sys.executable, "-m", "quorate", "up", *options, folder=folder) as up:
+    with process(sys.executable, "-m", "quorate", "up", "--json", *options, folder=folder) as up:
         assert up.stdout is not None
-        lines = iter(up.stdout.readline, "")
-        primary = next(int(line.rpartition("pid ")[2]) for line in lines if "primary" in line)
-        next(line for line in lines if "Ctrl-C" in line)
+        events = map(json.loads, up.stdout)
+        primary = next(event["pid"] for event in events if event.get("is_primary"))
+        next(event for event in events if event["event"] == "ready")
         account = importlib.import_module("with_quorate").Account
         with quorate.connect_sync(folder / "data" / "client") as cluster:
             yield Bank(

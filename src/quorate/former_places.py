@@ -79,7 +79,7 @@ PLACES: Final = {
     ),
     **_moved("quorate", "quorate.admin", "founding"),
     **_moved("quorate.cli", "quorate.admin", "standing refusals kept_wishes newcomers added_clients monitors versions"),
-    **_moved("quorate.cli", "quorate.admin", "changing watching renewal refounding"),
+    **_moved("quorate.cli", "quorate.admin", "changing watching renewal refounding supervisor listening"),
     **_moved(
         "quorate.cli",
         "quorate.cli.common",

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorate.cli import supervisor
+from quorate.admin import supervisor
 from quorate.config import Settings
 from quorate.folders.folder import create_cluster
 from quorate.monitor.answers import NoAnswer
@@ -21,7 +21,7 @@ def test_a_failure_to_watch_is_told_once_and_ends_nothing(tmp_path, monkeypatch,
 
     async def watch():
         cluster = create_cluster(tmp_path / "cluster", [("127.0.0.1", 1)], "redis", Settings())
-        await supervisor.Supervisor(cluster, None, "warning")._watch_views(None)
+        await supervisor.Supervisor(cluster, {}, print, None, "warning")._watch_views(None)
 
     monkeypatch.setattr(supervisor, "standing_of", fail)
     monkeypatch.setattr(supervisor, "_WATCH_SECONDS", 0)
@@ -44,7 +44,7 @@ def test_the_start_does_not_wait_for_ever_for_one_replica(monkeypatch, capsys, h
     async def start():
         configuration = SimpleNamespace(number=0, service="redis", replica_count=4)
         one = supervisor.Supervisor(
-            SimpleNamespace(configuration=configuration, replica=lambda at: Path("a")), None, ""
+            SimpleNamespace(configuration=configuration, replica=lambda at: Path("a")), {}, print, None, ""
         )
         one._look, one._running_members, one._describe_waiting = look, lambda: {0: None}, str
         await one._await_replicas(None)

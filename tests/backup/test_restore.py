@@ -257,7 +257,7 @@ def test_up_does_not_empty_a_cluster_whose_restore_was_cut_off(
     with pytest.raises(ConfigurationError, match="not ended"):
         restore_into(own_file, own.path, own.path, may_replace=True)
     with pytest.raises(ConfigurationError, match="do the restore again"):
-        up._why_empty(load_cluster(own.path))
+        up._why_empty(load_cluster(own.path), own.replicas_here())
 
 
 def failing(function: Callable[..., object], at: int) -> Callable[..., object]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import itertools
 import os
 import re
@@ -24,7 +25,7 @@ from quorate.cli.main import COMMANDS, GROUPS, cli
 from quorate.errors import InvariantViolation, RequestFailed
 from quorate.folders.folder import ClusterFolder, load_cluster
 from quorate.local import addresses
-from quorate.local.addresses import DENIED, free_ports
+from quorate.local.addresses import free_ports
 from quorate.runtime.lifetime import has_started, hold_folder, mark_started
 
 
@@ -266,7 +267,7 @@ def test_up_sends_a_cluster_of_several_machines_to_quorate_replica(tmp_path: Pat
     result = quorate("up", "--dir", directory, "--no-redis")
 
     assert result.exit_code == 2
-    assert "replica 0 cannot listen on 192.0.2.1:7100: Cannot assign requested address" in result.output
+    assert "replica-0: it cannot listen on 192.0.2.1:7100: Cannot assign requested address" in result.output
     assert "start `quorate replica`" in result.output
 
 
@@ -301,7 +302,10 @@ def test_a_port_of_another_machine_is_no_remedy_for_one_of_its_ports(tmp_path: P
 
 
 def test_a_port_for_the_administrator_only_is_no_remedy_either(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorate.cli.up.why_not_free", lambda host, port: DENIED)
+    def deny(*_: object) -> None:
+        raise PermissionError(errno.EACCES, "Permission denied")
+
+    monkeypatch.setattr(addresses, "_listen", deny)
 
     result = quorate("up", "--dir", str(tmp_path / "c"), "--redis", "127.0.0.1:80")
 

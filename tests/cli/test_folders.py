@@ -131,7 +131,8 @@ def test_up_refuses_a_new_cluster_whose_folders_are_no_quorum(cluster_folder):
 
     refused = CliRunner().invoke(cli, ["up", "--dir", str(cluster_folder.path), "--no-gateway"])
 
-    assert (refused.exit_code, "lacks replica-0, replica-2" in refused.output) == (2, True), refused.output
+    assert refused.exit_code == 2
+    assert "(replica-0: its folder is missing; replica-2: its folder is missing)" in refused.output
 
 
 @pytest.mark.parametrize("name", ["private.key", "replica.toml", "cluster.toml"])

@@ -10,7 +10,10 @@ from typing import Any
 import pytest
 import redis
 
+from quorate.config import Settings
+from quorate.folders.folder import create_cluster
 from quorate.local.addresses import free_ports
+from quorate.services.registry import DEFAULT_SERVICE
 from support.needs import needs_native
 
 pytestmark = pytest.mark.processes
@@ -143,9 +146,20 @@ def test_who_else_listens_where_the_gateway_should_is_not_taken_for_it(helpers: 
     made = helpers.quorate("init", str(directory), "--replicas", "1", "--port-base", str(port))
     assert made.returncode == 0, made.stderr
 
-    ended = helpers.quorate("up", "--dir", str(directory), "--redis", f"0.0.0.0:{port}")
+    refused = helpers.quorate("up", "--dir", str(directory), "--redis", f"0.0.0.0:{port}")
+
+    assert refused.returncode == 2
+    assert "give the gateway another port with --redis" in refused.stderr
+
+
+def test_a_gateway_that_exits_ends_the_start(helpers: Any, tmp_path: Any) -> None:
+    directory, (port, gateway_port) = tmp_path / "one", free_ports(2)
+    create_cluster(directory, [("127.0.0.1", port)], DEFAULT_SERVICE, Settings())
+    (directory / "client" / "redis.password").touch()
+
+    ended = helpers.quorate("up", "--dir", str(directory), "--redis", f"127.0.0.1:{gateway_port}")
 
     assert ended.returncode == 1
     assert "the gateway is up" not in ended.stdout
     assert "the gateway exited (exit code 2) while the cluster started" in ended.stdout
-    assert f"0.0.0.0:{port} is in use by another program" in ended.stderr
+    assert "redis.password" in ended.stderr

@@ -141,13 +141,16 @@ def test_a_cluster_that_was_started_by_its_replicas_is_renewed_where_its_folder_
 def test_a_taken_port_of_a_replica_is_named(start_cluster: Any, helpers: Any) -> None:
     first = start_cluster(with_redis=False).wait_until_up()
     assert first.end() == 0
-    port = load_cluster(first.directory).configuration.replicas[2].port
+    port, other = (one.port for one in load_cluster(first.directory).configuration.replicas[2:])
 
     with socket.create_server(("127.0.0.1", port)):
-        refused = helpers.quorate("up", "--dir", str(first.directory), "--no-redis")
+        with socket.create_server(("127.0.0.1", other)):
+            refused = helpers.quorate("up", "--dir", str(first.directory), "--no-redis")
+        three = start_cluster(directory=first.directory, with_redis=False).wait_until_up()
 
+    assert (three.event("replica-blocked")["id"], list(three.pids())) == (2, [0, 1, 3])
     assert refused.returncode == 2
-    assert f"replica 2 cannot listen on 127.0.0.1:{port}: it is taken by another program" in refused.stderr
+    assert f"replica-2: it cannot listen on 127.0.0.1:{port}: it is taken by another program" in refused.stderr
 
 
 def test_when_all_replicas_are_gone_it_ends(start_cluster: Any) -> None:

@@ -385,7 +385,7 @@ def test_up_goes_on_with_a_newcomer_that_runs_elsewhere(start_cluster, helpers, 
 
     oslo.kill()
     again = start_cluster(directory=directory).wait_until_up()
-    again.line("oslo is not started: its folder is not in")
+    assert again.event("replica-elsewhere")["name"] == "oslo"
     assert again.redis().incr("counter") == 3
     for replica_id in (1, 2, 3):
         again.kill_replica(replica_id)

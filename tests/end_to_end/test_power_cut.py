@@ -114,12 +114,15 @@ def test_up_does_not_take_a_leaver_for_its_namesake(start_cluster, helpers, tmp_
 
 
 @pytest.mark.long
-def test_up_names_the_folder_that_keeps_it_from_starting(start_cluster, tmp_path):
+def test_up_goes_on_without_a_dead_disk_and_names_a_folder_that_differs(start_cluster, tmp_path):
     directory = tmp_path / "cluster"
     start_cluster(directory=directory).wait_until_up().end()
     shutil.rmtree(directory / "replica-3" / "storage")
     (directory / "replica-3" / "storage").symlink_to(tmp_path / "dead disk")
-    assert "move its folder away" in done("up", "--dir", directory, "--no-gateway", code=1)
+    three = start_cluster(directory=directory).wait_until_up()
+    three.line("^replica 3 exited .*; 3 of 4 run")
+    assert three.redis().set("key", "value")
+    three.end()
     (directory / "replica-3").rename(tmp_path / "away")
     cluster = start_cluster(directory=directory).wait_until_up()
     before = (directory / "client" / CLUSTER_FILE).read_text()

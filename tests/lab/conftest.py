@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
@@ -32,16 +33,15 @@ class Running:
         self.directory = directory
         self.lines: list[str] = []
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "quorate", "up", "--lab", "--no-redis", "--dir", str(directory)],
+            [sys.executable, "-m", "quorate", "up", "--json", "--lab", "--no-redis", "--dir", str(directory)],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
             text=True,
         )
         assert self.process.stdout is not None
-        for line in self.process.stdout:
-            self.lines.append(line)
-            if line.startswith("Ctrl-C stops everything"):
+        for event in map(json.loads, self.process.stdout):
+            self.lines += f"{event['text']}\n".splitlines(keepends=True)
+            if event["event"] == "ready":
                 return
         raise AssertionError("it ended at once:\n" + "".join(self.lines))
 

@@ -54,7 +54,7 @@ def test_what_somebody_listens_on_cannot_be_held() -> None:
 
 def test_a_taken_port_is_told() -> None:
     with socket.create_server((LOOPBACK, 0)) as taken:
-        assert why_not_free(LOOPBACK, taken.getsockname()[1]) == "it is taken by another program"
+        assert why_not_free(LOOPBACK, taken.getsockname()[1]).text == "it is taken by another program"
 
 
 @pytest.mark.parametrize("host", ["localhost", "127.1", "0.0.0.0"])
@@ -62,12 +62,12 @@ def test_a_probe_that_is_kept_takes_the_port_however_its_host_is_written(host):
     (port,) = free_ports(1)
     with ExitStack() as probes:
         assert why_not_free(LOOPBACK, port, probes) is None
-        assert why_not_free(host, port) == addresses.TAKEN
+        assert why_not_free(host, port).errno == errno.EADDRINUSE
     assert why_not_free(LOOPBACK, port) is None
 
 
 def test_an_address_of_another_machine_is_told() -> None:
-    assert why_not_free("192.0.2.1", 6379) == "Cannot assign requested address"
+    assert why_not_free("192.0.2.1", 6379).text == "Cannot assign requested address"
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
+from quorate.admin.supervisor import describe_failed_switch
 from quorate.cli.status import _print
-from quorate.cli.supervisor import describe_failed_switch
 from quorate.errors import RequestFailed, RequestTimeout
 from quorate.folders.folder import ClusterFolder
 from quorate.messages.reasons import Code

@@ -58,17 +58,17 @@ class RunningCluster:
         gateway = ["--no-redis"] if redis_port is None else ["--redis", f"{LOOPBACK}:{redis_port}"]
         metrics = [] if with_metrics else ["--no-metrics"]  # their imports would add up over all tests
         self.process = subprocess.Popen(
-            [sys.executable, "-m", "quorate", "up", "--dir", str(directory), *gateway, *metrics, *options],
+            [sys.executable, "-m", "quorate", "up", "--json", "--dir", str(directory), *gateway, *metrics, *options],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
         )
-        self.lines: list[str] = []
+        self._printed: list[str] = []
         self.errors: list[str] = []
         self._readers = [
             threading.Thread(target=self._read, args=pair, daemon=True)
-            for pair in ((self.process.stdout, self.lines), (self.process.stderr, self.errors))
+            for pair in ((self.process.stdout, self._printed), (self.process.stderr, self.errors))
         ]
         for reader in self._readers:
             reader.start()
@@ -84,38 +84,54 @@ class RunningCluster:
             reader.join(5)
 
     @property
+    def events(self) -> list[dict[str, Any]]:
+        """Its events until now."""
+        return [json.loads(line) for line in list(self._printed)]
+
+    @property
+    def lines(self) -> list[str]:
+        """What it would have printed without `--json`."""
+        return [line for event in self.events for line in event["text"].split("\n")]
+
+    @property
     def output(self) -> str:
         """What it printed until now."""
         return "\n".join([*self.lines, *self.errors])
 
     def line(self, pattern: str, seconds: float = START_SECONDS) -> re.Match[str]:
         """The first line that matches *pattern*, once it is there."""
+        return self._first(lambda: (re.search(pattern, line) for line in self.lines), pattern, seconds)
 
-        def find() -> re.Match[str] | None:
+    def event(self, name: str, seconds: float = START_SECONDS) -> dict[str, Any]:
+        """The first event of this kind, once it is there."""
+        return self._first(lambda: self._events_named(name), name, seconds)
+
+    def _events_named(self, name: str) -> list[dict[str, Any]]:
+        return [event for event in self.events if event["event"] == name]
+
+    def _first(self, candidates: Callable[[], Any], what: str, seconds: float) -> Any:
+        def find() -> Any:
             has_ended = self.process.poll() is not None
             if has_ended:
                 self._read_to_the_end()
-            found = next((match for line in list(self.lines) if (match := re.search(pattern, line))), None)
-            assert found or not has_ended, f"it ended before {pattern!r}:\n{self.output}"
+            found = next(filter(None, candidates()), None)
+            assert found or not has_ended, f"it ended before {what!r}:\n{self.output}"
             return found
 
-        match: re.Match[str] = eventually(find, f"{pattern!r} in the output of quorate up", seconds)
-        return match
+        return eventually(find, f"{what!r} in the output of quorate up", seconds)
 
     def wait_until_up(self) -> RunningCluster:
         """Until it says what to try."""
-        self.line(r"^Ctrl-C stops everything")
+        self.event("ready")
         return self
 
     def pids(self) -> dict[int, int]:
         """The process ids of the replicas that came up."""
-        found = (re.match(r"replica (\d+) is up: .* pid (\d+)$", line) for line in list(self.lines))
-        return dict(sorted((int(match[1]), int(match[2])) for match in found if match))
+        return dict(sorted((event["id"], event["pid"]) for event in self._events_named("replica-up")))
 
     def gateway_pids(self) -> list[int]:
         """The process id of the gateway, if it came up."""
-        found = (re.match(r"the gateway is up: .* pid (\d+)$", line) for line in list(self.lines))
-        return [int(match[1]) for match in found if match]
+        return [event["pid"] for event in self._events_named("gateway-up")]
 
     def all_pids(self) -> list[int]:
         """All children that are known."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import subprocess
 import sys
 import tempfile
@@ -38,20 +37,20 @@ def running_cluster(log: IO[str] | None = None) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as folder:
         port = free_ports(1)[0]
         command = [sys.executable, "-m", "quorate", "up", "--dir", f"{folder}/cluster", "--redis", f"{LOOPBACK}:{port}"]
-        command += [] if log is None else ["--log-level", "info"]
+        command += ["--json"] if log is None else ["--json", "--log-level", "info"]
         process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True)
         assert process.stdout is not None
         try:
-            lines = []
-            for line in process.stdout:
-                lines.append(line)
-                if "the gateway is up" in line:
+            events = []
+            for event in map(json.loads, process.stdout):
+                events.append(event)
+                if event["event"] == "ready":
                     break
-            primary = re.search(r"is up: primary, .* pid (\d+)", "".join(lines))
-            if primary is None:
-                raise SystemExit(f"the cluster did not come up:\n{''.join(lines)}")
-            found = re.findall(r"replica (\d+) is up: .* pid (\d+)", "".join(lines))
-            yield Cluster(port, int(primary[1]), f"{folder}/cluster", {int(number): int(pid) for number, pid in found})
+            else:
+                raise SystemExit("\n".join(["the cluster did not come up:", *(event["text"] for event in events)]))
+            pids = {event["id"]: event["pid"] for event in events if event["event"] == "replica-up"}
+            primary = next(event["pid"] for event in events if event.get("is_primary"))
+            yield Cluster(port, primary, f"{folder}/cluster", pids)
         finally:
             process.terminate()
             process.communicate()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -24,7 +25,7 @@ from quorate.folders.folder import (
     load_configuration,
 )
 from quorate.folders.member_folders import NO_KEY, create_member, destroy_key
-from quorate.local.addresses import TAKEN, free_ports, is_elsewhere, names_no_machine, why_not_free
+from quorate.local.addresses import free_ports, is_elsewhere, names_no_machine, why_not_free
 from quorate.runtime.lifetime import is_running
 
 
@@ -93,7 +94,7 @@ def need_usable_address(directory: Path, member: Member, host: str, port: int) -
     if not (folder / REPLICA_FILE).exists() or not (is_running(folder) or is_running(directory)) or is_elsewhere(host):
         return
     reason = why_not_free(host, port)
-    if reason and not (reason == TAKEN and port == member.port):  # by the replica itself
+    if reason and not (reason.errno == errno.EADDRINUSE and port == member.port):  # by the replica itself
         raise ConfigurationError(
             f"{member.name} cannot listen on {Address(host, port)}: {reason}; name another address"
         )

@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import errno
+import json
 import signal
 import sys
+from collections.abc import Callable
+from contextlib import redirect_stdout
+from functools import partial
 from pathlib import Path
 from typing import Final, Literal, NamedTuple
 
@@ -12,8 +17,11 @@ import click
 import uvloop
 
 from quorate.address import PORT_MAX, Address
+from quorate.admin.listening import Listener, probe_replicas
 from quorate.admin.renewal import start_new_history
 from quorate.admin.standing import describe_group
+from quorate.admin.start_plan import plan_start
+from quorate.admin.supervisor import Emit, Supervisor
 from quorate.auth.files import is_empty
 from quorate.backup.restore import UNFINISHED_FILE
 from quorate.cli.check import warnings_of
@@ -21,8 +29,6 @@ from quorate.cli.common.native_notice import tell_if_native_is_missing
 from quorate.cli.common.options import log_level_option
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
-from quorate.cli.listening import replicas_that_cannot_listen
-from quorate.cli.supervisor import Listener, Supervisor
 from quorate.client.following import write_down
 from quorate.config import ClusterConfiguration, Settings
 from quorate.core.quorum import quorums_of
@@ -38,7 +44,7 @@ from quorate.folders.folder import (
     load_replica,
 )
 from quorate.lab.attack.members import is_laboratory, make_laboratory
-from quorate.local.addresses import DENIED, LOOPBACK, TAKEN, free_ports, hold, why_not_free
+from quorate.local.addresses import LOOPBACK, free_ports, hold, why_not_free
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.runtime.disk.durability import STORAGE_FOLDER, check_settings
 from quorate.runtime.lifetime import has_started, hold_folder, is_running
@@ -95,8 +101,8 @@ class Wanted(NamedTuple):
     "--service",
     type=service_named,
     metavar="TEXT",
-    help=f"{', '.join(SHORT_NAMES)}, or your own: bank for the replicated classes of bank.py, or module:Class. It "
-    f"counts when the folder is made.  [default: {DEFAULT_SERVICE}]",
+    help=f"{', '.join(SHORT_NAMES)}, or your own: bank for the replicated classes of bank.py, or module:Class. "
+    f"Only used when creating a cluster.  [default: {DEFAULT_SERVICE}]",
 )
 @click.option(
     "--durability",
@@ -111,6 +117,7 @@ class Wanted(NamedTuple):
     is_flag=True,
     help="A laboratory: its replicas can be turned into traitors, on the lab page and by `quorate attack`.",
 )
+@click.option("--json", "as_json", is_flag=True, help="Print one JSON event per line.")
 @log_level_option("What the replicas and the gateway log on standard error.")
 def up(
     replicas: int | None,
@@ -124,26 +131,42 @@ def up(
     durability: Durability | None,
     tls: bool,
     lab: bool,
+    as_json: bool,
     log_level: str,
 ) -> None:
     """Start a cluster on this machine: a process for each replica, and the service's gateway.
 
     By default the service is Redis, and its gateway speaks the Redis protocol.
 
-    Waits for all replicas, and goes on with a quorum if some cannot be reached. Runs until Ctrl-C or SIGTERM, which
-    stops the gateway and then the replicas. A process that ends is reported and not started again.
+    Waits for all replicas, and goes on with a quorum if some cannot start or be reached. Runs until Ctrl-C or SIGTERM,
+    which stops the gateway and then the replicas. A process that ends is reported and not started again.
+
+    \b
+    With --json each line has `event`, `text` and these fields:
+      replica-up                          id, name, address, pid, is_primary
+      replica-blocked, replica-elsewhere  id, name
+      gateway-up                          address, pid
+      metrics                             urls
+      ready                               directory
+      view                                view, primary
+      configuration                       number, names
+      newcomer-started                    name, pid
+      replica-left                        pid
+      replica-exited, gateway-exited      pid, exit_code (negative for a signal)
+      notice, stopped
 
     \b
     Example:  quorate up --replicas 7 --redis 127.0.0.1:6380
 
     Exit codes: 0 stopped by Ctrl-C or SIGTERM; 1 the cluster did not come up, or all replicas here ended and those
-    elsewhere are no quorum; 2 an option or the folder is wrong, or a port is taken.
+    elsewhere are no quorum; 2 an option or the folder is wrong, or a port that it needs is taken.
     """
     if tls and lab:
         raise ConfigurationError("a laboratory's callers have no certificates: leave out --tls, or --lab")
     if metrics is not None and (no_metrics or lab):
         raise ConfigurationError("no metrics are served with --no-metrics or --lab: leave that out, or --metrics")
     first = None if metrics is None else Address.parse(metrics, "--metrics")
+    emit = _event_printer(as_json)
     found = _find_cluster(directory, Wanted(replicas, service, durability, lab, tls))
     replicated = (service or DEFAULT_SERVICE) if found is None else found.configuration.service
     tell_if_native_is_missing()
@@ -152,13 +175,15 @@ def up(
     gateway = describe(replicated).gateway
     listener = None if no_gateway or gateway is None else _listener(gateway, address)
     kept = durability or ("memory" if lab else DEFAULT_DURABILITY)  # what a traitor keeps is nothing to begin from
-    cluster = found or _make_cluster(directory, Wanted(replicas, replicated, kept, lab, tls))
+    cluster = found or _make_cluster(directory, Wanted(replicas, replicated, kept, lab, tls), emit)
     with hold_folder(directory):
-        _need_stopped(cluster)
-        left_out = replicas_that_cannot_listen(cluster, listener)
-        cluster = _prepare(cluster, fresh)
+        here = cluster.replicas_here()
+        _need_stopped(cluster, here)
+        local = probe_replicas(cluster, here, listener)
+        plan_start(cluster.configuration, local).require_quorum()
+        cluster = _prepare(cluster, here, fresh, emit)
         addresses = [] if no_metrics or lab else _metrics_addresses(first, cluster.configuration, listener)
-        sys.exit(uvloop.run(_run(cluster, listener, log_level, lab, addresses, left_out)))
+        sys.exit(uvloop.run(_run(partial(Supervisor, cluster, local, emit, listener, log_level, lab, addresses))))
 
 
 def _metrics_addresses(
@@ -172,9 +197,9 @@ def _metrics_addresses(
     host, ports = first.host, range(first.port, first.port + count)
     for port in ports:
         reason = "it is no port" if port > PORT_MAX else "the cluster uses it" if port in used else None
-        if reason := reason or why_not_free(host, port):
+        if why := reason or why_not_free(host, port):
             raise ConfigurationError(
-                f"--metrics needs {count} ports in a row, but {Address(host, port)}: {reason}; name others"
+                f"--metrics needs {count} ports in a row, but {Address(host, port)}: {why}; name others"
             )
     return [str(Address(host, port)) for port in ports]
 
@@ -191,22 +216,10 @@ def _find_cluster(directory: Path, wanted: Wanted) -> ClusterFolder | None:
     if (directory / UNFINISHED_FILE).exists():
         raise ConfigurationError(f"{directory}: a restore was not ended: do it again, quorate restore FILE {directory}")
     cluster = load_cluster(directory, ask_passphrase, needs_all=False)
-    _need_quorum_here(cluster)
     _compare(directory, cluster.configuration, wanted)
     with hold_folder(directory):  # where it runs already, that says more than a taken port
         _load_service_of(cluster)
     return cluster
-
-
-def _need_quorum_here(cluster: ClusterFolder) -> None:
-    """Before the first change of members, a replica whose folder is missing is lost rather than elsewhere."""
-    configuration, here = cluster.configuration, cluster.replicas_here().values()
-    if not configuration.number and len(here) < quorums_of(configuration.replica_count).quorum:
-        missing = ", ".join(folder.name for folder in cluster.replicas() if folder not in here)
-        raise ConfigurationError(
-            f"{cluster.path} lacks {missing}, and the others are no quorum: put these folders back, or see "
-            "docs/operations/trouble.md"
-        )
 
 
 def _load_service_of(cluster: ClusterFolder) -> None:
@@ -216,16 +229,16 @@ def _load_service_of(cluster: ClusterFolder) -> None:
         raise ConfigurationError(f"{cluster.client() / CLUSTER_FILE}: {error}") from error
 
 
-def _make_cluster(directory: Path, wanted: Wanted) -> ClusterFolder:
+def _make_cluster(directory: Path, wanted: Wanted, emit: Emit) -> ClusterFolder:
     """Make a new cluster on free ports of this machine."""
     replicas, service = wanted.replicas or DEFAULT_REPLICAS, wanted.service or DEFAULT_SERVICE
     load_service(service)
     addresses = [(LOOPBACK, port) for port in free_ports(replicas)]
     settings = Settings(durability=wanted.durability or DEFAULT_DURABILITY, transport="tls" if wanted.tls else "tcp")
     cluster = create_cluster(directory, addresses, service, settings)
-    say(f"made {directory}: keys and addresses of {replicas} replicas and a client")
+    emit("notice", f"made {directory}: keys and addresses of {replicas} replicas and a client")
     if not quorums_of(replicas).faults:
-        say(f"it has {describe_group(replicas)}")
+        emit("notice", f"it has {describe_group(replicas)}")
     return make_laboratory(cluster) if wanted.lab else cluster
 
 
@@ -251,7 +264,7 @@ def _compare(directory: Path, configuration: ClusterConfiguration, wanted: Wante
         )
     if wanted.lab and not is_laboratory(directory):
         raise ConfigurationError(
-            f"{directory} was not made as a laboratory, and what it holds shall not be where traitors are made: "
+            f"{directory} was not made as a laboratory, and --lab needs a cluster created with --lab: "
             "leave out --lab, or choose another --dir"
         )
 
@@ -261,62 +274,61 @@ def _listener(gateway: Gateway, address: str | None) -> Listener:
     host, port = Address.parse(address, option)
     reason = why_not_free(host, port)
     if reason is not None:
-        free = {TAKEN: Address(host, port % PORT_MAX + 1), DENIED: Address(host, 6000 + port)}
-        other = free.get(reason, Address(LOOPBACK, port))
+        free = {errno.EADDRINUSE: Address(host, port % PORT_MAX + 1), errno.EACCES: Address(host, 6000 + port)}
+        other = free.get(reason.errno, Address(LOOPBACK, port))
         raise ConfigurationError(f"{option} {address}: {reason}; name another, for example {option} {other}")
     hold(port)  # or a replica of a new cluster may be given it
     return Listener(gateway, host, port)
 
 
-def _need_stopped(cluster: ClusterFolder) -> None:
-    for replica_id, folder in cluster.replicas_here().items():
+def _need_stopped(cluster: ClusterFolder, here: dict[int, Path]) -> None:
+    for replica_id, folder in here.items():
         if is_running(folder):
             raise ConfigurationError(
                 f"replica {replica_id} of {cluster.path} runs already: stop it, or choose another --dir"
             )
 
 
-def _prepare(cluster: ClusterFolder, fresh: bool) -> ClusterFolder:
+def _prepare(cluster: ClusterFolder, here: dict[int, Path], fresh: bool, emit: Emit) -> ClusterFolder:
     """If the cluster's state was only in memory and is gone, start a new history."""
-    why = "--fresh asks for it" if fresh else _why_empty(cluster)
+    why = "--fresh asks for it" if fresh else _why_empty(cluster, here)
     if why is None:
         write_down(cluster.client(), cluster.configuration)
         return cluster
-    return _start_empty(cluster, why)
+    return _start_empty(cluster, here, why, emit)
 
 
-def _start_empty(cluster: ClusterFolder, why: str) -> ClusterFolder:
-    here = cluster.replicas_here().values()
-    if elsewhere := [folder.name for folder in cluster.replicas() if folder not in here]:
+def _start_empty(cluster: ClusterFolder, here: dict[int, Path], why: str, emit: Emit) -> ClusterFolder:
+    if elsewhere := [folder.name for folder in cluster.replicas() if folder not in here.values()]:
         raise ConfigurationError(
             f"{cluster.path} has to start empty ({why}), and that needs the folders of all replicas: "
             f"stop {', '.join(elsewhere)} and move what is theirs here, or choose another --dir"
         )
-    say(f"starting {cluster.path} empty: {why}")
+    emit("notice", f"starting {cluster.path} empty: {why}")
     return start_new_history(cluster)
 
 
-def _why_empty(cluster: ClusterFolder) -> str | None:
+def _why_empty(cluster: ClusterFolder, here: dict[int, Path]) -> str | None:
     """Why the cluster cannot go on from what it kept; None: it can. Raises ConfigurationError if a setting was changed
     on which its storage depends."""
-    replicas = [load_replica(folder) for folder in cluster.replicas_here().values()]
+    replicas = [load_replica(folder) for folder in here.values()]
     configurations = (cluster.configuration, *(replica.configuration for replica in replicas))
     if len({(one.incarnation, one.restored) for one in configurations}) > 1:
-        _refuse_to_choose_an_incarnation(cluster)
-        return "that was begun before, and not ended"
+        _refuse_to_choose_an_incarnation(cluster, here)
+        return "an earlier reset was interrupted"
     for replica in replicas:
         check_settings(replica)
     return "its state was in memory and ended with its processes" if _was_in_memory(cluster) else None
 
 
-def _refuse_to_choose_an_incarnation(cluster: ClusterFolder) -> None:
+def _refuse_to_choose_an_incarnation(cluster: ClusterFolder, here: dict[int, Path]) -> None:
     """The members disagree on it. An interrupted renewal leaves them so, but so does one old or damaged file. So only
     a cluster that lives in memory is started empty."""
     has_storage = any((folder / STORAGE_FOLDER).exists() for folder in cluster.replicas())
     if cluster.configuration.settings.durability == "memory" and not has_storage:
         return
     members: dict[str, list[str]] = {}
-    for folder in (*cluster.replicas_here().values(), *cluster.clients()):
+    for folder in (*here.values(), *cluster.clients()):
         own = load_configuration(folder)
         members.setdefault(own.incarnation + ", restored" * own.restored, []).append(folder.name)
     found = "; ".join(f"{incarnation} at {', '.join(names)}" for incarnation, names in members.items())
@@ -335,17 +347,17 @@ def _was_in_memory(cluster: ClusterFolder) -> bool:
     )
 
 
-async def _run(
-    cluster: ClusterFolder,
-    listener: Listener | None,
-    log_level: str,
-    lab: bool,
-    metrics: list[str],
-    left_out: dict[str, str],
-) -> int:
+async def _run(make_supervisor: Callable[[], Supervisor]) -> int:
     """Start everything, wait for the end, and stop everything. Returns the exit code."""
-    supervisor = Supervisor(cluster, listener, log_level, lab, metrics, left_out)
-    loop = asyncio.get_running_loop()
+    supervisor, loop = make_supervisor(), asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         loop.add_signal_handler(number, supervisor.ask_to_stop)
     return await supervisor.run()
+
+
+def _event_printer(as_json: bool) -> Emit:
+    if not as_json:
+        return lambda event, text, **fields: say(text)
+    events = sys.stdout
+    click.get_current_context().with_resource(redirect_stdout(sys.stderr))  # a service may print when it is imported
+    return lambda event, text, **fields: click.echo(json.dumps({"event": event, **fields, "text": text}), events)

@@ -7,19 +7,26 @@ import ipaddress
 import random
 import socket
 from contextlib import ExitStack, closing
-from typing import Final
+from typing import Final, NamedTuple
 
 from quorate.errors import ConfigurationError
 
 LOOPBACK: Final = "127.0.0.1"
-TAKEN: Final = "it is taken by another program"
-"""What `why_not_free` says of a port that somebody listens on."""
-DENIED: Final = "this user may not listen there"
-"""What it says of a port that only the administrator may use, which on most machines are those below 1024."""
+_TEXTS: Final = {errno.EADDRINUSE: "it is taken by another program", errno.EACCES: "this user may not listen there"}
 _NOT_HERE: Final = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 _LOW: Final = 20_000
 _HIGH: Final = 32_000
 """Below the range that the system takes the ports of outgoing connections from, so that they are free next time too."""
+
+
+class Unavailable(NamedTuple):
+    """Why nothing can listen at an address."""
+
+    errno: int
+    text: str
+
+    def __str__(self) -> str:
+        return self.text
 
 
 def free_ports(count: int) -> list[int]:
@@ -51,16 +58,17 @@ def hold(port: int) -> bool:
     return True
 
 
-def why_not_free(host: str, port: int, probes: ExitStack | None = None) -> str | None:
+def why_not_free(host: str, port: int, probes: ExitStack | None = None) -> Unavailable | None:
     """Why nothing can listen there; None when it can. With *probes* the port stays taken until that stack is closed,
     which shows whether several servers can listen side by side."""
     try:
         with ExitStack() as own:
             _listen(host, port, probes or own)
     except socket.gaierror as error:
-        return f"{host} is not known ({error.strerror})"
+        return Unavailable(errno.EADDRNOTAVAIL, f"{host} is not known ({error.strerror})")
     except OSError as error:
-        return {errno.EADDRINUSE: TAKEN, errno.EACCES: DENIED}.get(error.errno or 0, str(error.strerror))
+        code = error.errno or 0
+        return Unavailable(code, _TEXTS.get(code, str(error.strerror)))
     return None
 
 

@@ -8,21 +8,22 @@ import os
 import shlex
 import time
 from asyncio.subprocess import PIPE
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, Protocol
 
 from quorate.address import Address
+from quorate.admin.listening import Listener
 from quorate.admin.newcomers import retire
 from quorate.admin.standing import Standing, standing_of
+from quorate.admin.start_plan import EXITED, LocalReplicas, StartPlan, plan_start
 from quorate.admin.versions import switch
-from quorate.cli.common.output import say
 from quorate.client.aio import AsyncClient, connect
 from quorate.client.changes import named_former_replicas, named_replicas
 from quorate.config import Member
 from quorate.core.quorum import Quorums, primary_of, quorums_of
 from quorate.errors import QuorateError, RequestTimeout
-from quorate.folders.folder import LEFT, MEMBER_FILE, ClusterFolder, identify, latest_configuration
+from quorate.folders.folder import LEFT, MEMBER_FILE, ClusterFolder, identify
 from quorate.local.addresses import LOOPBACK, free_ports
 from quorate.local.processes import Child, Children
 from quorate.messages.report import CHANGING_VIEW, CONNECTED, LOST_VOTES, RECOVERING
@@ -33,7 +34,7 @@ from quorate.own_command import own_name
 from quorate.runtime.disk.durability import STORAGE_FOLDER
 from quorate.runtime.lifetime import environment_for, is_running
 from quorate.services.loading import source_of
-from quorate.services.registry import Gateway, describe, gateway_name
+from quorate.services.registry import describe, gateway_name
 from quorate.wording import printable
 
 PROGRESS_SECONDS: Final = 10.0
@@ -50,15 +51,11 @@ OK: Final = 0
 FAILED: Final = 1
 
 
-class Listener(NamedTuple):
-    """A service's gateway, and where its clients connect."""
+class Emit(Protocol):
+    """Receives what happens. `quorate up --help` lists the events and their fields."""
 
-    gateway: Gateway
-    host: str
-    port: int
-
-    def __str__(self) -> str:
-        return str(Address(self.host, self.port))
+    def __call__(self, event: str, text: str, **fields: object) -> None:
+        """*text* describes the event for people, in one or more lines."""
 
 
 class Supervisor:
@@ -67,15 +64,16 @@ class Supervisor:
     def __init__(
         self,
         cluster: ClusterFolder,
+        local: LocalReplicas,
+        emit: Emit,
         listener: Listener | None,
         log_level: str,
         is_laboratory: bool = False,
         metrics: Sequence[str] = (),
-        left_out: Mapping[str, str] | None = None,
     ) -> None:
-        """*metrics* has an address for each replica and then one for the gateway, or none at all. *left_out* says by
-        public key why a replica is not started."""
-        self._left_out = left_out or {}
+        """*metrics* has an address for each replica and then one for the gateway, or none at all."""
+        self._local = local
+        self._emit = emit
         self._metrics = metrics
         self._cluster = cluster
         self._service = cluster.configuration.service
@@ -98,6 +96,11 @@ class Supervisor:
     def _quorums(self) -> Quorums:
         return quorums_of(self._cluster.configuration.replica_count)
 
+    def _plan(self) -> StartPlan:
+        """The plan for the present members, in which those that have exited are blocked."""
+        started = {key: None if child.is_running else EXITED for key, child in self._replicas.items()}
+        return plan_start(self._cluster.configuration, {**self._local, **started})
+
     def ask_to_stop(self) -> None:
         """Ctrl-C or SIGTERM has come."""
         self._finish(OK)
@@ -119,13 +122,14 @@ class Supervisor:
             work.cancel()
             await asyncio.wait([work])
             await self._children.stop(first=self._gateway)  # it needs the replicas for what is in progress
-            say("all processes have stopped")
+            self._emit("stopped", "all processes have stopped")
 
     async def _work(self) -> None:
         async with connect(self._cluster.client(), wait_seconds=0) as client:
             await self._start(client)
             self._is_starting = False
-            self._explain()
+            examples = "".join(f"  {example}\n" for example in self._examples())
+            self._emit("ready", f"\nTry:\n{examples}Ctrl-C stops everything.", directory=str(self._cluster.path))
             passing_on = asyncio.create_task(self._pass_on_gateway())
             try:
                 await self._watch_views(client)
@@ -136,16 +140,15 @@ class Supervisor:
 
     async def _start(self, client: AsyncClient) -> None:
         os.environ |= environment_for(self._service)  # else each replica would start twice
-        here = self._cluster.replicas_here()
-        for replica_id, member in enumerate(named_replicas(self._cluster.configuration)):
-            if why := self._left_out.get(member.public_key):
-                del here[replica_id]
-                say(f"{member.name} is not started: {why}")
-                say(f"`{own_name()} member move` gives it another address; `member replace` replaces it")
-            elif replica_id in here:
-                await self._start_replica(member, f"replica {replica_id}", self._metrics_option(replica_id))
-            else:
-                say(f"{member.name} is not started: its folder is not in {self._cluster.path}")
+        plan, members = self._plan(), named_replicas(self._cluster.configuration)
+        for at, (reason, remedy) in plan.blocked.items():
+            name, other = members[at].name, f"or use `{own_name()} member move` or `member replace`"
+            self._emit("replica-blocked", f"{name} is not started: {reason}\n  {remedy}; {other}", id=at, name=name)
+        for at in plan.elsewhere:
+            text = f"{members[at].name} is not started: no folder in {self._cluster.path} has its key"
+            self._emit("replica-elsewhere", text, id=at, name=members[at].name)
+        for at in plan.runnable:
+            await self._start_replica(members[at], f"replica {at}", self._metrics_option(at))
         await self._await_replicas(client)
         await self._use_present_classes(client)
         if self._listener is not None:
@@ -153,8 +156,8 @@ class Supervisor:
         if self._is_laboratory:
             await self._start_page()
         if self._metrics:
-            used = [self._metrics[place] for place in (*here, *([-1] if self._listener else []))]
-            say(f"/metrics, /livez and /readyz are at {', '.join(f'http://{each}' for each in used)}")
+            urls = [f"http://{self._metrics[place]}" for place in (*plan.runnable, *([-1] if self._listener else []))]
+            self._emit("metrics", f"/metrics, /livez and /readyz are at {', '.join(urls)}", urls=urls)
 
     async def _start_replica(self, member: Member, title: str, metrics: list[str]) -> Child:
         command = LAB_COMMAND if self._is_laboratory else REPLICA_COMMAND
@@ -174,36 +177,39 @@ class Supervisor:
         if change is not None:
             for member in coming:
                 if member not in self._newcomers and member.public_key not in self._replicas:
-                    say(f"{member.name} is to join, and runs elsewhere")
+                    self._emit("notice", f"{member.name} is to join, and runs elsewhere")
                 self._newcomers[member] = change.since
         for member, since in list(self._newcomers.items()):
             if member.public_key in members:
                 del self._newcomers[member]
             elif standing.has_given_up(since):
                 del self._newcomers[member]
-                say(f"{member.name} does not join: the change of members is cancelled")
+                self._emit("notice", f"{member.name} does not join: the change of members is cancelled")
                 if (child := self._replicas.pop(member.public_key, None)) is not None:
                     child.end()
-        self._retire_former(standing)
+        await self._retire_former(standing)
         return standing
 
-    def _retire_former(self, standing: Standing) -> None:
+    async def _retire_former(self, standing: Standing) -> None:
         """MEMBER-12 for the former replicas that were stopped before they had destroyed their keys."""
         if standing.configuration.number > self._retired_in and standing.report.faults_left >= 0:
             self._retired_in = standing.configuration.number
             for member in named_former_replicas(standing.configuration):
-                if member.public_key not in self._replicas and retire(self._cluster.path, member):
-                    say(f"{member.name} has left the cluster: its key is destroyed")
+                was_started = member.public_key in self._replicas
+                # On a thread, since decrypting a key is slow.
+                if not was_started and await asyncio.to_thread(retire, self._cluster.path, member):
+                    self._emit("notice", f"{member.name} has left the cluster: its key is destroyed")
 
     async def _start_newcomer(self, member: Member) -> None:
         """Start a newcomer, if its folder is here and no other process runs it."""
         folder = self._cluster.path / member.name
         is_newcomers = (folder / MEMBER_FILE).exists() and identify(folder).can_run(member)
-        if not is_newcomers or is_running(folder) or member.public_key in self._left_out:
+        if not is_newcomers or is_running(folder) or self._local.get(member.public_key):
             return
         address = [str(Address(LOOPBACK, free_ports(1)[0]))] if self._metrics else []
         child = await self._start_replica(member, member.name, ["--metrics", *address] if address else [])
-        say(f"{member.name} is started: pid {child.pid}" + "".join(f", http://{one}" for one in address))
+        text = f"{member.name} is started: pid {child.pid}" + "".join(f", http://{one}" for one in address)
+        self._emit("newcomer-started", text, name=member.name, pid=child.pid)
 
     def _own_members(self) -> dict[int, Child]:
         """By id the processes of the members that were started here."""
@@ -235,20 +241,28 @@ class Supervisor:
                     and self._is_up(replica_id, answer, are_enough_up)
                 ):
                     up.add(name)
-                    self._primary = replica_id if _role(answer) == "primary" else self._primary
-                    say(f"replica {replica_id} is up: {_role(answer)}, {answer.address}, pid {answer.pid}")
+                    self._report_up(replica_id, name, answer)
             waiting, now = {replica_id for replica_id, name in names.items() if name not in up}, time.monotonic()
             if not waiting and not self._end.done():
                 return
             if standing.report.faults_left >= 0:
                 patience = min(patience, 2 * now - began + STRAGGLER_SECONDS)
                 if now >= patience:
-                    say(f"going on with a quorum: `{own_name()} status` says which replica or link is missing")
+                    self._emit(
+                        "notice", f"going on with a quorum: `{own_name()} status` says which replica or link is missing"
+                    )
                     return
             if now >= said + PROGRESS_SECONDS:
                 said = now
-                say(f"waiting for {self._describe_waiting(waiting)} since {now - began:.0f} seconds")
+                self._emit("notice", f"waiting for {self._describe_waiting(waiting)} since {now - began:.0f} seconds")
             await asyncio.sleep(_POLL_SECONDS)
+
+    def _report_up(self, replica_id: int, name: str, answer: Answer) -> None:
+        is_primary = answer.is_primary and answer.status != CHANGING_VIEW and not answer.votes_lost
+        self._primary = replica_id if is_primary else self._primary
+        text = f"replica {replica_id} is up: {_role(answer)}, {answer.address}, pid {answer.pid}"
+        fields = {"id": replica_id, "name": name, "address": answer.address, "pid": answer.pid}
+        self._emit("replica-up", text, **fields, is_primary=is_primary)
 
     async def _use_present_classes(self, client: AsyncClient) -> None:
         """If the file with the replicated classes has changed since the last start, switch the cluster to it."""
@@ -259,11 +273,11 @@ class Supervisor:
             switched = await switch(client, service, _SWITCH_SECONDS)
         except QuorateError as error:
             answers = await ask_all(client, _ANSWER_SECONDS)
-            say(describe_failed_switch(assess(client.configuration, answers), error))
+            self._emit("notice", describe_failed_switch(assess(client.configuration, answers), error))
             return
         if switched.is_new:
             name = service if path.stem == "__init__" else f"{service}.py"
-            say(f"{name} has changed: the cluster uses version {switched.version} now")
+            self._emit("notice", f"{name} has changed: the cluster uses version {switched.version} now")
 
     def _describe_waiting(self, waiting: set[int]) -> str:
         """Which replicas are not up yet, and how much each of them has to read."""
@@ -287,9 +301,8 @@ class Supervisor:
         words = await child.next_words()
         if not words:  # that connections are accepted there may be the work of another program
             await asyncio.Event().wait()  # it ends: `_gateway_ended` tells that, and ends this
-        say(f"the gateway is up: {listener.gateway.protocol} protocol at {listener}, pid {child.pid}")
-        for line in words.splitlines()[1:]:
-            say(line)
+        text = f"the gateway is up: {listener.gateway.protocol} protocol at {listener}, pid {child.pid}"
+        self._emit("gateway-up", "\n".join([text, *words.splitlines()[1:]]), address=str(listener), pid=child.pid)
         self._gateway = child
 
     async def _start_page(self) -> None:
@@ -297,38 +310,32 @@ class Supervisor:
         arguments = ["lab", str(self._cluster.path), "--no-browser"]
         child = await self._children.start("the lab page", arguments, lambda _: None, output=PIPE)
         if line := await child.first_line():
-            say(line.decode().rstrip())
+            self._emit("notice", line.decode().rstrip())
 
-    def _explain(self) -> None:
+    def _examples(self) -> Iterator[str]:
         """What to try next."""
         command = own_name()
         directory, client = shlex.quote(str(self._cluster.path)), shlex.quote(str(self._cluster.client()))
-        say()
-        say("Try:")
         if self._listener is not None:
             gateway, host, port = self._listener
-            for example in gateway.examples(host, port, f"{command} invoke {client} --"):
-                say(f"  {example}")
-        for example in describe(self._service).examples(command, client):
-            say(f"  {example}")
-        say(f"  {command} status {directory}")
+            yield from gateway.examples(host, port, f"{command} invoke {client} --")
+        yield from describe(self._service).examples(command, client)
+        yield f"{command} status {directory}"
         if describe(self._service).load:
-            say(f"  {command} bench {directory}")
+            yield f"{command} bench {directory}"
         if self._is_laboratory:
-            say(
-                f"  {command} attack equivocate {directory}    # the primary contradicts itself; attack --list has more"
-            )
+            meaning = "the primary contradicts itself; attack --list has more"
+            yield f"{command} attack equivocate {directory}    # {meaning}"
         if self._quorums.faults and (primary := self._running_members().get(self._primary)) is not None:
             meaning = f"replica {self._primary}, the primary: the next one takes over in a view change"
-            say(f"  kill -9 {primary.pid}    # {meaning}")
-        say("Ctrl-C stops everything.")
+            yield f"kill -9 {primary.pid}    # {meaning}"
 
     # ------------------------------------------------------------------------------------------- watching
 
     async def _pass_on_gateway(self) -> None:
         """Show what the gateway says, such as the way to mount once more."""
         while self._gateway is not None and (words := await self._gateway.next_words()):
-            say(words.removesuffix("\n"))
+            self._emit("notice", words.removesuffix("\n"))
 
     async def _watch_views(self, client: AsyncClient) -> None:
         """Report when the replicas have elected a new primary, and when they have a new configuration."""
@@ -340,62 +347,53 @@ class Supervisor:
                 standing = await self._look(client)
             except Exception as error:  # noqa: BLE001 - the end of this process would be the end of all replicas
                 if trouble != (trouble := printable(repr(error))):
-                    say(f"the replicas go on, but could not be watched: {trouble}")
+                    self._emit("notice", f"the replicas go on, but could not be watched: {trouble}")
                 continue
             configuration, now = standing.configuration, entered_view(standing.report)
             if configuration.number > number:
                 number, view = configuration.number, configuration.first_view
-                say(f"configuration {number}: {', '.join(folder.name for folder in self._cluster.replicas())}")
+                names = [folder.name for folder in self._cluster.replicas()]
+                self._emit("configuration", f"configuration {number}: {', '.join(names)}", number=number, names=names)
             if now is not None and now > view:
-                view = now
-                say(f"view {view}: replica {primary_of(view, configuration.replica_count)} is the primary")
+                view, primary = now, primary_of(now, configuration.replica_count)
+                self._emit("view", f"view {view}: replica {primary} is the primary", view=view, primary=primary)
 
     # --------------------------------------------------------------------------------------------- endings
 
     def _replica_ended(self, child: Child) -> None:
-        members = self._own_members().values()
-        if child.process.returncode == LEFT or child not in members:
-            say(
-                f"{child.name} "
-                + ("has left" if child.process.returncode == LEFT else f"exited ({child.how_it_ended()})")
-            )
-            return
-        total = self._quorums.replica_count
-        running = sum(1 for replica in members if replica.is_running)
-        if self._is_starting and not self._can_start_without(len(members) - running):
-            self._give_up(child)
-            if self._quorums.quorum < len(members):
-                say("if the other replicas are whole, move its folder away: the cluster starts without it")
-            return
-        if len(members) < total:
-            rest = f"`{own_name()} status` says how those elsewhere are"
-            say(f"{child.name} exited ({child.how_it_ended()}); {running} of {total} run here; {rest}")
-            if running == 0 and total - len(members) < self._quorums.quorum:
-                self._finish(FAILED)
-            return
-        spare = running - self._quorums.quorum
-        if spare >= 0:
-            meaning = f"the cluster tolerates {spare} more"
+        plan = self._plan()
+        if child.process.returncode == LEFT:
+            self._emit("replica-left", f"{child.name} has left", pid=child.pid)
+        elif child not in self._own_members().values():
+            self._report_exit("replica-exited", child, "")
+        elif plan.spare < 0 and self._is_starting:
+            self._give_up("replica-exited", child)
         else:
-            meaning = f"it needs {self._quorums.quorum} and answers nothing until it is started anew"
-        say(f"{child.name} exited ({child.how_it_ended()}); {running} of {total} run; {meaning}")
-        if running == 0:
-            self._finish(FAILED)
+            self._report_exit("replica-exited", child, f"; {self._describe_running(plan)}")
+            if plan.spare < 0 and not plan.runnable:
+                self._finish(FAILED)
 
-    def _can_start_without(self, exited: int) -> bool:
-        """A change may take effect during the start, and end a replica that has moved."""
-        has_changed = latest_configuration(self._cluster.path, self._cluster.configuration).number > 0
-        return has_changed and exited + len(self._left_out) <= self._quorums.replica_count - self._quorums.quorum
+    def _describe_running(self, plan: StartPlan) -> str:
+        running = f"{len(plan.runnable)} of {self._quorums.replica_count} run"
+        if len(self._own_members()) < self._quorums.replica_count:
+            return f"{running} here; `{own_name()} status` says how those elsewhere are"
+        if plan.spare >= 0:
+            return f"{running}; the cluster tolerates {plan.spare} more"
+        return f"{running}; it needs {self._quorums.quorum} and answers nothing until it is started anew"
 
     def _gateway_ended(self, child: Child) -> None:
         if self._is_starting:
-            self._give_up(child)
-            return
-        say(f"{child.name} exited ({child.how_it_ended()}); start another: {self._gateway_command()}")
+            self._give_up("gateway-exited", child)
+        else:
+            self._report_exit("gateway-exited", child, f"; start another: {self._gateway_command()}")
 
-    def _give_up(self, child: Child) -> None:
-        say(f"{child.name} exited ({child.how_it_ended()}) while the cluster started; what it said stands above")
+    def _give_up(self, event: str, child: Child) -> None:
+        self._report_exit(event, child, " while the cluster started; what it said stands above")
         self._finish(FAILED)
+
+    def _report_exit(self, event: str, child: Child, consequence: str) -> None:
+        text = f"{child.name} exited ({child.how_it_ended()}){consequence}"
+        self._emit(event, text, pid=child.pid, exit_code=child.process.returncode)
 
     def _gateway_command(self) -> str:
         return f"{own_name()} gateway {gateway_name(self._service)} {self._cluster.client()} --listen {self._listener}"
