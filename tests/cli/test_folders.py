@@ -16,6 +16,7 @@ from quorate.errors import ConfigurationError
 from quorate.folders import folder
 from quorate.folders.folder import ClusterFolder, load_client, load_cluster, load_key, load_replica, renew_incarnation
 from quorate.folders.member_folders import create_member, destroy_key, mark_left
+from quorate.messages.access import NAME_RULE
 from quorate.services.loading import load_service
 
 
@@ -141,3 +142,11 @@ def test_up_says_how_to_start_without_a_damaged_folder(cluster_folder, name):
 
     with pytest.raises(ConfigurationError, match=r"or move .*replica-1 away, to go on without this replica"):
         load_cluster(cluster_folder.path, needs_all=False)
+
+
+def test_the_rule_for_names_is_given_in_words(cluster_folder, tmp_path):
+    file = tmp_path / "member.toml"
+    file.write_text(f'host = "127.0.0.1"\nport = 1\npublic_key = "{"0" * 64}"\nname = "new york"\n')
+    for words in (["add", cluster_folder.path, file], ["prepare", tmp_path / "new york", "--address", "127.0.0.1:1"]):
+        refused = CliRunner().invoke(cli, ["member", *map(str, words)])
+        assert (refused.exit_code, NAME_RULE in refused.output) == (2, True), refused.output

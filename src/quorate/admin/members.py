@@ -7,6 +7,7 @@ AwaitsApproval if other administrators have to agree.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from functools import partial
@@ -23,6 +24,8 @@ from quorate.client.changes import Wish, exchange, has_left, replica_named
 from quorate.config import NEVER_LIVE, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.folder import APPLICATION_FOLDER, AUTHORITY_FOLDER, CLIENT_FOLDER
+from quorate.messages.access import NAME_RULE
+from quorate.messages.members import MEMBER_NAME
 from quorate.own_command import own_name
 from quorate.runtime.lifetime import is_running
 
@@ -38,8 +41,7 @@ async def change_members(
     if joining and count:
         raise ConfigurationError("--count is for replicas that are made here: leave it out, or the files")
     for one in joining:
-        if not one.name or one.name in RESERVED_NAMES:
-            raise ConfigurationError(f"{one.address}: a replica needs a name, and not {' or '.join(RESERVED_NAMES)}")
+        check_name(one.name)
     verb = ["add", str(count or 1)] if not leaving else ["replace" if joining or count else "remove"]
     change = Change(options, [*verb, *leaving, *(msgspec.json.encode(one).decode() for one in joining)])
     change.leavers = tuple(leaving)
@@ -111,3 +113,11 @@ def find_replica(standing: Standing, name: str) -> Member:
     if (found := replica_named(standing.configuration, name)) is None:
         raise ConfigurationError(f"there is no replica {name}: `{own_name()} member list` shows them")
     return found
+
+
+def check_name(name: str) -> None:
+    """Raise ConfigurationError unless a new replica may have this name. A number would look like an id."""
+    if not name or not re.match(MEMBER_NAME, name):
+        raise ConfigurationError(f"invalid replica name {name!r}: {NAME_RULE}")
+    if name in RESERVED_NAMES or name.isdecimal():
+        raise ConfigurationError(f"invalid replica name {name!r}: numbers and {', '.join(RESERVED_NAMES)} are reserved")

@@ -29,6 +29,11 @@ from quorate.backup.restore import Choices, Restored, Restorer, Wanted, other_re
 from quorate.backup.supplement import Supplement
 from quorate.backup.trust import authorities_in, is_believed
 from quorate.backup.verification import Anchor, Summary, anchor_of, configuration_at, open_backup, verify
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    DirectoryArgument,
+    directory_argument,
+)
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import iso_time, print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
@@ -60,8 +65,8 @@ _fingerprint = click.option(
 )
 
 
-@click.command()
-@click.argument("directories", metavar="DIRECTORY...", nargs=-1, required=True, type=click.Path(path_type=Path))
+@click.command(cls=ClusterCommand)
+@click.argument("directories", cls=DirectoryArgument, metavar="[DIRECTORY]...", nargs=-1)
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option(
     "--stable",
@@ -186,9 +191,9 @@ def verify_backup(file: Path, keys: Path | None, wanted: str | None, certified: 
     _warn(summary, lacks_classes=True)
 
 
-@click.command("restore")
+@click.command("restore", cls=ClusterCommand)
 @click.argument("file", type=click.Path(path_type=Path))
-@click.argument("directory", type=click.Path(path_type=Path))
+@directory_argument
 @_keys
 @_fingerprint
 @click.option(

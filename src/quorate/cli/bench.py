@@ -18,6 +18,10 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from quorate.admin.monitors import load_requester
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.native_notice import tell_if_native_is_missing
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, say
@@ -91,8 +95,8 @@ async def _sleep_or_fail(seconds: float, workers: Sequence[asyncio.Task[None]]) 
         worker.result()
 
 
-@click.command()
-@click.argument("directory", type=click.Path(path_type=Path), default=Path("quorate-data"))
+@click.command(cls=ClusterCommand)
+@directory_argument
 @click.option(
     "--clients",
     default=64,
@@ -115,7 +119,7 @@ def bench(
     """Measure the cluster in DIRECTORY: throughput, and the latency of each operation.
 
     One client process keeps --clients operations in flight; what is in flight together shares requests. DIRECTORY is
-    the cluster's folder or a client's; by default ./quorate-data. What is written stays written.
+    the cluster's folder or a client's. What is written stays written.
 
     \b
     Example:  quorate bench quorate-data --clients 1 --seconds 10

@@ -15,7 +15,11 @@ from msgspec.structs import replace
 
 from quorate.admin import added_clients, monitors
 from quorate.admin.certificates import authority_of, certifier
-from quorate.cli.common.options import directory_argument, json_option, timeout_option
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
+from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.client.administration import Administration
@@ -31,7 +35,7 @@ from quorate.folders.folder import (
     load_client_file,
 )
 from quorate.folders.member_folders import NO_KEY, prepare_client
-from quorate.messages.access import CLIENT_NAME, PREFIXES_MAX, AccessRow
+from quorate.messages.access import CLIENT_NAME, NAME_RULE, PREFIXES_MAX, AccessRow
 from quorate.own_command import own_name
 
 _Answer = TypeVar("_Answer")
@@ -70,7 +74,7 @@ def client() -> None:
     """
 
 
-@client.command()
+@client.command(cls=ClusterCommand)
 @directory_argument
 @click.argument("name")
 @click.option("--out", type=click.Path(path_type=Path), help="Where the new client's folder is made, with its key.")
@@ -188,7 +192,7 @@ def _note_for_renewal(configuration: ClusterConfiguration, authority: Path, name
 
 def _need_name(name: str) -> None:
     if not re.match(CLIENT_NAME, name):
-        raise ConfigurationError(f"{name!r} is no client's name: up to 63 letters, digits, and _ . - inside")
+        raise ConfigurationError(f"invalid client name {name!r}: {NAME_RULE}")
 
 
 @client.command()
@@ -255,7 +259,7 @@ def _present(folder: Path, wanted: ClientEntry) -> ClientEntry:
     return entry
 
 
-@client.command("list")
+@client.command("list", cls=ClusterCommand)
 @directory_argument
 @json_option
 @timeout_option
@@ -277,7 +281,7 @@ def list_clients(directory: Path, as_json: bool, timeout: float) -> None:
     print_table(["client", "key", "may"], cells)
 
 
-@client.command()
+@client.command(cls=ClusterCommand)
 @directory_argument
 @click.argument("name_or_key")
 @json_option

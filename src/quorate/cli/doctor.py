@@ -17,6 +17,10 @@ from msgspec.structs import asdict
 import quorate
 from quorate.auth.files import write_new
 from quorate.backup.verification import anchor_of, open_backup, verify
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
@@ -46,8 +50,8 @@ _TIMEOUTS_TO_ORDER: Final = 4
 """The empty operation may be the first to find the primary dead, and then has to wait for the next one."""
 
 
-@click.command()
-@click.argument("directory", type=click.Path(path_type=Path), default=Path("quorate-data"))
+@click.command(cls=ClusterCommand)
+@directory_argument
 @click.option(
     "--backup", type=click.Path(path_type=Path), help="Your newest backup, to check that it is whole and recent."
 )
@@ -73,7 +77,7 @@ def doctor(
 ) -> None:
     """Examine the cluster in DIRECTORY: answer twelve questions with yes, no or unknown, and say what to do.
 
-    DIRECTORY is the cluster's folder or a client's; by default ./quorate-data. With an administrator's key it has
+    DIRECTORY is the cluster's folder or a client's. With an administrator's key it has
     one empty operation ordered. If a replica does not answer and its folder is in DIRECTORY, it reads that folder, and
     changes nothing there. So it also works when the cluster is down.
 

@@ -22,6 +22,10 @@ from rich.live import Live
 from rich.text import Text
 
 from quorate.admin.monitors import load_requester
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.options import Seconds, wait_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
@@ -57,7 +61,7 @@ class _Name(click.ParamType):  # type: ignore[type-arg]
 def files() -> None:
     """List, copy and remove the cluster's files, without a mount.
 
-    Each command takes CLIENT_DIR first, the folder of a client of a cluster with the service `files`. Paths in the
+    Each command takes DIRECTORY first: the folder of a cluster of the service `files`, or a client's. Paths in the
     cluster begin at the root of the volume.
 
     \b
@@ -72,7 +76,7 @@ def files() -> None:
 def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
     """Give a command the arguments that all have. It is called with the volume first."""
 
-    @click.argument("client_dir", type=click.Path(path_type=Path))
+    @directory_argument
     @click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to use.")
     @click.option(
         "--timeout",
@@ -85,10 +89,10 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
     @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
     @passphrase_option
     @wraps(command)
-    def connected(client_dir: Path, volume: str, timeout: float, patience: float, **arguments: Any) -> None:
-        load_requester(client_dir, ask_passphrase)
+    def connected(directory: Path, volume: str, timeout: float, patience: float, **arguments: Any) -> None:
+        load_requester(directory, ask_passphrase)
         try:
-            with signals_as_ctrl_c(), Connection(client_dir, patience, timeout) as connection:
+            with signals_as_ctrl_c(), Connection(directory, patience, timeout) as connection:
                 command(Volume(connection, os.fsencode(volume)), **arguments)
         except OSError as error:
             if error.filename is None:  # it is about the output
@@ -98,7 +102,7 @@ def _on_volume(command: Callable[..., None]) -> Callable[..., None]:
     return connected
 
 
-@files.command()
+@files.command(cls=ClusterCommand)
 @_on_volume
 @click.argument("path", default="/", type=_Name())
 @click.option("--long", "-l", "is_long", is_flag=True, help="Also show mode, owner, group, size and time in UTC.")
@@ -123,7 +127,7 @@ def ls(volume: Volume, path: bytes, is_long: bool, as_json: bool) -> None:
         say(_long_line(one) if is_long else _shown(one.name) + "/" * one.is_directory)
 
 
-@files.command()
+@files.command(cls=ClusterCommand)
 @_on_volume
 @click.argument("remote", nargs=-1, required=True, type=_Name())
 @click.argument("local", type=_Name())
@@ -146,7 +150,7 @@ def get(volume: Volume, remote: tuple[bytes, ...], local: bytes, as_json: bool) 
     _copy([volume.locate(path) for path in remote], target, as_json)
 
 
-@files.command()
+@files.command(cls=ClusterCommand)
 @_on_volume
 @click.argument("local", nargs=-1, required=True, type=_Name())
 @click.argument("remote", type=_Name())
@@ -167,7 +171,7 @@ def put(volume: Volume, local: tuple[bytes, ...], remote: bytes, as_json: bool) 
     _copy([Local.locate(path) for path in local], target, as_json)
 
 
-@files.command()
+@files.command(cls=ClusterCommand)
 @_on_volume
 @click.argument("paths", nargs=-1, required=True, type=_Name())
 @click.option("--recursive", "-r", is_flag=True, help="Also remove directories, with all that is in them.")
@@ -206,7 +210,7 @@ def rm(volume: Volume, paths: tuple[bytes, ...], recursive: bool, as_json: bool)
         raise Failure(f"{counted(tally['failures'], 'path')} could not be removed")
 
 
-@files.command()
+@files.command(cls=ClusterCommand)
 @_on_volume
 @click.option("--uid", type=click.IntRange(0, _ID_MAX), metavar="NUMBER", help="Show this user's files and quota.")
 def df(volume: Volume, uid: int | None, as_json: bool) -> None:

@@ -18,6 +18,10 @@ import quorate
 from quorate import features
 from quorate.address import Address
 from quorate.admin.monitors import load_requester
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.gateway_tls import GatewayCertificate, certificate_of
 from quorate.cli.common.metrics import gateway_metrics, metrics_option
 from quorate.cli.common.native_notice import log_if_native_is_missing
@@ -77,8 +81,8 @@ def gateway() -> None:
     """
 
 
-@click.command()
-@click.argument("client_dir", type=click.Path(path_type=Path))
+@click.command(cls=ClusterCommand)
+@directory_argument
 @click.option(
     "--client",
     "clients",
@@ -111,7 +115,7 @@ def gateway() -> None:
 @log_level_option()
 @passphrase_option
 def redis(
-    client_dir: Path,
+    directory: Path,
     clients: tuple[str, ...],
     listen: str,
     timeout: float,
@@ -125,7 +129,7 @@ def redis(
 ) -> None:
     """Serve Redis clients (RESP2 and RESP3) until Ctrl-C or SIGTERM.
 
-    CLIENT_DIR is the folder of the client that the gateway is towards the cluster. Whoever reaches the address may do
+    DIRECTORY has the gateway's credentials: a client's folder, or the cluster's. Whoever reaches the address may do
     what this client may, unless its folder has a file redis.password: then nothing is done before AUTH. With --client,
     AUTH NAME PASSWORD chooses another client of the cluster (`quorate client add` makes their folders).
 
@@ -150,15 +154,15 @@ def redis(
     log_if_native_is_missing()
     host, port = Address.parse(listen, "--listen")
     certificate = certificate_of(tls_cert, tls_key, tls_ca)
-    _, configuration = load_requester(client_dir, ask_passphrase)
+    _, configuration = load_requester(directory, ask_passphrase)
     others = other_users(clients, configuration)
-    need_service(client_dir, configuration.service, REDIS, "a Redis gateway")
-    if others and read_password(client_dir) is None:
-        warn_of_open_default(client_dir, listen)
+    need_service(directory, configuration.service, REDIS, "a Redis gateway")
+    if others and read_password(directory) is None:
+        warn_of_open_default(directory, listen)
     listener = _Listener(
         host, port, _limits(configuration, timeout), patience, as_json, _facts(configuration), certificate
     )
-    uvloop.run(_serve(listener, client_dir, others, metrics))
+    uvloop.run(_serve(listener, directory, others, metrics))
 
 
 class _Listener(NamedTuple):
@@ -200,11 +204,11 @@ def password_path(folder: Path) -> Path:
     return inside / PASSWORD_FILE
 
 
-def warn_of_open_default(client_dir: Path, listen: str) -> None:
+def warn_of_open_default(directory: Path, listen: str) -> None:
     """Warn if --client is used to separate users, but `default` has no password, so that anybody can use it."""
-    path = password_path(client_dir)
+    path = password_path(directory)
     click.echo(
-        f"warning: who connects to {listen} and gives no password can do all that the client in {client_dir} may do. "
+        f"warning: who connects to {listen} and gives no password can do all that the client in {directory} may do. "
         f"To ask everybody for a password, run: (umask 077; openssl rand -hex 16 > {path})",
         err=True,
     )
@@ -251,14 +255,14 @@ def _facts(configuration: ClusterConfiguration) -> ClusterFacts:
     return ClusterFacts(configuration.replica_count, quorums.faults, quorums.quorum, configuration.settings.durability)
 
 
-async def _serve(listener: _Listener, client_dir: Path, others: dict[bytes, Path], metrics: Address | None) -> None:
+async def _serve(listener: _Listener, directory: Path, others: dict[bytes, Path], metrics: Address | None) -> None:
     """Serve until a signal comes. Then commands in progress still get their replies. The address is opened first, so
     that a problem with it shows at once."""
     is_over = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, is_over.set)
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(quorate.connect(client_dir, wait_seconds=0))
+        client = await stack.enter_async_context(quorate.connect(directory, wait_seconds=0))
         users = []
         for name, folder in others.items():
             invoker = await stack.enter_async_context(quorate.connect(folder, wait_seconds=0))
@@ -268,11 +272,11 @@ async def _serve(listener: _Listener, client_dir: Path, others: dict[bytes, Path
             listener.host,
             listener.port,
             limits=listener.limits,
-            users=[_user(DEFAULT, client_dir, client), *users],
+            users=[_user(DEFAULT, directory, client), *users],
             cluster=listener.cluster,
             tls=None if listener.certificate is None else listener.certificate.context,
         )
-        folders = {DEFAULT: client_dir, **others}
+        folders = {DEFAULT: directory, **others}
         following = [asyncio.create_task(follow_passwords(server.roster.users, folders))]
         following.append(asyncio.create_task(_follow_cluster(client, server)))
         if listener.certificate is not None:

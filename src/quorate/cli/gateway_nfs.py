@@ -20,6 +20,10 @@ import uvloop
 import quorate
 from quorate.address import Address
 from quorate.admin.monitors import load_requester
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.metrics import gateway_metrics, metrics_option
 from quorate.cli.common.native_notice import log_if_native_is_missing
 from quorate.cli.common.options import log_level_option, wait_option
@@ -74,8 +78,8 @@ class _Listener(NamedTuple):
             self.announce("The export was mounted. For another mount:", name)
 
 
-@click.command()
-@click.argument("client_dir", type=click.Path(path_type=Path))
+@click.command(cls=ClusterCommand)
+@directory_argument
 @click.option("--listen", default=f"{LOOPBACK}:2049", show_default=True, help="Where NFS clients connect.")
 @click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to export.")
 @click.option(
@@ -89,7 +93,7 @@ class _Listener(NamedTuple):
 @log_level_option()
 @passphrase_option
 def nfs(
-    client_dir: Path,
+    directory: Path,
     listen: str,
     volume: str,
     any_port: bool,
@@ -100,7 +104,7 @@ def nfs(
 ) -> None:
     """Serve NFS version 3 until Ctrl-C or SIGTERM.
 
-    CLIENT_DIR is the folder of the client that the gateway is towards the cluster. The gateway prints a `mount`
+    DIRECTORY has the gateway's credentials: a client's folder, or the cluster's. The gateway prints a `mount`
     command, and a URL for libnfs' tools. The export's name in them is a secret that works once; after each mount the
     next one is printed. Mounts outlast a restart of the gateway. Unmount before you stop it for good.
 
@@ -117,20 +121,20 @@ def nfs(
     listener = _Listener(
         *Address.parse(listen, "--listen"), ALL_PORTS if any_port else RESERVED_PORTS, as_json, metrics
     )
-    key_pair, configuration = load_requester(client_dir, ask_passphrase)
-    _check_cluster(client_dir, configuration)
+    key_pair, configuration = load_requester(directory, ask_passphrase)
+    _check_cluster(directory, configuration)
     configure_logging("text", log_level)
     log_if_native_is_missing()
     # The domain is new after a restore, when inode numbers may come to stand for other files.
     handles = Handles(key_pair.derive(b"nfs handles" + configuration.domain() + os.fsencode(volume)))
-    uvloop.run(_serve(listener, client_dir, handles, os.fsencode(volume), patience))
+    uvloop.run(_serve(listener, directory, handles, os.fsencode(volume), patience))
 
 
-def _check_cluster(client_dir: Path, configuration: ClusterConfiguration) -> None:
-    need_service(client_dir, configuration.service, FILES, "an NFS gateway")
+def _check_cluster(directory: Path, configuration: ClusterConfiguration) -> None:
+    need_service(directory, configuration.service, FILES, "an NFS gateway")
     if largest_operation(configuration) < _OPERATION_BYTES_MIN:
         raise ConfigurationError(
-            f"{client_dir} is of a cluster whose request_bytes_max is too small for NFS; "
+            f"{directory} is of a cluster whose request_bytes_max is too small for NFS; "
             f"it needs one with {2 * _OPERATION_BYTES_MIN} or more"
         )
 
@@ -141,14 +145,14 @@ def _write_bytes_max(configuration: ClusterConfiguration) -> int:
     return min(1 << room.bit_length() - 1, TRANSFER_BYTES_MAX)
 
 
-async def _serve(listener: _Listener, client_dir: Path, handles: Handles, volume: bytes, patience: float) -> None:
+async def _serve(listener: _Listener, directory: Path, handles: Handles, volume: bytes, patience: float) -> None:
     """Serve until a signal comes. The address is opened first, so that a problem with it shows at once."""
     is_over = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, is_over.set)
     host, port = listener.host, listener.port
     async with AsyncExitStack() as stack:
-        client = await stack.enter_async_context(quorate.connect(client_dir, wait_seconds=0))
+        client = await stack.enter_async_context(quorate.connect(directory, wait_seconds=0))
         name = ExportName(listener.announce_next)
         export = Export(AsyncFiles(client), handles, name, volume, _write_bytes_max(client.configuration))
         traffic = Traffic()
@@ -159,7 +163,7 @@ async def _serve(listener: _Listener, client_dir: Path, handles: Handles, volume
             raise ConfigurationError(
                 f"--listen {Address(host, port)}: {error.strerror}; name another address"
             ) from error
-        stack.enter_context(gateway_metrics(listener.metrics, client, "nfs", partial(deepcopy, traffic), [client_dir]))
+        stack.enter_context(gateway_metrics(listener.metrics, client, "nfs", partial(deepcopy, traffic), [directory]))
         if await connects(client, patience, is_over):
             await _check_volume(client, volume, patience)
             advice = "The export's name works once. To mount it, or to list it with libnfs:"

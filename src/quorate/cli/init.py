@@ -15,6 +15,10 @@ from quorate.address import PORT_MAX, Address
 from quorate.admin.renewal import renew as renew_cluster
 from quorate.admin.renewal import renew_certificates as renew_cluster_certificates
 from quorate.admin.standing import describe_group
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.output import say
 from quorate.cli.common.passphrase import choose_passphrase, passphrase_option
 from quorate.cli.common.terminal import Terminal
@@ -26,8 +30,8 @@ from quorate.services.loading import load_service, service_named
 from quorate.services.registry import DEFAULT_SERVICE, SHORT_NAMES
 
 
-@click.command()
-@click.argument("directory", type=click.Path(path_type=Path))
+@click.command(cls=ClusterCommand)
+@directory_argument
 @click.option(
     "--replicas",
     type=click.IntRange(1, REPLICAS_MAX),
@@ -150,7 +154,7 @@ def init(
 
 def _refuse_options(context: click.Context, flag: str, renewed: str, *own: str) -> None:
     """Refuse options that --renew does not use, since whoever gives them expects something to change."""
-    allowed = ("directory", "passphrase_file", flag.removeprefix("--").replace("-", "_"), *own)
+    allowed = ("directory", "dir", "passphrase_file", flag.removeprefix("--").replace("-", "_"), *own)
     for option in context.command.params:
         is_given = context.get_parameter_source(option.name or "") is not ParameterSource.DEFAULT
         if is_given and option.name not in allowed:

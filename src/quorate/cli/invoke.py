@@ -10,6 +10,10 @@ from pathlib import Path
 import click
 
 from quorate.admin.monitors import load_requester
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.aio import connect
@@ -18,7 +22,7 @@ from quorate.services.registry import describe
 REFUSED = 1
 
 
-class _Operation(click.Command):
+class _Operation(ClusterCommand):
     """The words of the operation. Words that begin with a dash have to be behind `--`, so that a mistyped option is
     noticed."""
 
@@ -33,7 +37,7 @@ class _Operation(click.Command):
 
 
 @click.command(cls=_Operation)
-@click.argument("folder", type=click.Path(path_type=Path))
+@directory_argument
 @click.argument("operation", nargs=-1, required=True)
 @click.option(
     "--timeout",
@@ -43,8 +47,8 @@ class _Operation(click.Command):
     help="Seconds to wait for an answer that can be trusted.",
 )
 @passphrase_option
-def invoke(folder: Path, operation: tuple[str, ...], timeout: float) -> None:
-    """Execute OPERATION once, as the client of FOLDER.
+def invoke(directory: Path, operation: tuple[str, ...], timeout: float) -> None:
+    """Execute OPERATION once, as the client of DIRECTORY.
 
     For the service redis OPERATION is a command; for any other its words, joined by spaces. The answer is printed
     once a quorum of replicas (2f+1 of 3f+1) has sent the same one; with read_only_path off, f+1 final replies are
@@ -53,17 +57,17 @@ def invoke(folder: Path, operation: tuple[str, ...], timeout: float) -> None:
     \b
     Example:  quorate invoke quorate-data/client -- SET greeting hello
 
-    Exit codes: 0 executed; 1 the service answered with an error or failed, or no answer came in time; 2 FOLDER
-    is no client's folder.
+    Exit codes: 0 executed; 1 the service answered with an error or failed, or no answer came in time; 2 DIRECTORY
+    is wrong.
     """
-    _, configuration = load_requester(folder, ask_passphrase)
+    _, configuration = load_requester(directory, ask_passphrase)
     service = describe(configuration.service)
-    result = asyncio.run(_invoke(folder, service.encode([os.fsencode(word) for word in operation]), timeout))
+    result = asyncio.run(_invoke(directory, service.encode([os.fsencode(word) for word in operation]), timeout))
     click.echo(service.for_people(result) if sys.stdout.isatty() else service.for_programs(result))
     if service.is_error(result):
         sys.exit(REFUSED)
 
 
-async def _invoke(folder: Path, operation: bytes, timeout: float) -> bytes:
-    async with connect(folder) as client:
+async def _invoke(directory: Path, operation: bytes, timeout: float) -> bytes:
+    async with connect(directory) as client:
         return await client.invoke(operation, timeout)

@@ -176,6 +176,9 @@ def cli() -> None:
 
     A cluster of 3f+1 replicas stays right while f of them crash, lie or are compromised.
 
+    Name a cluster with the argument DIRECTORY or with --dir; the default is $QUORATE_DIR, or quorate-data. If a command
+    gets more arguments than it requires, and no --dir, DIRECTORY has to be among them.
+
     \b
     Example:  quorate up
               redis-cli set greeting hello

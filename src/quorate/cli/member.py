@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import re
 from pathlib import Path
 
 import click
@@ -11,28 +10,30 @@ import msgspec
 
 from quorate.address import Address
 from quorate.admin.certificates import certifier
-from quorate.admin.members import RESERVED_NAMES, change_members, move_member
+from quorate.admin.members import change_members, check_name, move_member
 from quorate.admin.monitors import copy_monitors
 from quorate.admin.standing import describe_group, in_time, look, standing_of
 from quorate.admin.watching import Options
 from quorate.backup.verification import configuration_at
 from quorate.cli.client import KEY_DIGITS
 from quorate.cli.common.changes import change_options, run_change
-from quorate.cli.common.options import directory_argument, json_option, timeout_option
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
+from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, choose_passphrase, passphrase_option
 from quorate.cli.init import address_of
 from quorate.client.aio import connect
 from quorate.client.changes import named_replicas
 from quorate.config import Member
-from quorate.errors import ConfigurationError
 from quorate.folders.folder import (
     MEMBER_FILE,
     load_configuration_file,
     load_member,
 )
 from quorate.folders.member_folders import NO_KEY, create_member
-from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX
 from quorate.own_command import own_name
 from quorate.wording import printable
@@ -56,7 +57,7 @@ def member() -> None:
     """
 
 
-@member.command("list")
+@member.command("list", cls=ClusterCommand)
 @directory_argument
 @timeout_option
 @json_option
@@ -97,7 +98,7 @@ def list_members(directory: Path, timeout: float, as_json: bool) -> None:
         say(printable(f"under way: {line}"))
 
 
-@member.command()
+@member.command(cls=ClusterCommand)
 @change_options
 @_files
 @click.option(
@@ -121,7 +122,7 @@ def add(options: Options, as_json: bool, files: tuple[Path, ...], count: int | N
     run_change(change_members(options, joining=joining, count=count or (0 if files else 1)), as_json)
 
 
-@member.command()
+@member.command(cls=ClusterCommand)
 @change_options
 @click.argument("replicas", nargs=-1, required=True)
 def remove(options: Options, as_json: bool, replicas: tuple[str, ...]) -> None:
@@ -136,7 +137,7 @@ def remove(options: Options, as_json: bool, replicas: tuple[str, ...]) -> None:
     run_change(change_members(options, leaving=replicas), as_json)
 
 
-@member.command()
+@member.command(cls=ClusterCommand)
 @change_options
 @click.argument("replica")
 @click.argument("file", required=False, type=click.Path(path_type=Path))
@@ -156,7 +157,7 @@ def replace(options: Options, as_json: bool, replica: str, file: Path | None) ->
     run_change(change_members(options, [replica], joining, count=0 if file else 1), as_json)
 
 
-@member.command()
+@member.command(cls=ClusterCommand)
 @change_options
 @click.argument("replica")
 @click.argument("address", metavar="HOST:PORT")
@@ -175,7 +176,7 @@ def move(options: Options, as_json: bool, replica: str, address: str) -> None:
     run_change(move_member(options, replica, *address_of(address, "HOST:PORT")), as_json)
 
 
-@member.command()
+@member.command(cls=ClusterCommand)
 @directory_argument
 @timeout_option
 @json_option
@@ -240,8 +241,7 @@ def prepare(
     Exit codes: 0 made; 2 an option is wrong, or FOLDER exists.
     """
     (host, port), name = address_of(address, "--address"), name or folder.absolute().name
-    if not re.match(MEMBER_NAME, name) or name in RESERVED_NAMES or name.isdecimal():
-        raise ConfigurationError(f"{name!r} is no replica's name: give --name, of letters, digits, and _ . - inside")
+    check_name(name)
     configuration = certify = None
     if cluster is not None:
         configuration = load_configuration_file(cluster) if cluster.is_file() else configuration_at(cluster)

@@ -18,6 +18,10 @@ import uvloop
 
 import quorate
 from quorate.admin.monitors import load_requester
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.native_notice import log_if_native_is_missing
 from quorate.cli.common.options import log_level_option, wait_option
 from quorate.cli.common.output import print_json, say
@@ -35,8 +39,8 @@ _SAME_SIGNAL_SECONDS: Final = 1
 """Signals so close together count as one: `sudo` and `timeout` pass on what the mount has got already."""
 
 
-@click.command()
-@click.argument("client_dir", type=click.Path(path_type=Path))
+@click.command(cls=ClusterCommand)
+@directory_argument
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option("--volume", default=DEFAULT_VOLUME.decode(), show_default=True, help="The volume to mount.")
 @click.option(
@@ -57,7 +61,7 @@ _SAME_SIGNAL_SECONDS: Final = 1
 @log_level_option()
 @passphrase_option
 def mount(
-    client_dir: Path,
+    directory: Path,
     folder: Path,
     volume: str,
     allow_other: bool,
@@ -68,7 +72,7 @@ def mount(
 ) -> None:
     """Mount the cluster's files on FOLDER, with FUSE, until Ctrl-C, SIGTERM or `umount`.
 
-    CLIENT_DIR is the folder of a client of a cluster with the service `files`. FOLDER has to be empty, and is made if
+    DIRECTORY is the folder of a cluster of the service `files`, or a client's. FOLDER has to be empty, and is made if
     it is missing. Users other than root need fusermount3, from the package fuse3.
 
     `fsync` and `close` return once the cluster has committed the file. Locks and appends work across mounts. Without a
@@ -83,10 +87,10 @@ def mount(
     """
     configure_logging("text", log_level)
     log_if_native_is_missing()
-    _, configuration = load_requester(client_dir, ask_passphrase)
-    need_service(client_dir, configuration.service, FILES, "a mount")
+    _, configuration = load_requester(directory, ask_passphrase)
+    need_service(directory, configuration.service, FILES, "a mount")
     wanted = Wanted(device.prepare(folder), volume, allow_other, lease)
-    uvloop.run(_until_signal(_mount(client_dir, wanted, patience, as_json)))
+    uvloop.run(_until_signal(_mount(directory, wanted, patience, as_json)))
 
 
 async def _until_signal(work: Coroutine[None, None, None]) -> None:
@@ -106,8 +110,8 @@ async def _until_signal(work: Coroutine[None, None, None]) -> None:
         await mounting
 
 
-async def _mount(client_dir: Path, wanted: Wanted, patience: float, as_json: bool) -> None:
-    async with quorate.connect(client_dir, wait_seconds=patience) as client:
+async def _mount(directory: Path, wanted: Wanted, patience: float, as_json: bool) -> None:
+    async with quorate.connect(directory, wait_seconds=patience) as client:
         seconds = max(patience, _ANSWER_SECONDS)
         try:
             volume = await asyncio.wait_for(open_volume(client, wanted), seconds)

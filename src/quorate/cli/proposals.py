@@ -19,7 +19,11 @@ from quorate.admin.watching import Options, Watcher
 from quorate.cli.client import KEY_DIGITS, administer
 from quorate.cli.client import describe as describe_client
 from quorate.cli.common.changes import change_options
-from quorate.cli.common.options import directory_argument, json_option, timeout_option
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
+from quorate.cli.common.options import json_option, timeout_option
 from quorate.cli.common.output import iso_time, print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.client.administration import Administration
@@ -101,7 +105,7 @@ def proposal() -> None:
     """
 
 
-@proposal.command("list")
+@proposal.command("list", cls=ClusterCommand)
 @directory_argument
 @timeout_option
 @json_option
@@ -145,7 +149,7 @@ def list_proposals(directory: Path, timeout: float, as_json: bool) -> None:
     asyncio.run(run())
 
 
-@proposal.command()
+@proposal.command(cls=ClusterCommand)
 @change_options
 @_number
 def approve(options: Options, as_json: bool, number: int) -> None:
@@ -219,7 +223,7 @@ async def _approve(options: Options, number: int) -> None:
             await in_time(carry_out(client, operation.version), options.timeout)
 
 
-@proposal.command()
+@proposal.command(cls=ClusterCommand)
 @directory_argument
 @_number
 @timeout_option
@@ -241,7 +245,7 @@ def withdraw(directory: Path, number: int, timeout: float, as_json: bool) -> Non
         say(f"proposal {number} does not have your approval any more")
 
 
-@proposal.command()
+@proposal.command(cls=ClusterCommand)
 @directory_argument
 @click.argument("count", type=click.IntRange(1, APPROVALS_MAX))
 @click.option(
@@ -276,7 +280,7 @@ def require(directory: Path, count: int, hours: float | None, timeout: float, as
         say(f"approvals that a change needs: {count}, since sequence number {since:,}")
 
 
-@click.command()
+@click.command(cls=ClusterCommand)
 @directory_argument
 @timeout_option
 @json_option

@@ -16,6 +16,10 @@ from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 
 from quorate.admin.monitors import load_requester
 from quorate.backup.place import put_in_place, refuse_existing
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
 from quorate.cli.redis_scripts import erasing, scripts
@@ -62,21 +66,21 @@ def _options(command: Callable[..., None]) -> Callable[..., None]:
         ),
         click.option("--skip-unsupported", "may_skip", is_flag=True, help="Skip what cannot be kept, and name it."),
         click.option("--replace", "may_replace", is_flag=True, help="What is there already may be replaced."),
-        click.argument("directory", type=click.Path(path_type=Path), default=Path("quorate-data")),
+        directory_argument,
     ):
         command = option(command)
     return command
 
 
-@redis.command("import")
+@redis.command("import", cls=ClusterCommand)
 @click.argument("source")
 @_options
 def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_json: bool, **tls: Path | None) -> None:
     """Copy all keys and functions from SOURCE into the cluster in DIRECTORY, and compare them.
 
     SOURCE is an RDB file, or the address of a running server: redis://USER:PASSWORD@HOST:PORT, rediss:// for TLS. The
-    password may also be in the environment, as REDISCLI_AUTH. DIRECTORY is the cluster's folder or a client's; by
-    default ./quorate-data. Values, databases, expiry times, streams with their groups, and functions are kept.
+    password may also be in the environment, as REDISCLI_AUTH. DIRECTORY is the cluster's folder or a client's.
+    Values, databases, expiry times, streams with their groups, and functions are kept.
 
     Redis up to 8 and Valkey up to 9 are read. Keys that cannot be kept, such as hashes with fields that expire, are
     named before anything is copied. --skip-unsupported copies all others.
@@ -107,14 +111,14 @@ def import_(source: str, directory: Path, may_replace: bool, may_skip: bool, as_
     _run(directory, copy, as_json)
 
 
-@redis.command()
+@redis.command(cls=ClusterCommand)
 @click.argument("target")
 @_options
 def export(target: str, directory: Path, may_replace: bool, may_skip: bool, as_json: bool, **tls: Path | None) -> None:
     """Copy all keys and functions of the cluster in DIRECTORY to TARGET, and compare them.
 
     TARGET is a new RDB file, which redis-server 7.0 and later load, or the address of a running server, as `quorate
-    redis import` takes it. DIRECTORY is the cluster's folder or a client's; by default ./quorate-data.
+    redis import` takes it. DIRECTORY is the cluster's folder or a client's.
 
     Stop writing to the cluster before you begin. If the server has data already, or if the file exists, --replace is
     needed. In a server, keys of the same name are replaced, and all others stay.

@@ -14,6 +14,10 @@ from quorate import features
 from quorate.admin.monitors import load_requester
 from quorate.admin.standing import SURVEY_SECONDS, standing_of
 from quorate.cli.client import KEY_DIGITS, find_client
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
@@ -33,7 +37,7 @@ def _options(what: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
             click.option("--json", "as_json", is_flag=True, help="Print JSON."),
             click.option("--allow", metavar="CLIENT", multiple=True, help="This client may run them again."),
             click.option("--deny", metavar="CLIENT", multiple=True, help=f"This client may no longer run {what}."),
-            click.argument("directory", type=click.Path(path_type=Path)),
+            directory_argument,
         ):
             command = option(command)
         return command
@@ -41,7 +45,7 @@ def _options(what: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
     return decorate
 
 
-@click.command()
+@click.command(cls=ClusterCommand)
 @_options("scripts or functions")
 def scripts(**options: Any) -> None:
     """Deny Lua scripts to a client of the cluster, or allow them again, and list who may run them.
@@ -56,7 +60,7 @@ def scripts(**options: Any) -> None:
     _run(ScriptAccess, "scripts", "may_run_scripts", **options)
 
 
-@click.command()
+@click.command(cls=ClusterCommand)
 @_options("these commands")
 def erasing(**options: Any) -> None:
     """Deny a client the commands that empty a database, or allow them again, and list who may run them.

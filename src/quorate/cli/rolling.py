@@ -13,6 +13,10 @@ from typing import Final
 
 import click
 
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
@@ -39,8 +43,8 @@ class _Doubt(Exception):
     """Why no further replica is restarted."""
 
 
-@click.command()
-@click.argument("directory", type=click.Path(path_type=Path))
+@click.command(cls=ClusterCommand)
+@directory_argument
 @click.argument("command", nargs=-1, required=True)
 @click.option(
     "--replica", "chosen", multiple=True, type=click.IntRange(0), help="Restart only this one; may be repeated."

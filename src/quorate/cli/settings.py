@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 
 import click
 import msgspec
@@ -11,12 +12,21 @@ from quorate.admin.members import change_settings, checked_setting
 from quorate.admin.standing import look
 from quorate.admin.watching import Options
 from quorate.cli.common.changes import change_options, run_change
+from quorate.cli.common.directory import (
+    ClusterCommand,
+)
 from quorate.cli.common.output import print_json, print_table
 from quorate.config import Settings
 from quorate.errors import ConfigurationError
 
 
-@click.command()
+class _SettingsCommand(ClusterCommand):
+    def names_directory(self, words: Sequence[str]) -> bool:
+        """A word that begins with the name of a setting and `=` is no folder."""
+        return bool(words) and not words[0].startswith(tuple(f"{name}=" for name in Settings.__struct_fields__))
+
+
+@click.command(cls=_SettingsCommand)
 @change_options
 @click.argument("changes", nargs=-1, metavar="[NAME=VALUE]...")
 def settings(options: Options, as_json: bool, changes: tuple[str, ...]) -> None:

@@ -7,6 +7,10 @@ from typing import Final, NamedTuple
 
 import click
 
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.output import print_json, say
 from quorate.cli.main import Failure
 from quorate.config import ClusterConfiguration
@@ -48,8 +52,8 @@ class Place(NamedTuple):
         return f"{self.folder}: {happened} batch {suspect.batch.sequence_number}, at {suspect.describe()}"
 
 
-@click.command()
-@click.argument("directory", type=click.Path(path_type=Path))
+@click.command(cls=ClusterCommand)
+@directory_argument
 @click.argument("number", type=click.IntRange(1, _NUMBER_MAX), required=False)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def skip(directory: Path, number: int | None, as_json: bool) -> None:

@@ -15,6 +15,10 @@ from msgspec.structs import astuple
 
 from quorate.admin.standing import Standing
 from quorate.auth.keys import KeyPair
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json, print_table, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
@@ -58,8 +62,8 @@ USUAL_MAX: Final = 100
 """So many messages may be on their way while a replica gets new keys, and are refused then."""
 
 
-@click.command()
-@click.argument("directory", type=click.Path(path_type=Path), default=Path("quorate-data"))
+@click.command(cls=ClusterCommand)
+@directory_argument
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON document, for programs.")
 @click.option(
     "--timeout", default=2.0, show_default=True, type=Seconds(), help="Seconds to wait for each replica's answer."
@@ -68,7 +72,7 @@ USUAL_MAX: Final = 100
 def status(directory: Path, as_json: bool, timeout: float) -> None:
     """Check the health of the cluster in DIRECTORY. Each replica says how it is, and which others it hears.
 
-    DIRECTORY is the cluster's folder or a client's; by default ./quorate-data.
+    DIRECTORY is the cluster's folder or a client's.
 
     \b
     Example:  quorate status quorate-data --json

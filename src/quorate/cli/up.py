@@ -25,6 +25,10 @@ from quorate.admin.supervisor import Emit, Supervisor
 from quorate.auth.files import is_empty
 from quorate.backup.restore import UNFINISHED_FILE
 from quorate.cli.check import warnings_of
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.native_notice import tell_if_native_is_missing
 from quorate.cli.common.options import log_level_option
 from quorate.cli.common.output import say
@@ -66,20 +70,13 @@ class Wanted(NamedTuple):
     tls: bool
 
 
-@click.command()
+@click.command(cls=ClusterCommand)
 @click.option(
     "--replicas",
     type=click.IntRange(1, REPLICAS_MAX),
     help=f"How many replicas, when the folder is made.  [default: {DEFAULT_REPLICAS}]",
 )
-@click.option(
-    "--dir",
-    "directory",
-    type=click.Path(path_type=Path),
-    default=Path("quorate-data"),
-    show_default=True,
-    help="The cluster's folder; made when there is none.",
-)
+@directory_argument
 @click.option(
     "--gateway",
     "--redis",
@@ -136,7 +133,8 @@ def up(
 ) -> None:
     """Start a cluster on this machine: a process for each replica, and the service's gateway.
 
-    By default the service is Redis, and its gateway speaks the Redis protocol.
+    DIRECTORY is the cluster's folder, and is made if there is none. By default the service is Redis, and its gateway
+    speaks the Redis protocol.
 
     Waits for all replicas, and goes on with a quorum if some cannot start or be reached. Runs until Ctrl-C or SIGTERM,
     which stops the gateway and then the replicas. A process that ends is reported and not started again.

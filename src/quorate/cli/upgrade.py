@@ -9,6 +9,10 @@ import click
 
 from quorate.admin.monitors import load_requester
 from quorate.admin.versions import Switched, switch
+from quorate.cli.common.directory import (
+    ClusterCommand,
+    directory_argument,
+)
 from quorate.cli.common.options import Seconds, json_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import ask_passphrase, passphrase_option
@@ -20,8 +24,8 @@ from quorate.monitor.health import assess
 from quorate.monitor.survey import ask_all
 
 
-@click.command()
-@click.argument("directory", type=click.Path(path_type=Path))
+@click.command(cls=ClusterCommand)
+@directory_argument
 @click.argument("module", required=False)
 @click.option("--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for the replicas.")
 @json_option

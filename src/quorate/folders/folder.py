@@ -30,6 +30,8 @@ from quorate.auth.keys import SEED_BYTES, KeyPair
 from quorate.config import FORMAT, NEWEST_FORMAT, ClientEntry, ClusterConfiguration, Member, Settings
 from quorate.errors import ConfigurationError
 from quorate.folders.cluster_file import render_configuration as render_configuration
+from quorate.messages.access import CLIENT_NAME, NAME_RULE
+from quorate.messages.members import MEMBER_NAME
 from quorate.messages.protocol import REPLICAS_MAX, ReplicaId
 
 CLUSTER_FILE: Final = "cluster.toml"
@@ -508,8 +510,10 @@ def _load(path: Path, kind: type[_Loaded], remedy: str) -> _Loaded:
 
 
 def _describe(error: msgspec.ValidationError) -> str:
-    """msgspec's `what - at `$.field``, the field first."""
+    """msgspec's `what - at `$.field``, the field first, and with the pattern of names in words."""
     what, separator, where = str(error).partition(" - at `$.")
+    for pattern in (CLIENT_NAME, MEMBER_NAME):
+        what = what.replace(f"Expected `str` matching regex {pattern!r}", NAME_RULE)
     return f"{where.rstrip('`')}: {what}" if separator else what
 
 

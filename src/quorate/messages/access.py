@@ -32,6 +32,8 @@ or their states would differ. So a change of either gets a new number, and the o
 have not switched yet. Format 1 is that of Quorate's first clusters."""
 
 CLIENT_NAME: Final = r"^[A-Za-z0-9_][A-Za-z0-9_.-]{0,62}\Z"
+NAME_RULE: Final = "use 1 to 63 ASCII letters, digits, `_`, `.` and `-`, and do not begin with `.` or `-`"
+"""The pattern in words. Replicas' names have the same."""
 ClientName = Annotated[str, Meta(pattern=CLIENT_NAME)]
 Prefix = Annotated[bytes, Meta(min_length=1, max_length=512)]
 Prefixes = Annotated[tuple[Prefix, ...], Meta(max_length=PREFIXES_MAX)]

@@ -13,7 +13,8 @@ import msgspec
 
 from quorate.admin.standing import describe_group
 from quorate.admin.watching import WAIT_SECONDS, Options
-from quorate.cli.common.options import Seconds, directory_argument, json_option, timeout_option
+from quorate.cli.common.directory import directory_argument
+from quorate.cli.common.options import Seconds, json_option, timeout_option
 from quorate.cli.common.output import print_json, say
 from quorate.cli.common.passphrase import passphrase_option
 from quorate.cli.common.terminal import Terminal

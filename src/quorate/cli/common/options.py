@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any, Final, TypeVar
 
 import click
@@ -33,7 +32,6 @@ def _note_json(ctx: click.Context, param: click.Parameter, is_given: bool) -> bo
     return is_given
 
 
-directory_argument: Final = click.argument("directory", type=click.Path(path_type=Path))
 json_option: Final = click.option("--json", "as_json", is_flag=True, callback=_note_json, help="Print JSON.")
 timeout_option: Final = click.option(
     "--timeout", default=10.0, show_default=True, type=Seconds(), help="Seconds to wait for an answer."

@@ -15,6 +15,10 @@ from typing import Any, Final, NamedTuple
 import click
 import msgspec
 
+from quorate.cli.common.directory import (
+    DIR_HELP,
+    default_directory,
+)
 from quorate.cli.common.options import Seconds
 from quorate.cli.common.output import print_json
 from quorate.cli.laboratory.verdicts import print_catalogue, print_matrix, print_matrix_as_markdown, print_one, summary
@@ -41,7 +45,6 @@ from quorate.own_command import own_command
 BAD: Final = 1
 INCOMPLETE: Final = 4
 REPLICAS: Final = 4
-DEFAULT_DIRECTORY: Final = "quorate-data"
 SETTINGS: Final = Settings(checkpoint_interval=32, view_change_timeout_ms=500)
 """The settings of a cluster that is started for attacks. It makes checkpoints and suspects its primary soon, so that a
 few seconds are enough."""
@@ -60,7 +63,8 @@ class Terms(NamedTuple):
 
 
 @click.command()
-@click.argument("what", nargs=-1, metavar="[STRATEGY [DIR]]")
+@click.argument("what", nargs=-1, metavar="[STRATEGY [DIRECTORY]]")
+@click.option("--dir", "directory", metavar="DIRECTORY", help=DIR_HELP)
 @click.option(
     "--replica",
     "replicas",
@@ -77,6 +81,7 @@ class Terms(NamedTuple):
 @click.option("--inside-namespaces", is_flag=True, hidden=True)
 def attack(
     what: tuple[str, ...],
+    directory: str | None,
     replicas: tuple[int, ...],
     whole_matrix: bool,
     lists: bool,
@@ -86,11 +91,11 @@ def attack(
     markdown: bool,
     inside_namespaces: bool,
 ) -> None:
-    """Attack the laboratory in DIR while a workload runs, and say what came of it: safety, linearizability,
+    """Attack the laboratory in DIRECTORY while a workload runs, and say what came of it: safety, linearizability,
     availability, time to recover.
 
-    STRATEGY is a traitor's, a lying client's, or a perturbation; a replica's may be joined by +. DIR is the folder of
-    a cluster that `quorate up --lab` runs; by default ./quorate-data. A replica that lied follows the rules again
+    STRATEGY is a traitor's, a lying client's, or a perturbation; a replica's may be joined by +. DIRECTORY is the
+    folder of a cluster that `quorate up --lab` runs. A replica that lied follows the rules again
     afterwards, and stays counted as faulty. More than f at once are refused.
 
     With --all, links are also cut between network namespaces, each with one replica: where the system does not let
@@ -101,7 +106,7 @@ def attack(
               quorate attack equivocate quorate-lab
               quorate attack --all --json
 
-    Exit codes: 0 nothing was broken; 1 something was, or the cluster failed; 2 the command line or DIR is wrong;
+    Exit codes: 0 nothing was broken; 1 something was, or the cluster failed; 2 the command line or DIRECTORY is wrong;
     4 nothing was broken, but attacks were skipped.
     """
     terms = Terms(seconds, seed, inside_namespaces)
@@ -112,6 +117,8 @@ def attack(
     elif whole_matrix:
         if replicas:
             raise ConfigurationError("--all chooses who attacks: leave out --replica")
+        if directory is not None:
+            raise ConfigurationError("--all makes its own clusters: leave out --dir")
         verdicts = until_stopped(_run_matrix(_chosen(what), terms))
         if as_json:
             print_json(msgspec.to_builtins(verdicts))
@@ -121,7 +128,7 @@ def attack(
             print_matrix(verdicts)
         sys.exit(_exit_code(verdicts))
     else:
-        verdict = until_stopped(_run_one(*_target(what), replicas, terms))
+        verdict = until_stopped(_run_one(*_target(what, directory), replicas, terms))
         print_json(msgspec.to_builtins(verdict)) if as_json else print_one(verdict)
         sys.exit(_exit_code([verdict]))
 
@@ -140,15 +147,19 @@ def _chosen(names: tuple[str, ...]) -> list[Attack]:
     return [find_attack(name) for name in names or ATTACKS]
 
 
-def _target(what: tuple[str, ...]) -> tuple[Attack, Path]:
+def _target(what: tuple[str, ...], directory: str | None) -> tuple[Attack, Path]:
+    if what and directory is not None:
+        what += (directory,)
     if not 1 <= len(what) <= 2:
-        raise ConfigurationError("name a STRATEGY and a DIR, or give --all; `quorate attack --list` lists strategies")
+        raise ConfigurationError(
+            "name a STRATEGY and a DIRECTORY, or give --all; `quorate attack --list` lists strategies"
+        )
     found = find_attack(what[0])
     if found.in_namespaces:
         raise ConfigurationError(
             f"{found.name} needs a cluster whose replicas are in network namespaces: quorate attack --all {found.name}"
         )
-    return found, Path(what[1] if len(what) == 2 else DEFAULT_DIRECTORY)
+    return found, Path(what[1] if len(what) == 2 else default_directory())
 
 
 async def _run_one(attack: Attack, directory: Path, replicas: Sequence[int], terms: Terms) -> Verdict:

@@ -27,6 +27,7 @@ STOPPING: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 @click.command()
 @click.argument("source", required=False)
+@click.option("--dir", "directory", metavar="DIRECTORY", help="A running laboratory, in place of SOURCE.")
 @click.option("--values", is_flag=True, help="Of a running cluster, show what clients ask for and get.")
 @click.option("--record", type=click.Path(dir_okay=False), help="Of a running cluster, also write a run file.")
 @click.option("--port", type=click.IntRange(1, 65535), help=f"Where the page is.  [default: {PORT}, or a free one]")
@@ -38,7 +39,13 @@ STOPPING: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
     help="Write the tour as static files into FOLDER, and end. They open from disk or from any web server.",
 )
 def lab(
-    source: str | None, values: bool, record: str | None, port: int | None, no_browser: bool, export: Path | None
+    source: str | None,
+    directory: str | None,
+    values: bool,
+    record: str | None,
+    port: int | None,
+    no_browser: bool,
+    export: Path | None,
 ) -> None:
     """Watch the protocol run in a page of your browser, and break it.
 
@@ -55,6 +62,9 @@ def lab(
     Exit codes: 0 stopped by Ctrl-C, or exported; 2 SOURCE is nothing that can be shown, the port is taken, or FOLDER
     cannot be written.
     """
+    if source and directory:
+        raise ConfigurationError("give SOURCE or --dir, not both")
+    source = source or directory
     if export is not None:
         if source or values or record or port:
             raise ConfigurationError("--export writes the tour alone: leave out SOURCE, --values, --record and --port")

@@ -1,0 +1,77 @@
+"""How every command names its cluster: DIRECTORY or --dir, then QUORATE_DIR, then `quorate-data`."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import click
+
+from quorate.wording import printable
+
+VARIABLE: Final = "QUORATE_DIR"
+DEFAULT: Final = "quorate-data"
+DIR_HELP: Final = f"The cluster, in place of the argument.  [default: ${VARIABLE}, or {DEFAULT}]"
+_IS_OMITTED: Final = "quorate.directory_is_omitted"
+
+
+class DirectoryArgument(click.Argument):
+    """The argument of a `ClusterCommand` that names the cluster."""
+
+    def __init__(self, names: Sequence[str], **attributes: Any) -> None:
+        super().__init__(names, required=False, type=click.Path(path_type=Path), **attributes)
+
+    def add_to_parser(self, parser: Any, ctx: click.Context) -> None:
+        """If it is omitted, leave all words to the other arguments."""
+        if not ctx.meta.get(_IS_OMITTED):
+            super().add_to_parser(parser, ctx)
+
+
+directory_argument: Final = click.argument("directory", cls=DirectoryArgument)
+
+
+def default_directory() -> str:
+    """The cluster of a command that names none."""
+    return os.environ.get(VARIABLE) or DEFAULT
+
+
+class ClusterCommand(click.Command):
+    """A command with a `directory_argument`, which may be left out even if other arguments follow it.
+
+    The form of the command line decides whether it is given, not whether a folder exists. Otherwise a mistyped folder
+    would select the default cluster."""
+
+    def __init__(self, *arguments: Any, **attributes: Any) -> None:
+        super().__init__(*arguments, **attributes)
+        positional = [one for one in self.params if isinstance(one, click.Argument)]
+        [self._directory] = [one for one in positional if isinstance(one, DirectoryArgument)]
+        self._others = [one for one in positional if one is not self._directory]
+        self._comes_first = positional[0] is self._directory
+        self.params.insert(0, click.Option(["--dir"], metavar="DIRECTORY", expose_value=False, help=DIR_HELP))
+
+    def names_directory(self, words: Sequence[str]) -> bool:
+        """Whether DIRECTORY is among the positional words: there are more than the other arguments require."""
+        return len(words) > sum(one.required for one in self._others)
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        """Parse the options alone to see the positional words, and then all."""
+        options: list[click.Parameter] = [one for one in self.get_params(ctx) if isinstance(one, click.Option)]
+        parser = click.Command(self.name, params=options, add_help_option=False).make_parser(ctx)
+        given, words, _ = parser.parse_args(list(args))
+        is_positional = "dir" not in given and self.names_directory(words)
+        directory = given.get("dir", default_directory())
+        ctx.meta[_IS_OMITTED] = not is_positional
+        ctx.default_map = {str(self._directory.name): directory if self._directory.nargs == 1 else [directory]}
+        rest = super().parse_args(ctx, args)
+        if words and self._comes_first and "dir" not in given and not ctx.resilient_parsing:
+            if not is_positional:  # the user may have named a folder, and forgotten another argument
+                click.echo(printable(f"using the cluster in {directory}"), err=True)
+            elif self._has_optional_words() and os.path.isdir(directory) and not os.path.exists(words[0]):
+                remedy = f"The first argument is DIRECTORY; for the default cluster, add --dir {directory}"
+                ctx.fail(printable(f"{words[0]} does not exist. {remedy}"))
+        return rest
+
+    def _has_optional_words(self) -> bool:
+        return any(not one.required or one.nargs < 0 for one in self._others)

@@ -1,0 +1,97 @@
+"""All commands name their cluster in the same way."""
+
+from pathlib import Path
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from quorate.cli.common.directory import ClusterCommand
+from quorate.cli.main import cli
+
+WITHOUT_A_CLUSTER = {"check", "stage", "found", "verify", "sim", "campaign", "explore", "twins", "chaos", "play"}
+OF_ONE_MEMBER = {"replica", "lab-replica", "recover", "join", "endorse", "member prepare", "client prepare"}
+WITH_OTHER_MODES = {"attack", "lab"}
+
+
+def commands_of(group, prefix=""):
+    for name in group.list_commands(None):
+        command = group.get_command(None, name)
+        if isinstance(command, click.Group):
+            yield from commands_of(command, f"{name} ")
+        else:
+            yield prefix + name, command
+
+
+@pytest.fixture
+def commands(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("QUORATE_DIR", raising=False)
+    return {name: one for name, one in commands_of(cli) if not name.startswith("generals")}
+
+
+def parse(command, *words):
+    """The cluster's folder, and the other parameters."""
+    found = command.make_context("quorate", list(words)).params
+    return str(found.pop("directory", None) or found.pop("directories")[0]), found
+
+
+def test_every_command_takes_the_argument_the_option_the_variable_and_the_default(commands, monkeypatch):
+    for name in commands.keys() - WITHOUT_A_CLUSTER - OF_ONE_MEMBER - WITH_OTHER_MODES:
+        command = commands[name]
+        assert isinstance(command, ClusterCommand), name
+        assert "[DIRECTORY]" in command.get_usage(click.Context(command)), name
+        arguments = [one for one in command.params if isinstance(one, click.Argument)]
+        words = ["1" if one.required else "named" for one in arguments if one.required or "director" in one.name]
+        required = [word for word in words if word != "named"]
+        directory, others = parse(command, *words)
+        assert directory == "named", name
+        assert parse(command, *required) == ("quorate-data", others), name
+        with monkeypatch.context() as patch:
+            patch.setenv("QUORATE_DIR", "variable")
+            assert parse(command, *required) == ("variable", others), name
+            assert parse(command, *required, "--dir", "option") == ("option", others), name
+            assert parse(command, "--", *words) == ("named", others), name
+
+
+@pytest.mark.parametrize(
+    ("name", "words", "directory", "expected"),
+    [
+        ("member remove", "--dir shop 4 5", "shop", {"replicas": ("4", "5")}),
+        ("member replace", "--timeout 3 2", "quorate-data", {"replica": "2", "file": None}),
+        ("invoke", "shop -- SET --dir x", "shop", {"operation": ("SET", "--dir", "x")}),
+        ("settings", "clock_skew_ms=9", "quorate-data", {"changes": ("clock_skew_ms=9",)}),
+        ("settings", "site=oslo", "site=oslo", {"changes": ()}),
+        ("backup", "a b file", "a", {"file": Path("file")}),
+    ],
+)
+def test_optional_arguments(commands, name, words, directory, expected):
+    found, others = parse(commands[name], *words.split())
+    assert (found, {key: others[key] for key in expected}) == (directory, expected)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        *("status typo", "member add typo", "member remove typo 2", "member replace typo 2", "upgrade typo"),
+        *("files rm typo /a", "files rm -- typo /a", "invoke typo -- PING", "settings typo clock_skew_ms=6000"),
+        *("backup typo file", "member list --dir typo", "attack equivocate --dir typo", "lab --dir typo"),
+        "status typo --dir other",
+    ],
+)
+def test_a_mistyped_folder_never_means_the_default(commands, cluster_folder, line):
+    result = CliRunner().invoke(cli, line, env={"QUORATE_DIR": str(cluster_folder.path)})
+    assert (result.exit_code, "typo" in result.stderr) == (2, True), result.output
+
+
+def test_the_default_is_announced_if_a_word_could_have_been_meant_as_the_folder(commands, capsys):
+    parse(commands["member list"])
+    assert capsys.readouterr().err == ""
+    parse(commands["backup"], "shop")
+    assert "quorate-data" in capsys.readouterr().err
+
+
+def test_init_makes_and_renews_the_default_cluster(commands):
+    for line in ("init", "init --renew", "init --renew --dir quorate-data"):
+        assert CliRunner().invoke(cli, line).exit_code == 0
+    assert Path("quorate-data/replica-3").is_dir()
