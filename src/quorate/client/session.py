@@ -370,12 +370,11 @@ class Session:
         size = results_bytes(ballot.results)
         if size >= SAMPLE_BYTES or (has_designated and (outstanding.whole_due is None or now <= outstanding.whole_due)):
             self._unreliable.discard(outstanding.designated)
-        self._outstanding = None
         self._pacing.answered(outstanding.began, len(outstanding.frame), now, size)
         rule = _RULES.get((outstanding.step, ballot.outcome), Session._on_unexpected)
-        if rule is Session._on_executed and outstanding.request.operations and not ballot.results:
-            rule = Session._on_unexpected  # EXEC-3: a reply always has room for the first result
         rule(self, ballot, now)
+        if self._outstanding is outstanding:  # otherwise the rule has sent another request
+            self._outstanding = None
 
     # --------------------------------------------------------------------------------------------- sending
 
@@ -507,7 +506,9 @@ class Session:
 
     def _on_executed(self, ballot: Ballot, now: int) -> None:
         assert self._operations is not None
-        if len(ballot.results) > len(self._operations):
+        assert self._outstanding is not None
+        fewest = 1 if self._outstanding.request.operations else 0  # EXEC-3: a reply has room for the first result
+        if not fewest <= len(ballot.results) <= len(self._operations):
             self._on_unexpected(ballot, now)
             return
         self._last_used = now

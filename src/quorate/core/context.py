@@ -89,8 +89,8 @@ class Core:
         self.configured_format: Final = configuration.state_format
         """No version that lacks this format reads the cluster's configuration. A restored state may be older."""
         self.takes_empty_requests: Final = configuration.number > 0
-        """Whether a client may cut a request to nothing (EXEC-3). Only a change gives it cause, and before the first
-        one some replicas may be of a version that refuses such a request."""
+        """Whether a request without operations is accepted (EXEC-3). A client sends one only after a reconfiguration
+        has lowered `request_bytes_max`. Until the first one, some replicas may run a release that rejects it."""
         self.service: Final = service
         self.auth: Final = authenticator
         self.tracing: Final = tracing
