@@ -44,7 +44,7 @@ class Auction:
         quorate.open_object(Account, self.seller)._add(self.price)
 
 
-with quorate.connect_sync("quorate-data/client") as cluster:
+with quorate.connect_sync("auction-data/client") as cluster:
     vase = cluster.open(Auction, "vase")
     vase.begin("alice", timedelta(seconds=5))
     vase.bid("bob", Decimal(30))

@@ -10,6 +10,6 @@ class Account:
         return self.balance
 
 
-with quorate.connect_sync("quorate-data/client") as cluster:
+with quorate.connect_sync("bank-data/client") as cluster:
     alice = cluster.open(Account, "alice")
     print(alice.deposit(5))

@@ -1,6 +1,6 @@
 import quorate
 
-with quorate.connect_sync("quorate-data/client") as cluster:
+with quorate.connect_sync("locks-data/client") as cluster:
     jobs = cluster.open(quorate.Queue[str], "mail")
     jobs.put("to alice")
     jobs.put("to bob")

@@ -14,7 +14,7 @@ class Storage:
         print(f"wrote {text}")
 
 
-with quorate.connect_sync("quorate-data/client") as cluster:
+with quorate.connect_sync("locks-data/client") as cluster:
     lock, storage = cluster.open(quorate.Lock, "report"), Storage()
 
     with lock as first:  # waits for the lock, renews the lease, and releases it

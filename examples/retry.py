@@ -26,5 +26,5 @@ def deposit(wallet: Wallet, amount: int, tries: int = 3) -> int:
     return wallet.deposit(key, amount)
 
 
-with quorate.connect_sync("quorate-data/client") as cluster:
+with quorate.connect_sync("retry-data/client") as cluster:
     print(deposit(cluster.open(Wallet, "alice"), 5))

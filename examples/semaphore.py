@@ -1,6 +1,6 @@
 import quorate
 
-with quorate.connect_sync("quorate-data/client") as cluster:
+with quorate.connect_sync("locks-data/client") as cluster:
     downloads = cluster.open(quorate.Semaphore, "downloads")
     downloads.resize(2)  # two permits; a new semaphore has one
 

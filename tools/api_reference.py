@@ -51,6 +51,7 @@ SECTIONS: Final = {
     ),
     "Testing": ("testing.LocalCluster", "testing.TimerFailed"),
     "Services of bytes": ("TableService", "Context", "Table", "StoreService", "Store", "Service"),
+    "The file service": ("files.client.Files", "files.client.AsyncFiles"),
 }
 """The errors are not listed: they are found by their base class."""
 NOTES: Final = {
@@ -76,7 +77,14 @@ INTERNAL: Final = {
 """Members that only other parts of Quorate call."""
 QUESTIONS: Final = ("Executed", "Safe to retry")
 """The docstring of each error has a paragraph that begins with each of these."""
-WITH_CONSTRUCTOR: Final = ("Map", "Log", "Table", "testing.LocalCluster")
+WITH_CONSTRUCTOR: Final = (
+    "Map",
+    "Log",
+    "Table",
+    "testing.LocalCluster",
+    "files.client.Files",
+    "files.client.AsyncFiles",
+)
 """The classes whose constructor is shown."""
 WIDTH: Final = 120
 

@@ -1,7 +1,7 @@
 """Runs redis-py's own tests against a cluster of four: `make redis-py`, or `python tools/redis_py.py [pytest options]`.
 
 The tests come from the package index, at a fixed version, into build/redis-py. Nothing of them is part of Quorate. A
-test that fails and is not in `EXCEPTIONS` makes the exit code 1. docs/guide/redis.md has the outcome.
+test that fails and is not in `EXCEPTIONS` makes the exit code 1. docs/reference/redis.md has the outcome.
 """
 
 from __future__ import annotations

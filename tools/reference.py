@@ -35,7 +35,7 @@ _SETTINGS: Final = """# Settings
 They stand in `cluster.toml` under `[settings]`. A line that is left out means the default. Names that end in `_ms` are
 milliseconds, those that end in `_bytes_max` bytes. [`quorate settings`](../operations/members.md#settings) changes all
 but `durability` and `transport` while the cluster runs. The class of a setting says
-[how to change it by hand](../operations/cluster.md#changing-a-setting):
+[how to change it by hand](reconfiguration.md#changing-settings-offline):
 
 - **local**: at one replica after the other, while the cluster runs.
 - **restart**: at all members, while they are stopped. `durability = "memory"` is refused while storage holds data.

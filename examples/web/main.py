@@ -9,7 +9,7 @@ import quorate
 
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    async with quorate.connect("quorate-data/client") as app.state.cluster:
+    async with quorate.connect("bank-data/client") as app.state.cluster:
         yield
 
 

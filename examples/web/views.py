@@ -3,7 +3,7 @@ from django.http import HttpRequest, JsonResponse
 
 import quorate
 
-cluster = quorate.connect_sync("quorate-data/client")
+cluster = quorate.connect_sync("bank-data/client")
 
 
 def deposit(request: HttpRequest, name: str) -> JsonResponse:

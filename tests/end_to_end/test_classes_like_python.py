@@ -80,7 +80,7 @@ def serve(start_cluster, tmp_path, monkeypatch):
 
     def start(name, source):
         (tmp_path / f"{name}.py").write_text(source)
-        cluster = start_cluster("--service", name, with_redis=False, directory=tmp_path / "quorate-data")
+        cluster = start_cluster("--service", name, with_redis=False, directory=tmp_path / f"{name}-data")
         cluster.wait_until_up()
         monkeypatch.delitem(sys.modules, name, raising=False)
         return cluster, importlib.import_module(name)
@@ -96,7 +96,7 @@ def test_each_case_has_one_outcome_in_python_without_a_cluster_and_in_one(serve,
     expected = {name: case[3] for name, case in CASES.items()}
     assert {name: outcome(getattr(plain, name)()) for name in CASES} == expected
     assert {name: outcome(getattr(module, name)()) for name in CASES} == expected
-    with quorate.connect_sync("quorate-data/client") as client:
+    with quorate.connect_sync(cluster.directory / "client") as client:
         assert {name: outcome(client.open(getattr(module, name), "it")) for name in CASES} == expected
         for _ in range(130):
             client.open(quorate.Counter, "past a checkpoint").add()
@@ -114,13 +114,13 @@ def test_the_auction_goes_through_a_live_upgrade_and_the_death_of_the_primary(se
     in_cents = in_cents.replace("self.balance += amount", "self.cents += int(100 * amount)")
     Path("auction.py").write_text(in_cents.replace("self.balance", "Decimal(self.cents) / 100"))
     assert helpers.quorate("stage", "auction").returncode == 0
-    with quorate.connect_sync("quorate-data/client") as client:
+    with quorate.connect_sync(cluster.directory / "client") as client:
         lamp = client.open(module.Auction, "lamp")
         lamp.begin("carol", timedelta(seconds=8))
         lamp.bid("bob", Decimal("10.25"))
         with pytest.raises(ValueError, match=r"alice has only 142\.50"):
             lamp.bid("alice", Decimal(500))
-        assert helpers.quorate("upgrade", "quorate-data", "auction").returncode == 0
+        assert helpers.quorate("upgrade", "auction-data", "auction").returncode == 0
         cluster.kill_replica(0)
         assert next(one for one in client.watch(lamp, timeout=60) if not one.is_open).bidder == "bob"
         totals = [client.open(module.Account, name).total() for name in ("alice", "bob", "carol")]

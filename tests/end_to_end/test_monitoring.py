@@ -54,7 +54,7 @@ def check_names(ports: list[int]) -> None:
     for file, names in names_in_use().items():
         assert len(names) > 10
         assert names - scraped == set(), file
-    tables = (ROOT / "docs/operations/monitoring.md").read_text().partition("## Metrics")[2].partition("\n## ")[0]
+    tables = (ROOT / "docs/reference/metrics.md").read_text().partition("## Metrics")[2].partition("\n## ")[0]
     listed = {name for row in re.findall(r"^\| (`.*?) \|", tables, re.MULTILINE) for name in re.findall(r"`(\w+)", row)}
     families = {re.sub("^quorate_|_(bucket|count|sum)$", "", name) for name in scraped}
     assert listed | {"turns_total", "native_turns_total"} == families | {"turns_total", "native_turns_total"}

@@ -23,7 +23,7 @@ import quorate
 from account import Account
 
 async def main():
-    async with quorate.connect("quorate-data/client") as cluster:
+    async with quorate.connect("bank-data/client") as cluster:
         alice, bob = cluster.open(Account, "alice"), cluster.open(Account, "bob")
         print(await quorate.aio(alice.deposit)(5))
         print(await cluster.together(quorate.call(alice.deposit, -5), quorate.call(bob.deposit, 5)))
@@ -46,7 +46,7 @@ def test_the_readmes_class_survives_the_primary(
     (tmp_path / "account.py").write_text(source[: source.index("with quorate")])
     (tmp_path / "later.py").write_text(LATER)
     monkeypatch.chdir(tmp_path)
-    cluster = start_cluster("--service", "bank", with_redis=False, directory=tmp_path / "quorate-data").wait_until_up()
+    cluster = start_cluster("--service", "bank", with_redis=False, directory=tmp_path / "bank-data").wait_until_up()
 
     def run(name: str) -> str:
         command = [sys.executable, name]
@@ -60,5 +60,6 @@ def test_the_readmes_class_survives_the_primary(
         "[15, 5]",
         "a `def` method cannot be called from asyncio: write `await quorate.aio(alice.deposit)(5)`",
     ]
+    (tmp_path / "locks-data").symlink_to("bank-data")  # every service of classes has the ready-made ones
     shown = dict(re.findall(r"^\$ python (\S+)\n(.*?)```", COORDINATION.read_text(), re.DOTALL | re.MULTILINE))
     assert {name: run(name) for name in ("lock.py", "semaphore.py", "jobs.py")} == shown

@@ -129,7 +129,7 @@ def test_four_folders_and_a_retry_after_a_timeout(operator: Operator, tmp_path: 
     init, *starts = commands_of("cluster.md", "Four folders on one machine")
     for command in (f"{init} --port-base {port}", *starts):
         operator.run(command)
-    operator.wait_for("quorate-data/client")
+    operator.wait_for("retry-data/client")
     assert operator.run("python retry.py") == "5\n"
 
     paused = list(operator.replicas.values())[2:]
@@ -144,7 +144,7 @@ def test_four_folders_and_a_retry_after_a_timeout(operator: Operator, tmp_path: 
             replica.send_signal(signal.SIGCONT)
         assert program.stdout.read() == "10\n"
 
-    operator.kill("quorate-data/replica-3")
+    operator.kill("retry-data/replica-3")
     assert operator.run("python retry.py") == "15\n"
 
 
@@ -163,7 +163,7 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
     operator.wait_for("shop")
     operator.run("quorate client add shop app --out app && quorate client add shop gone --out gone")
     count_on(20)
-    assert "whole; signed by replicas" in operator.follow("backup.md", "How do I make a backup?")
+    assert "whole; signed by replicas" in operator.follow("backup.md", "Backup and restore")
     operator.run("mv shop.backup older.backup && quorate verify older.backup --keys shop --certified")
 
     operator.kill("replica-2")
@@ -189,7 +189,7 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
     operator.kill()
     assert "WARNING: acknowledged operations may be missing" in operator.run("quorate backup replica-[01] few.backup")
 
-    printed = operator.follow("trouble.md", "More than *f* replicas lost their files")
+    printed = operator.follow("trouble.md", "Two machines are lost: disaster recovery")
     assert "by the folders of replicas 1, 2: all that was acknowledged" in printed
     assert "WARNING" not in printed
     operator.wait_for("app")
@@ -202,7 +202,7 @@ def test_from_one_lost_disk_to_new_keys(operator: Operator, tmp_path: Path) -> N
     assert "no replica has run" in operator.run("quorate backup shop/replica-* unused.backup", code=2)
     operator.run("quorate backup replica-[23] shop.backup --replace")
     assert "not all of it is certified" in operator.run("quorate verify shop.backup --keys shop --certified", code=1)
-    assert "authority.pem" not in operator.follow("backup.md", "Restoring one")
+    assert "authority.pem" not in operator.follow("backup.md", "Restoring a backup")
     operator.wait_for("app")
     certificate = (tmp_path / "app" / "tls.pem").read_text()
     operator.run("quorate init new-shop --renew-certificates")
@@ -247,7 +247,7 @@ def test_classes_on_a_new_machine(operator: Operator, tmp_path: Path) -> None:
     assert use("shop") == (100, 1)
     operator.kill()
     (tmp_path / "bank.py").write_text(WITH_A_FEE)  # before the first checkpoint, and never put into force
-    operator.follow("backup.md", "Changing a fixed setting")
+    operator.follow("../reference/reconfiguration.md", "Changing a fixed setting")
     assert load_cluster(tmp_path / "shop").configuration.settings.checkpoint_interval == 1000
     balance, token = use("shop")
     assert (balance, token > 1) == (200, True)
@@ -296,7 +296,10 @@ def test_a_version_that_only_the_batches_name(operator: Operator, tmp_path: Path
 
 @pytest.mark.parametrize(
     ("page", "heading"),
-    [("backup.md", "Changing a fixed setting"), ("trouble.md", "More than *f* replicas lost their files")],
+    [
+        ("../reference/reconfiguration.md", "Changing a fixed setting"),
+        ("trouble.md", "Two machines are lost: disaster recovery"),
+    ],
 )
 def test_a_runbook_that_is_pasted_again_restores_no_old_file(operator: Operator, tmp_path: Path, page, heading) -> None:
     operator.replica_count = 1
@@ -317,7 +320,7 @@ def test_a_rescued_folder_outlasts_the_restore_if_its_storage_is_a_link(operator
     operator.start("shop/")
     operator.redis("shop/client", "INCR n")
     operator.kill()
-    for line in commands_of("trouble.md", "More than *f* replicas lost their files")[:3]:
+    for line in commands_of("trouble.md", "Two machines are lost: disaster recovery")[:3]:
         operator.run(line.replace(" replica-*", " shop/replica-*"))
     assert "all that was acknowledged" in operator.run("quorate backup rescued/replica-* again.backup")
 

@@ -59,7 +59,7 @@ def test_the_examples_work_as_printed(start_cluster: Any, tmp_path: Path, monkey
     for name, source in files.items():
         (tmp_path / f"{name}.py").write_text(source)
     monkeypatch.chdir(tmp_path)
-    start_cluster("--service", "bank", with_redis=False, directory=tmp_path / "quorate-data").wait_until_up()
+    start_cluster("--service", "bank", with_redis=False, directory=tmp_path / "bank-data").wait_until_up()
 
     def run(name: str) -> list[str]:
         command = [sys.executable, f"{name}.py"]

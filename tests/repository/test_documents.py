@@ -72,12 +72,12 @@ def test_every_page_can_be_reached_from_the_first() -> None:
 def test_the_manual_explains_the_exceptions_among_the_tests_of_redis_py(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.syspath_prepend(ROOT / "tools")
     exceptions = runpy.run_path(str(ROOT / "tools" / "redis_py.py"))["EXCEPTIONS"]
-    page = (ROOT / "docs" / "guide" / "redis.md").read_text()
+    page = (ROOT / "docs" / "reference" / "redis.md").read_text()
     assert [name for name, reason in exceptions.items() if f"| `{name}` | {reason} |" not in page] == []
 
 
 def test_the_manual_lists_the_programs_that_are_tried() -> None:
     programs = runpy.run_path(str(ROOT / "tools" / "applications" / "programs.py"))["PROGRAMS"]
-    page = (ROOT / "docs" / "guide" / "redis.md").read_text()
+    page = (ROOT / "docs" / "reference" / "redis.md").read_text()
     rows = [f"| {program.name} | {program.version} | {program.tried} |" for program in programs]
     assert [row for row in rows if row not in page] == []

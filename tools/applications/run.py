@@ -2,7 +2,7 @@
 
 `make applications` runs all, and `make applications ARGS="celery bullmq"` some. Each program has a cluster of its own,
 and a script beside this file: it does what an application would do, prints `working` when it is in the middle, and
-checks the results. The table at the end is the one in docs/guide/redis.md.
+checks the results. The table at the end is the one in docs/reference/redis.md.
 
 With `--backlog`, job queues run another script. It adds that many jobs before it starts a worker, and prints lines such
 as `progress done 500`. The primary is killed when the delayed jobs become due, and no other view change may happen.
