@@ -61,7 +61,16 @@ NOTES: Final = {
 }
 INTERNAL: Final = {
     "Client": {"ask", "ask_later", "next_answer"},
-    "AsyncClient": {"ask", "ask_later", "next_answer", "fetch_backup", "large_answers", "again", "let_go"},
+    "AsyncClient": {
+        "ask",
+        "ask_later",
+        "next_answer",
+        "fetch_backup",
+        "large_answers",
+        "inspections",
+        "again",
+        "let_go",
+    },
     "LocalCluster": {"ask", "ask_later", "clock"},
     "Map": {"attach"},
     "TableService": {"checkpoint", "digest", "revert", "release", "fetch", "install", "record_changes"},

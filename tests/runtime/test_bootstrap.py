@@ -10,12 +10,15 @@ from typing import Any
 import msgspec
 import pytest
 
+from quorate import native
 from quorate.auth.authenticator import ClientAuthenticator
 from quorate.config import Settings
 from quorate.folders.folder import ClusterFolder, create_cluster, load_client, load_replica
 from quorate.messages.protocol import Inspect, Inspection
+from quorate.messages.reasons import Code
 from quorate.messages.report import Refused, read_report
 from quorate.runtime.assembly import Assembly
+from quorate.runtime.health.monitors import without_data
 from quorate.runtime.lifetime import mark_started
 
 
@@ -71,3 +74,13 @@ def test_an_inspection_is_for_the_client_that_asked(counter_folder: ClusterFolde
     assert [json.loads(answer.report)["is_primary"] for answer in answers if isinstance(answer, Inspection)] == [
         True
     ] * 2
+
+
+def test_a_monitor_learns_of_a_crash_but_not_its_text(counter_folder, monkeypatch):
+    assembly = Assembly(load_replica(counter_folder.replica(0)))
+    monkeypatch.setenv(native.CRASH, "secret")
+    monkeypatch.setattr(native, "why_not", "secret")
+    sent = msgspec.json.encode(without_data(assembly.inspector.report()))
+    report = read_report(json.loads(sent))
+    assert b"secret" not in sent
+    assert report.code_of(report.compiled_parts) is Code.NATIVE_CRASHED

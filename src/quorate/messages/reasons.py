@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 
 class Code(StrEnum):
-    """The causes that some code tells apart. Reports carry their names, so they must not be renamed."""
+    """The causes that callers tell apart. Reports carry their names, so they must not be renamed."""
 
     OTHER = auto()
     CONNECTION_REFUSED = auto()
